@@ -306,10 +306,15 @@ def test_interrupts_lose_no_results(stand_ins: StandIns) -> None:
             import os, signal, threading, time
             from isthmus import Client
             client = Client({address!r})
-            done, stop = 0, threading.Event()
-            begin = threading.Event()
+            stop, armed = threading.Event(), False
+            def handle(*_):
+                # Only raise where this program catches it.
+                global armed
+                if armed:
+                    armed = False
+                    raise KeyboardInterrupt
+            signal.signal(signal.SIGINT, handle)
             def interrupt():
-                begin.wait()
                 while not stop.wait(0.003):
                     os.kill(os.getpid(), signal.SIGINT)
             futures, interrupted = [], 0
@@ -318,28 +323,26 @@ def test_interrupts_lose_no_results(stand_ins: StandIns) -> None:
             interrupter = threading.Thread(target=interrupt)
             interrupter.start()
             index = 0
-            while index < len(futures):
+            while interrupted < 60:
                 try:
-                    begin.set()
+                    armed = True
                     assert futures[index].result(30) == 8
-                    futures[index] = client.submit(pow, 2, 3) if index % 3 == 0 and interrupted < 20 else None
-                    if futures[index] is None:
-                        index += 1
+                    futures[index] = client.submit(pow, 2, 3)
+                    armed = False
                 except KeyboardInterrupt:
                     interrupted += 1
-                    if interrupted >= 60:
-                        break
-            signal.signal(signal.SIGINT, signal.SIG_IGN)
+                # At first each call waits for its task; later most tasks have ended already.
+                if interrupted >= 20:
+                    index = (index + 1) % len(futures)
             stop.set()
             interrupter.join()
-            rest = [f.result(30) for f in futures if f is not None]
-            print("interrupted", interrupted > 5, set(rest) <= {{8}})
+            print({{future.result(30) for future in futures}})
             print(client.submit(pow, 2, 5).result(30))
             client.shutdown()
             """
         )
     )
-    assert out.splitlines() == ["interrupted True True", "32"], err
+    assert out.splitlines() == ["{8}", "32"], err
 
 
 def interrupted(text: str, times: int) -> tuple[int, str, str, float]:
