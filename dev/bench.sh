@@ -12,6 +12,7 @@ if [ benchmarks/requirements.txt -nt .venv-bench/.requirements-installed ]; then
     touch .venv-bench/.requirements-installed
 fi
 .venv-bench/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --force-reinstall ./python
+cp --no-dereference --remove-destination .venv/bin/redis-server .venv-bench/bin
 if [ $# = 0 ]; then
     set -- --report docs/performance.md
 fi

@@ -13,8 +13,8 @@ swift_version=$(swift --version 2>/dev/null | sed -nE 's/.*Swift version ([0-9]+
     fail "Swift $swift_version is too old. Install Swift 6.3 or later from https://swift.org/install."
 
 # libzmq is used for connections over TCP. python3-dev contains Debian's libpython, which executors for
-# /usr/bin/python3 need. iproute2 connects the two simulated hosts of a test.
-packages=(libzmq3-dev python3-dev python3-venv iproute2)
+# /usr/bin/python3 need. iproute2 connects the two simulated hosts of a test. Redis is Celery's broker.
+packages=(libzmq3-dev python3-dev python3-venv iproute2 redis-tools)
 missing=()
 for package in "${packages[@]}"; do
     status=$(dpkg-query -W -f='${Status}' "$package" 2>/dev/null || true)
@@ -51,3 +51,5 @@ if [ dev/requirements.txt -nt "$stamp" ]; then
     .venv/bin/python -m pip install --quiet --disable-pip-version-check -r dev/requirements.txt
     touch "$stamp"
 fi
+# Debian's package redis-server consists of this link and a system service, which the tests do not need.
+ln -sf /usr/bin/redis-check-rdb .venv/bin/redis-server

@@ -47,6 +47,11 @@ LOOK_SECONDS = 2.0
 START_SECONDS = 60.0
 RECONNECT_SECONDS = "10"
 """How long Ray's client tries to reconnect to its session."""
+HEAD_ENVIRONMENT = {"GRPC_ENABLE_FORK_SUPPORT": "0"}
+"""For `ray start`. Ray forks a server for each client, which gRPC's fork handlers sometimes crash.
+
+The client then waits 40 s before it can try again (https://github.com/ray-project/ray/issues/63202).
+"""
 
 
 def _imported() -> Any:
@@ -59,6 +64,13 @@ def _imported() -> Any:
     atexit.unregister(worker.shutdown)
     logging.getLogger("ray").setLevel(logging.ERROR)
     return ray
+
+
+def _summary(error: BaseException) -> str:
+    """One line about an error. The first line of gRPC's own text does not contain the cause."""
+    details = getattr(error, "details", None)
+    text = f"gRPC: {details()}" if callable(details) else f"{type(error).__name__}: {error}"
+    return text.splitlines()[0]
 
 
 _WORKER_TEXT = """
@@ -203,7 +215,10 @@ class RayBackend(GroupingBackend):
         ]
         command += [f"--num-cpus={self._own_slots}", "--include-dashboard=false", "--disable-usage-stats"]
         command += [f"--temp-dir={self._folder.name}"]
-        self._process = following.start(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        environment = {**HEAD_ENVIRONMENT, **os.environ}
+        self._process = following.start(
+            command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+        )
         until = time.monotonic() + START_SECONDS
         while time.monotonic() < until and self._process.poll() is None and not self._closed.is_set():
             with contextlib.suppress(OSError):
@@ -250,7 +265,7 @@ class RayBackend(GroupingBackend):
                     self.begun(key.decode().partition(":")[2])
                     _internal_kv_del(key)
         except Exception as error:
-            self.disconnected(f"{type(error).__name__}: {error}".splitlines()[0])
+            self.disconnected(_summary(error))
         finally:
             self._is_looking = False
 
@@ -273,7 +288,7 @@ class RayBackend(GroupingBackend):
             self.ended(name, reply if isinstance(reply, str) else pickle.loads(reply))
             return
         known = self._ray.exceptions
-        words = f"{type(error).__name__}: {error}".strip().splitlines()[0]
+        words = _summary(error)
         if isinstance(error, known.TaskCancelledError):
             # If only waiting calls were cancelled, running ones continue.
             group = self._groups.get(name)
