@@ -20,8 +20,9 @@ import Testing
         #expect(campaign.tasks > 10_000)
     }
 
+    /// The seeds change with the behaviour of the cores, so the same commit always gets the same verdict.
     @Test func guaranteesHoldForNewSeeds() {
-        let first = UInt64(Date().timeIntervalSince1970 * 1_000) << 8
+        let first = Simulator.run(SimulationOptions(seed: 1, nodes: 8, faults: .heavy)).traceHash >> 16
         print("new seeds from \(first) on")
         var campaign = Campaign()
         for seed in first..<(first + 100) {
@@ -34,7 +35,8 @@ import Testing
     }
 
     /// Seeds that have found a bug, with 8 nodes. After a change to the simulator, a seed gives another run.
-    @Test(arguments: [UInt64(2_222), 200_655]) func guaranteesHoldForSeedsThatFailed(_ seed: UInt64) {
+    @Test(arguments: [UInt64(2_222), 200_655, 460_241_423_452_674])
+    func guaranteesHoldForSeedsThatFailed(_ seed: UInt64) {
         let result = Simulator.run(SimulationOptions(seed: seed, nodes: 8, faults: .heavy))
         #expect(result.violation == nil, Comment(rawValue: result.report(commit: "this one")))
     }

@@ -31,7 +31,7 @@ extension WorkerNode {
         let kept = Limits.surplusExecutorKept + (world.now - turnBefore)
         asideEnds.removeAll { localNow - $0 >= kept }
         let others = executors.filter { $0.kind == kind && $0.place != executor.int && $0.isAlive }
-        let waiting = others.count { !$0.aside.isEmpty }
+        let waiting = others.count { !$0.aside.isEmpty || $0.hasWaited }
         if others.count >= offer.slots + traits.spares + waiting + asideEnds.count {
             world.complain("worker \(index) starts a process, and has \(others.count) others", nil)
         }

@@ -45,9 +45,10 @@ extension VirtualExecutor {
     /// If this attempt was sent here, its seat belongs to an additional slot from now on. The attempt may
     /// have ended, and the next one begun, before the worker knew that it waits.
     func stepAside(_ attempt: AttemptID) {
-        guard let seat = written[attempt], !returned.contains(attempt), unanswered[seat] > 0,
-            aside.insert(seat).inserted
-        else { return }
+        guard let seat = written[attempt], !returned.contains(attempt) else { return }
+        // The answer is still on its way, so for the worker the wait only begins.
+        if unanswered[seat] == 0 { hasWaited = true }
+        guard unanswered[seat] > 0, aside.insert(seat).inserted else { return }
         asideRuns[seat] = (world.now, [attempt])
         if let run = seats[seat] { asideRuns[seat]?.attempts.insert(run.assignment.attempt) }
         if let run = seats[seat] { world.auditor.steppedAside(run.assignment, on: worker.index) }
