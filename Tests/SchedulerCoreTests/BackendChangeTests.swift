@@ -1,3 +1,4 @@
+import SchedulerCore
 import TaskModel
 import Testing
 
@@ -37,6 +38,21 @@ import Testing
         let ended = backends.share(of: 0) + backends.share(of: 2) - before
         #expect(ended > 60, "\(ended) of 100 tasks ran elsewhere")
         #expect(backends.ready == 0, "tasks still wait for the engine")
+    }
+
+    /// These tasks are not sent ahead. So nothing can be stolen, and nothing else wakes the scheduler.
+    @Test func aWaitForAFasterBackendEndsByItself() {
+        var sites = Self.sites(80, 20, 80)
+        var backends = VirtualBackends(sites)
+        for _ in 0..<5 { _ = backends.run(100) }
+        backends.advance(by: .seconds(10))
+        sites[1].run = .seconds(1_000)
+        backends.change(sites)
+        backends.submit(sites[1].slots + 1, options: TaskOptions(idempotent: false))
+        backends.advance(by: .milliseconds(30))
+        #expect(backends.ready == 1)
+        backends.advance(by: .milliseconds(30))
+        #expect(backends.ready == 0)
     }
 
     @Test func shortTasksAreNotHeldUpBySlowEngines() {

@@ -53,8 +53,8 @@ struct VirtualBackends: ~Copyable {
     /// The number of tasks that no site has got.
     var ready: Int { cluster.ready }
 
-    mutating func submit(_ count: Int, _ requirement: RequirementID = any) {
-        cluster.submit(session, count, run: .zero, needs: requirement)
+    mutating func submit(_ count: Int, _ requirement: RequirementID = any, options: TaskOptions = .init()) {
+        cluster.submit(session, count, run: .zero, needs: requirement, options: options)
     }
 
     /// Lets this much time pass.

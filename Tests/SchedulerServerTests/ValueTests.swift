@@ -43,6 +43,24 @@ import Wire
         try await cluster.stop()
     }
 
+    @Test func valuesInOneFrameKeepTheirOwnSizes() async throws {
+        let cluster = try await TestCluster()
+        let worker = try TestWorker(cluster, slots: 2).connected()
+        let client = try TestClient(cluster).connected()
+        client.submit(1)
+        client.submit(2)
+        client.submit(3, after: [2])
+        try client.peer.flush()
+        let (first, second) = (try worker.assignment(), try worker.assignment())
+        worker.finish(first, Self.value, held: true)
+        worker.finish(second, Self.value + Self.value, held: true)
+        try worker.peer.flush()
+        let reference = try Self.reference(try worker.assignment())
+        #expect(reference == ObjectReference(client.id(2), at: worker.peer.session, size: 140_000))
+        #expect(try await cluster.control.status().counters.dependencyBytesSaved == 140_000)
+        try await cluster.stop()
+    }
+
     @Test func aValueIsSentOnceToEachWorker() async throws {
         let cluster = try await TestCluster()
         let maker = try TestWorker(cluster).connected()
