@@ -9,8 +9,15 @@ failed=()
 check() { "$@" || failed+=("$*"); }
 
 # Not in parallel, because many tests drive the event loops of both peers and would block each other.
-check swift test -c release --skip-build --no-parallel
-check dev/fuzz.sh --runs 200000
+swift_tests=(swift test -c release --skip-build --no-parallel)
+check "${swift_tests[@]}" --skip SimulationTests
+
+# The fuzzer and the simulator use one core each and no real clock, so they run side by side.
+dev/fuzz.sh --runs 200000 >.build/fuzz.log 2>&1 &
+check "${swift_tests[@]}" --filter SimulationTests
+wait $! || failed+=(dev/fuzz.sh)
+cat .build/fuzz.log
+
 for folder in Tests bridge/tests python/tests; do
     # Tests interrupt programs. A shell that runs this in the background ignores the signal for all of them.
     check env --default-signal=INT .venv/bin/python -m pytest -q "$folder" "$@"
