@@ -77,6 +77,13 @@ def main() -> None:
     from isthmus import Client
 
     name, slots = sys.argv[1], int(sys.argv[2])
+    if name == "dask":
+        import dask.config
+
+        from isthmus_bridge.backends.dask import CLUSTER_DEFAULTS
+
+        # Both clusters get the same settings.
+        dask.config.update_defaults(CLUSTER_DEFAULTS)
     engine = engines.load(name, slots)
     engine.start()
     with Client(slots=1, backends=[ADDRESSES[name].format(slots)]) as client:

@@ -18,6 +18,7 @@ import warnings
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+import dask.config
 import distributed
 from distributed.diagnostics.plugin import SchedulerPlugin, WorkerPlugin
 
@@ -35,6 +36,16 @@ __all__ = ["DaskBackend", "make"]
 CONNECT_SECONDS = 5.0
 SCATTER_BYTES_MIN = 1 << 20
 """Larger arguments are sent to a worker and do not use the scheduler's memory."""
+CLUSTER_DEFAULTS = {
+    "distributed": {
+        "admin": {"tick": {"interval": "500ms"}, "system-monitor": {"disk": False}},
+        "worker": {"profile": {"enabled": False}},
+    }
+}
+"""For a cluster started by the backend, which has no dashboard.
+
+To feed one, each process of Dask wakes 150 times per second, also when it is idle.
+"""
 
 _CLAIMS_TEXT = """
 import asyncio
@@ -85,7 +96,7 @@ def plugin(*package):
 
         def setup(self, worker):
             here = types.ModuleType("isthmus_boot")
-            here.run, here.order = run_group, order_group
+            here.run, here.order = run_group, order_groups
             here.problem = install(*package)
             sys.modules["isthmus_boot"] = here
 
@@ -110,8 +121,9 @@ def run_group(name, data, given, replies, *buffers):
     # Dask can determine the size of a memoryview.
     return data, [memoryview(one) for one in buffers]
 
-def order_group(*order):
-    return importlib.import_module("isthmus_bridge.backends.remote").order(*order)
+def order_groups(orders):
+    remote = importlib.import_module("isthmus_bridge.backends.remote")
+    return [name for name, *places in orders if remote.order(name, *places)]
 """
 
 
@@ -166,6 +178,7 @@ class DaskBackend(GroupingBackend):
         self._cluster: Any = None
         self._threads = 0
         self._looked = 0.0
+        self._stopping: dict[str, Group] = {}
         self._done: collections.deque[tuple[str, Any]] = collections.deque()
         self._has_done = threading.Event()
         threading.Thread(target=self._gather, name="isthmus-dask", daemon=True).start()
@@ -177,6 +190,7 @@ class DaskBackend(GroupingBackend):
             # Ignore warnings about different versions; `check` has a clearer message.
             warnings.simplefilter("ignore")
             if self._address is None:
+                dask.config.update_defaults(CLUSTER_DEFAULTS)
                 self._cluster = distributed.LocalCluster(
                     n_workers=self._own_slots,
                     threads_per_worker=1,
@@ -227,6 +241,9 @@ class DaskBackend(GroupingBackend):
         if client is not None and self._health.is_ready and client.status != "running":
             self.disconnected("its scheduler closed the connection")
             return
+        if self._stopping and client is not None:
+            groups, self._stopping = self._stopping, {}
+            self._call(self._stop_there(client, groups))
         now = time.monotonic()
         if now >= self._looked + BEGUN_SECONDS and self.doubtful():
             self._looked = now
@@ -357,19 +374,26 @@ class DaskBackend(GroupingBackend):
         asyncio.run_coroutine_threadsafe(work, self._client.loop.asyncio_loop)
 
     def stop(self, group: Group) -> None:
-        self._call(self._stop_there(self._client, group))
+        # Every worker has to be asked, so `watch` asks about all groups at once.
+        self._stopping[group.name] = group
+        self.notify()
 
-    async def _stop_there(self, client: Any, group: Group) -> None:
-        waiting = [index for index, running in group.stopped.items() if not running]
-        running = [index for index, running in group.stopped.items() if running]
+    async def _stop_there(self, client: Any, groups: dict[str, Group]) -> None:
+        orders = [(name, *group.to_stop()) for name, group in groups.items()]
         with contextlib.suppress(OSError):
-            told = await client._run(_ORDER, group.name, waiting, running, on_error="ignore")
-            if any(told.values()):
-                return
-            # It is not running. Calls that have not started will be left out.
-            self.left_out(group.name, [*waiting, *running])
-            if len(group.stopped) == len(group.calls) and group.handle is not None:
-                await client._cancel([group.handle])
+            answers = await client._run(_ORDER, orders, on_error="ignore")
+            found = {name for names in answers.values() for name in names}
+            unwanted = []
+            for name, waiting, running in orders:
+                if name in found:
+                    continue
+                # It is not running. Calls that have not started will be left out.
+                self.left_out(name, [*waiting, *running])
+                group = groups[name]
+                if len(group.stopped) == len(group.calls) and group.handle is not None:
+                    unwanted.append(group.handle)
+            if unwanted:
+                await client._cancel(unwanted)
 
     def _disconnect(self) -> None:
         client, self._client = self._client, None

@@ -96,6 +96,11 @@ class Group:
         self.told: set[int] = set()
         """The indexes of calls that have ended before the group."""
 
+    def to_stop(self) -> tuple[list[int], list[int]]:
+        """The indexes of the calls that must not start, and of those that must stop even if they run."""
+        stopped = list(self.stopped.items())
+        return [index for index, hard in stopped if not hard], [index for index, hard in stopped if hard]
+
 
 class _Event(NamedTuple):
     """A message from the engine to the thread that calls `outcomes`."""

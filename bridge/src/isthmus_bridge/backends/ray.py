@@ -309,8 +309,7 @@ class RayBackend(GroupingBackend):
             self.disconnected(words)
 
     def stop(self, group: Group) -> None:
-        waiting = [index for index, running in group.stopped.items() if not running]
-        running = [index for index, running in group.stopped.items() if running]
+        waiting, running = group.to_stop()
         self._control.submit(self._stop_there, group, waiting, running)
 
     def _stop_there(self, group: Group, waiting: list[int], running: list[int]) -> None:
