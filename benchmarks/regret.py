@@ -35,8 +35,9 @@ CHOSEN = "chosen"
 HOLDINGS = ({"ray": ["licence"], "dask": ["table"]}, {"ray": ["licence", "table"]})
 
 REGRET_MAX = 0.1
-#: The median of these turns counts.
-TURNS = 5
+#: The median of the turns counts. Short turns vary by a quarter, so there are more of them.
+TURNS_MIN = 5
+TURNS_SECONDS_MIN = 10
 #: Turns in which Isthmus learns about a class, at the beginning and after the change. They do not count.
 LEARNING_TURNS = 3
 #: A backend that takes so many times as long as the best one in its first turn gets no other one.
@@ -68,7 +69,8 @@ class Tasks(NamedTuple):
 def classes() -> list[Tasks]:
     """The classes of tasks. Each comment says which backend should be the best.
 
-    Here, all engines share the cores of one machine. The requests take long enough that this matters little.
+    Here, all engines share the cores of one machine. The requests take long enough that this matters little:
+    an engine needs up to 40 ms of processor time for each, and the choice does not know that they compete.
     """
     from .celery_app import request
 
@@ -79,11 +81,11 @@ def classes() -> list[Tasks]:
         # Dask has the most slots.
         Tasks("many requests at once", 80, wait, (0.03,)),
         # Dask has the table, later Ray. Elsewhere, each task has to get it first.
-        Tasks("requests with a table", 60, use, ("table", 0.06)),
+        Tasks("requests with a table", 40, use, ("table", 0.2)),
         # Only Ray has the licence.
-        Tasks("requests with a licence", 60, use, ("licence", 0.06)),
+        Tasks("requests with a licence", 20, use, ("licence", 0.2)),
         # Only the workers of the Celery app know this task.
-        Tasks("a task of the Celery app", 60, request, (0.02,)),
+        Tasks("a task of the Celery app", 32, request, (0.1,)),
     ]
 
 
@@ -149,7 +151,10 @@ class Cluster:
             self.run(tasks, CHOSEN)
         least = min(first.values())
         names = [*(name for name in FIXED if first[name] <= HOPELESS * least), CHOSEN]
-        turns = [{name: self.run(tasks, name) for name in names} for _ in range(TURNS)]
+        turns: list[dict[str, float]] = []
+        until = time.monotonic() + TURNS_SECONDS_MIN
+        while len(turns) < TURNS_MIN or time.monotonic() < until:
+            turns.append({name: self.run(tasks, name) for name in names})
         return first | {name: statistics.median(turn[name] for turn in turns) for name in names}
 
 

@@ -10,7 +10,7 @@ from typing import Any
 #: The environment variable with a folder that has an empty file for each thing that a process holds.
 HELD = "ISTHMUS_BENCHMARK_HELD"
 #: How long it takes to get a thing that a process does not hold.
-FETCH_SECONDS = 0.18
+FETCH_SECONDS = 0.6
 
 
 def nothing(value: int) -> int:
@@ -53,6 +53,11 @@ def use(thing: str, seconds: float) -> float:
 def echo(array: Any) -> Any:
     """Return the array."""
     return array
+
+
+def last(array: Any) -> float:
+    """Return the last element."""
+    return float(array[-1])
 
 
 def report_speed(together: Any, speeds: Any, seconds: float = 1.0) -> None:
