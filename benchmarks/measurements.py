@@ -12,13 +12,14 @@ from typing import Any
 from . import accounting
 from .engines.base import Engine
 from .graphs import graphs
-from .work import add_one, echo, nothing, report_speed, spin
+from .work import add_one, echo, last, nothing, report_speed, spin
 
 Figures = dict[str, float]
 
 #: The intended duration of a throughput sample. The number of tasks depends on the speed of the engine.
 SAMPLE_SECONDS = 1.5
 ARRAY_BYTES = 10_000_000
+SHARED_BYTES = 100_000_000
 #: The task durations for measuring efficiency, from long to short, as in Task Bench.
 GRANULARITIES = [0.1, 0.05, 0.02, 0.01, 0.005, 0.002, 0.001, 5e-4, 2e-4, 1e-4, 5e-5, 2e-5, 1e-5]
 METG_SECONDS = 0.5
@@ -120,6 +121,18 @@ def array(engine: Engine) -> Figures:
     return {"array_10mb_ms": 1e3 * statistics.median(samples[2:])}
 
 
+def shared(engine: Engine) -> Figures:
+    """Tasks per second that each read an element of one large array, which was sent to the cluster once."""
+    import numpy as np
+
+    put = getattr(engine, "put", None)
+    if put is None:
+        return {}
+    reference = put(np.ones(SHARED_BYTES // 8))
+    assert engine.submit_and_gather(last, [reference] * 10) == [1] * 10
+    return {"shared_per_s": rate(lambda n: engine.submit_and_gather(last, [reference] * n), 100, 10_000)[0]}
+
+
 def efficiency(engine: Engine, seconds_per_task: float, speed: float) -> float:
     """The useful work, divided by the work that all slots could have done in the same time."""
     count = max(METG_TASKS_MIN, int(METG_SECONDS * engine.slots / seconds_per_task))
@@ -202,6 +215,7 @@ ALL: dict[str, Callable[[Engine], Figures]] = {
     "chain": chain,
     "roundtrip": round_trip,
     "array": array,
+    "shared": shared,
     "metg": granularity,
     "graphs": graphs,
 }

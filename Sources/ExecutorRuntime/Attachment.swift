@@ -1,12 +1,14 @@
 internal import Glibc
 internal import Posix
 
-/// The bytes of an attachment, in their own memory, read directly from the socket.
+/// The bytes of an attachment, in their own memory: read directly from the socket, or mapped from a segment.
 ///
 /// Unchecked because it holds a pointer. One thread writes the bytes before the attachment is passed on;
 /// after that, only the attempt that received them uses them.
 @safe package final class Attachment: @unchecked Sendable {
     private let memory: UnsafeMutableRawBufferPointer
+    /// The owner of the memory, if it is not this object.
+    private let mapping: SegmentMapping?
     /// The size of the attachment if this process had no memory for it, otherwise 0. The bytes are then
     /// skipped, and tasks that need them fail.
     package let missing: Int
@@ -14,6 +16,7 @@ internal import Posix
     /// Allocates memory with an alignment for all numeric types and vector loads. Large attachments are not
     /// allocated on the heap, where they would leave holes among the allocations of tasks.
     package init(count: Int) {
+        mapping = nil
         var start: UnsafeMutableRawPointer?
         if count >= LargeMemory.bytesMin {
             unsafe start = LargeMemory.map(count)
@@ -29,7 +32,15 @@ internal import Posix
         }
     }
 
+    /// - Parameter mapping: nil if the segment of `count` bytes could not be mapped.
+    init(_ mapping: SegmentMapping?, count: Int) {
+        self.mapping = mapping
+        unsafe memory = mapping?.memory ?? UnsafeMutableRawBufferPointer(start: nil, count: 0)
+        missing = mapping == nil ? count : 0
+    }
+
     deinit {
+        guard mapping == nil else { return }
         if count >= LargeMemory.bytesMin {
             unsafe LargeMemory.unmap(memory)
         } else {

@@ -20,6 +20,8 @@ struct RecordInput: ~Copyable, Sendable {
     /// The attachment that is being received, and how many of its bytes have arrived.
     private var filling: Attachment?
     private var filled = 0
+    /// Segments that have arrived, and whose attachments are still in the buffer.
+    private var segments: [SegmentMapping?] = []
     /// The size of the attachments received since the heap was last trimmed.
     private var untrimmed = 0
 
@@ -34,7 +36,7 @@ struct RecordInput: ~Copyable, Sendable {
             return read
         }
         makeRoom()
-        let read = try socket.read(into: &buffer, at: end, waiting: waiting)
+        let read = try socket.read(into: &buffer, at: end, waiting: waiting, segments: &segments)
         if case .bytes(let count) = read { end += count }
         return read
     }
@@ -121,16 +123,26 @@ struct RecordInput: ~Copyable, Sendable {
         if let filling { return filling }
         guard has(8) else { return nil }
         var reader = unsafe ByteReader(buffer.span.bytes, at: start)
-        let count = try reader.uint64("attachment length")
+        let length = try reader.uint64("attachment length")
+        let count = length & ~Record.segmentFlag
         guard count <= Limits.payloadBytesMax else {
             throw WireError("attachment of \(count) bytes, at most \(Limits.payloadBytesMax)")
         }
         start += 8
+        if length & Record.segmentFlag != 0 { return try takeSegment(count: Int(count)) }
         let attachment = Attachment(count: Int(count))
         filling = attachment
         filled = 0
         untrimmed += Int(count)
         return attachment
+    }
+
+    private mutating func takeSegment(count: Int) throws(WireError) -> Attachment {
+        guard !segments.isEmpty, segments[0]?.count ?? count == count else {
+            throw WireError("an attachment of \(count) bytes came without a segment of that size")
+        }
+        filled = count
+        return Attachment(segments.removeFirst(), count: count)
     }
 
     private mutating func has(_ count: Int) -> Bool {

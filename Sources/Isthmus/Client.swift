@@ -191,6 +191,16 @@ public final class Client: Sendable {
         return RemoteTask(handle: handle)
     }
 
+    /// Sends a value to the cluster once. The result stands for it in the arguments of any number of calls,
+    /// and the value is freed when the result and these calls are gone.
+    ///
+    /// It is a Python task that returns the value, so it briefly needs a slot. Throws what `submit` throws.
+    nonisolated(nonsending) public func put<Value: Codable & Sendable>(
+        _ value: Value
+    ) async throws -> RemoteTask<Value> {
+        try await submit(.python("isthmus_bridge.calls:convert"), value)
+    }
+
     /// Calls a function once per element, many calls at a time, and returns the values in the order of the
     /// elements. With several sequences there is one call per row, until the shortest sequence ends.
     ///

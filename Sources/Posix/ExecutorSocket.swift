@@ -1,3 +1,4 @@
+internal import CPosix
 internal import Glibc
 package import TaskModel
 
@@ -16,14 +17,23 @@ package struct ExecutorSocket: Sendable {
         if getpgrp() != getpid() { _ = setpgid(0, 0) }
     }
 
-    /// Reads into `buffer[start...]`.
+    /// Reads into `buffer[start...]`. A segment that comes with the bytes is mapped and added to `segments`;
+    /// nil is added if the process has no memory or no descriptor left for it.
     package func read(
-        into buffer: inout [UInt8], at start: Int, waiting: Bool
+        into buffer: inout [UInt8], at start: Int, waiting: Bool, segments: inout [SegmentMapping?]
     ) throws(PosixError) -> Transferred {
+        var passed = Int32(CPOSIX_NO_DESCRIPTOR)
         let count = unsafe buffer.withUnsafeMutableBytes { bytes in
-            unsafe receive(UnsafeMutableRawBufferPointer(rebasing: bytes[start...]), waiting)
+            let rest = unsafe UnsafeMutableRawBufferPointer(rebasing: bytes[start...])
+            let flags = waiting ? 0 : Int32(MSG_DONTWAIT)
+            return unsafe cposix_receive_descriptor(rawValue, rest.baseAddress, rest.count, flags, &passed)
         }
-        return try transferred("recv", count)
+        if passed >= 0 {
+            segments.append(try? SegmentMapping(of: FileDescriptor(owning: passed)))
+        } else if passed == CPOSIX_DROPPED_DESCRIPTOR {
+            segments.append(nil)
+        }
+        return try transferred("recvmsg", count)
     }
 
     /// Reads into memory that the caller owns.

@@ -301,6 +301,13 @@ package enum Limits {
     /// made there, the other for values that were sent there; each half has room for one value of maximum
     /// size. Values that do not fit are sent with every task that needs them.
     package static let heldValuesBytesMax = 2 * payloadBytesMax
+    /// Parts of held values may move to shared memory from this size on. Mapping smaller ones saves little.
+    package static let segmentBytesMin = 256 << 10
+    /// A held value moves to shared memory when so many attempts have needed it. Filling a segment costs
+    /// about as much as sending its bytes to an executor three times.
+    package static let segmentUsesMin = 3
+    /// Segments take at most one in so many of a worker's descriptors. It needs the others for its executors.
+    package static let segmentDescriptorShare = 4
     /// Workers that the scheduler records as holders of one value, at about 60 bytes each. This is far more
     /// than will run dependent tasks at the same time.
     package static let holdersPerValueMax = 4_096

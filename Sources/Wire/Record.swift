@@ -42,6 +42,8 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
 /// A record in a frame: the position of its body, and which attachments of the message belong to it.
 package struct Record: Hashable, Sendable, BitwiseCopyable {
     package static let headerBytes = 8
+    /// Set in the length of an attachment on an executor's socket: a segment is passed instead of the bytes.
+    package static let segmentFlag: UInt64 = 1 << 63
     /// Flag of `stop`: the attempts exceeded their time limit; they were not cancelled.
     package static let stopIsTimeout: UInt8 = 1
     /// Flag of `blocked`: the attempts continue.

@@ -13,7 +13,9 @@ struct ExecutorOutput: ~Copyable {
     private enum Piece {
         case bytes([UInt8])
         case part(ReceivedFrame, Int)
-        case shared(MessagePart)
+        case held(HeldValue.Part)
+        /// A whole attachment: its length, with which the segment is passed.
+        case segment(Segment)
     }
 
     /// Copying attachments up to this size is cheaper than writing them separately.
@@ -41,23 +43,18 @@ struct ExecutorOutput: ~Copyable {
 
     /// Appends a part of a held value as an attachment.
     mutating func attach(_ part: HeldValue.Part) {
-        tail.uint64(UInt64(part.byteCount))
-        switch part {
-        case .made(let bytes):
-            if bytes.count <= Self.copiedBytesMax {
-                tail.raw(bytes)
-            } else {
-                seal()
-                pieces.append(.bytes(bytes))
-            }
-        case .sent(let part):
-            if part.message.count <= Self.copiedBytesMax {
-                part.message.withBytes { tail.raw($0) }
-            } else {
-                seal()
-                pieces.append(.shared(part))
-            }
+        if case .segment(let segment) = part {
+            seal()
+            pieces.append(.segment(segment))
+            return
         }
+        tail.uint64(UInt64(part.byteCount))
+        if part.byteCount <= Self.copiedBytesMax {
+            part.withBytes { tail.raw($0) }
+            return
+        }
+        seal()
+        pieces.append(.held(part))
     }
 
     /// Turns the tail into a piece, so that a piece of another kind can follow.
@@ -85,8 +82,16 @@ struct ExecutorOutput: ~Copyable {
                     try write(bytes, into: socket)
                 }
                 guard complete else { return false }
-            case .shared(let part):
-                let complete = try part.message.withBytes { (bytes) throws(PosixError) in
+            case .segment(let segment):
+                let length = UInt64(segment.mapping.count) | Record.segmentFlag
+                guard let sent = try? segment.send(with: length, into: socket) else {
+                    // The system limits how many descriptors of a user are in sockets at once.
+                    pieces.replaceSubrange(done...done, with: Self.copy(of: segment))
+                    continue
+                }
+                if sent == .wouldBlock { return false }
+            case .held(let part):
+                let complete = try part.withBytes { (bytes) throws(PosixError) in
                     try write(bytes, into: socket)
                 }
                 guard complete else { return false }
@@ -99,6 +104,13 @@ struct ExecutorOutput: ~Copyable {
         tail.removeAll()
         written = 0
         return true
+    }
+
+    /// The bytes of a segment as an ordinary attachment.
+    private static func copy(of segment: Segment) -> [Piece] {
+        var length = ByteWriter(capacity: 8)
+        length.uint64(UInt64(segment.mapping.count))
+        return [.bytes(length.take()), .held(.segment(segment))]
     }
 
     private mutating func flushTail(into socket: borrowing FileDescriptor) throws(PosixError) -> Bool {

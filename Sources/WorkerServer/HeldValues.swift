@@ -1,6 +1,9 @@
 // Values that the worker keeps, so that they need not be sent again: those that were made here, and those
 // that the scheduler sent. The scheduler relies on them, so they are dropped only on its request.
+//
+// A large value that many attempts need moves to shared memory, where executors map it instead of reading it.
 
+import Posix
 import SessionTransport
 import TaskModel
 import Wire
@@ -13,12 +16,32 @@ struct HeldValue {
         case made([UInt8])
         /// A part of a frame that the scheduler sent.
         case sent(MessagePart)
+        /// Moved to shared memory.
+        case segment(Segment)
 
         var byteCount: Int {
             switch self {
             case .made(let bytes): bytes.count
             case .sent(let part): part.message.count
+            case .segment(let segment): segment.mapping.count
             }
+        }
+
+        func withBytes<Result, Failure>(_ body: (RawSpan) throws(Failure) -> Result) throws(Failure) -> Result
+        {
+            switch self {
+            case .made(let bytes): return try unsafe body(bytes.span.bytes)
+            case .sent(let part): return try part.message.withBytes(body)
+            case .segment(let segment): return try segment.mapping.withBytes(body)
+            }
+        }
+
+        /// The same bytes in shared memory. If the system refuses, they are sent to each executor as before.
+        fileprivate func shared() -> Part {
+            guard byteCount >= Limits.segmentBytesMin,
+                let segment = try? withBytes({ (bytes) throws(PosixError) in try Segment(copying: bytes) })
+            else { return self }
+            return .segment(segment)
         }
     }
 
@@ -26,9 +49,10 @@ struct HeldValue {
     let buffers: Int
     /// Nil if the first attachment is the main part.
     let inline: [UInt8]?
-    let attachments: [Part]
+    private(set) var attachments: [Part]
     let isMade: Bool
     let byteCount: Int
+    private var uses = 0
 
     init(codec: Codec, buffers: Int, inline: [UInt8]?, attachments: [Part], isMade: Bool) {
         self.codec = codec
@@ -37,6 +61,12 @@ struct HeldValue {
         self.attachments = attachments
         self.isMade = isMade
         byteCount = attachments.reduce(inline?.count ?? 0) { $0 + $1.byteCount }
+    }
+
+    fileprivate mutating func use() -> HeldValue {
+        uses += 1
+        if uses == Limits.segmentUsesMin { attachments = attachments.map { $0.shared() } }
+        return self
     }
 }
 
@@ -47,7 +77,8 @@ struct HeldValues: ~Copyable {
     private(set) var madeBytes = 0
     private(set) var sentBytes = 0
 
-    subscript(task: TaskID) -> HeldValue? { sessions[task.session]?[task.sequence] }
+    /// The value of a task, for an attempt that needs it.
+    mutating func use(_ task: TaskID) -> HeldValue? { sessions[task.session]?[task.sequence]?.use() }
 
     /// Values that were sent here but did not fit into memory, with their sizes.
     private(set) var misses: [TaskID: Int] = [:]
@@ -177,7 +208,7 @@ extension WorkerLoop {
                 guard payload.form == .reference else { continue }
                 var inline = ByteReader(bytes, at: payload.inlineStart)
                 let reference = try ObjectReference(decoding: &inline)
-                guard reference.owner == connector?.session, let value = heldValues[reference.task],
+                guard reference.owner == connector?.session, let value = heldValues.use(reference.task),
                     reference.size == UInt64(value.byteCount), value.codec == payload.codec
                 else { return nil }
                 values.append(value)

@@ -34,6 +34,14 @@ import Testing
         #expect(try await tasks[3].value.count == count)
     }
 
+    @Test func `A value that was put stands for itself in many calls`() async throws {
+        let client = try await SharedCluster.client
+        let data = Data((0..<Self.large).map { UInt8($0 % 251) })
+        let shared = try await client.put(data)
+        for _ in 0..<6 { #expect(try await client.submit(Self.bytes, shared, as: Data.self).value == data) }
+        #expect(try await shared.value == data)
+    }
+
     @Test func `Large values arrive in every way of requesting them`() async throws {
         let client = try await SharedCluster.client
         // Several callers request the value before the task has ended.

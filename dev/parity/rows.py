@@ -73,6 +73,7 @@ ROWS: dict[str, list[Row]] = {
     ],
     "Submitting": [
         Row("one call", "Client.submit", "Client.submit; Client.submit(keywords)"),
+        Row("a value for many calls", "Client.put", "Client.put"),
         Row(
             "without blocking",
             "Client.submit_async; TaskView.submit_async",

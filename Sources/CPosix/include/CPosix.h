@@ -5,6 +5,7 @@
 #include <sys/types.h>
 #include <sys/uio.h>
 
+#include "CPosixSegment.h"
 #include "CPosixSpawn.h"
 
 // Calls that Swift cannot make itself: variadic ones, macros, and those that glibc hides by a feature test.

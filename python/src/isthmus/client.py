@@ -17,6 +17,8 @@ from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
 
 import cloudpickle
 
+from isthmus_bridge.calls import convert
+
 from . import _import_guard
 from . import _limits as limits
 from ._current import enter, leave
@@ -28,7 +30,7 @@ from ._submitter import Submitter
 from ._transport.addresses import channel_to, check_address
 from ._transport.keys import read_keys
 from ._view import View
-from .future import html_table
+from .future import Future, html_table
 from .options import TaskOptions
 
 if TYPE_CHECKING:
@@ -185,6 +187,15 @@ class Client(View, Executor):  # type: ignore[misc]
         fallback: False if the task must not run elsewhere when its `backend` is unavailable.
         """
         return TaskView(self, TaskOptions().changed({**options}))
+
+    def put(self, value: T, /) -> Future[T]:
+        """Send a value to the cluster once. The future stands for it in the arguments of any number of calls.
+
+        The value is freed when the future and these calls are gone. It is a task that returns the value, so
+        it briefly needs a slot. Blocks and fails like `submit`.
+        """
+        future: Future[T] = self.submit(convert, value)
+        return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Accept no more tasks, and end the session (and an embedded cluster) when all tasks have ended.

@@ -1,0 +1,20 @@
+#pragma once
+
+#include <stddef.h>
+#include <sys/types.h>
+
+/// A sealed file in memory with these bytes, closed on exec; -1 and errno otherwise. Fails with EMFILE if the
+/// process uses more than one in `descriptor_share` of the descriptors that it may have.
+int cposix_segment_create(const void *bytes, size_t count, int descriptor_share);
+
+/// Maps a file with copy on write; NULL and errno otherwise.
+void *cposix_segment_map(int descriptor, size_t count);
+
+/// Like send(2), and passes a descriptor with the first byte. Never raises SIGPIPE.
+ssize_t cposix_send_descriptor(int socket, const void *bytes, size_t count, int descriptor);
+
+enum { CPOSIX_NO_DESCRIPTOR = -1, CPOSIX_DROPPED_DESCRIPTOR = -2 };
+
+/// Like recv(2). Writes the descriptor that came with the bytes, or one of the constants above. The system
+/// ends a read after bytes with a descriptor, so there is at most one.
+ssize_t cposix_receive_descriptor(int socket, void *bytes, size_t count, int flags, int *descriptor);

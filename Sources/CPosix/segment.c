@@ -1,0 +1,76 @@
+#define _GNU_SOURCE
+#include "include/CPosixSegment.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+static rlim_t limit_of(int resource) {
+    struct rlimit limit;
+    return getrlimit(resource, &limit) == 0 ? limit.rlim_cur : 0;
+}
+
+static int close_and_fail(int descriptor, int error) {
+    close(descriptor);
+    errno = error;
+    return -1;
+}
+
+int cposix_segment_create(const void *bytes, size_t count, int descriptor_share) {
+    int file = memfd_create("isthmus-value", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    if (file < 0) return -1;
+    // A new descriptor has the lowest free number.
+    if ((rlim_t)file >= limit_of(RLIMIT_NOFILE) / descriptor_share) return close_and_fail(file, EMFILE);
+    // Writing beyond this limit would end the process with SIGXFSZ.
+    if (count > limit_of(RLIMIT_FSIZE)) return close_and_fail(file, EFBIG);
+    for (size_t done = 0; done < count;) {
+        ssize_t written = write(file, (const char *)bytes + done, count - done);
+        if (written < 0 && errno != EINTR) return close_and_fail(file, errno);
+        if (written > 0) done += (size_t)written;
+    }
+    int seals = F_SEAL_WRITE | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL;
+    return fcntl(file, F_ADD_SEALS, seals) < 0 ? close_and_fail(file, errno) : file;
+}
+
+void *cposix_segment_map(int descriptor, size_t count) {
+    void *start = mmap(NULL, count, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_NORESERVE, descriptor, 0);
+    return start == MAP_FAILED ? NULL : start;
+}
+
+union control {
+    struct cmsghdr header;
+    char space[CMSG_SPACE(sizeof(int))];
+};
+
+static struct msghdr message_of(struct iovec *bytes, union control *control) {
+    memset(control, 0, sizeof *control);
+    return (struct msghdr){
+        .msg_iov = bytes, .msg_iovlen = 1, .msg_control = control, .msg_controllen = CMSG_LEN(sizeof(int))};
+}
+
+ssize_t cposix_send_descriptor(int socket, const void *bytes, size_t count, int descriptor) {
+    struct iovec vector = {.iov_base = (void *)bytes, .iov_len = count};
+    union control control;
+    struct msghdr message = message_of(&vector, &control);
+    control.header.cmsg_len = CMSG_LEN(sizeof descriptor);
+    control.header.cmsg_level = SOL_SOCKET;
+    control.header.cmsg_type = SCM_RIGHTS;
+    memcpy(CMSG_DATA(&control.header), &descriptor, sizeof descriptor);
+    return sendmsg(socket, &message, MSG_NOSIGNAL);
+}
+
+ssize_t cposix_receive_descriptor(int socket, void *bytes, size_t count, int flags, int *descriptor) {
+    struct iovec vector = {.iov_base = bytes, .iov_len = count};
+    union control control;
+    struct msghdr message = message_of(&vector, &control);
+    ssize_t received = recvmsg(socket, &message, flags | MSG_CMSG_CLOEXEC);
+    *descriptor = message.msg_flags & MSG_CTRUNC ? CPOSIX_DROPPED_DESCRIPTOR : CPOSIX_NO_DESCRIPTOR;
+    if (control.header.cmsg_level == SOL_SOCKET && control.header.cmsg_type == SCM_RIGHTS) {
+        memcpy(descriptor, CMSG_DATA(&control.header), sizeof *descriptor);
+    }
+    return received;
+}
