@@ -54,6 +54,8 @@ RECONNECT_SECONDS = (0.2, 5.0)
 """The first and the longest pause between two attempts to reach an unavailable engine."""
 BEGUN_SECONDS = 0.1
 """After this time, the backend asks whether an unfinished group has started."""
+SHORT_CALLS_BEGUN_SECONDS = 1.0
+"""The same for a group of several calls. It should have ended by then, which saves the question."""
 LATE_SECONDS = 1.0
 """The delay before a call is ended by force if its worker did not enforce its time limit and grace period."""
 REST_SECONDS = 1.0
@@ -96,6 +98,11 @@ class Group:
         self.told: set[int] = set()
         """The indexes of calls that have ended before the group."""
 
+    @property
+    def begun_seconds(self) -> float:
+        """After this time, the backend has to know whether the group has started."""
+        return BEGUN_SECONDS if len(self.calls) == 1 else SHORT_CALLS_BEGUN_SECONDS
+
     def to_stop(self) -> tuple[list[int], list[int]]:
         """The indexes of the calls that must not start, and of those that must stop even if they run."""
         stopped = list(self.stopped.items())
@@ -124,6 +131,9 @@ class GroupingBackend(Backend):
 
     Use 1 if waiting calls cannot be cancelled.
     """
+
+    group_seconds = GROUP_SECONDS
+    """The amount of work in a group. More suits an engine whose tasks are expensive."""
 
     keeps_values = False
     """Whether the engine keeps the reply of a group while `Group.handle` exists.
@@ -214,8 +224,8 @@ class GroupingBackend(Backend):
 
     def doubtful(self) -> list[Group]:
         """The groups for which `begun` should be called if they are running."""
-        since = time.monotonic() - BEGUN_SECONDS
-        return [group for group in list(self._groups.values()) if not group.has_begun and group.since < since]
+        now, groups = time.monotonic(), list(self._groups.values())
+        return [group for group in groups if not group.has_begun and now - group.since > group.begun_seconds]
 
     def _say(self, event: _Event) -> None:
         self._mail.append(event)
@@ -291,6 +301,8 @@ class GroupingBackend(Backend):
             if size == 1:
                 self._go([call])
                 continue
+            # Equal groups, because a small rest would cost the engine as much as a full group.
+            size = min(math.ceil(len(calls) / max(1, round(len(calls) / size))), share)
             kind = (call.id.session, len(call.setups), call.options)
             together = waiting.setdefault(kind, [])
             together.append(call)
@@ -309,7 +321,7 @@ class GroupingBackend(Backend):
         if call.id.attempt > 1 or references.found(call.arguments[1]):
             return 1
         seconds = self._seconds.get(_key(call), AHEAD_SECONDS)
-        self._recent = max(1, min(GROUP_CALLS_MAX, int(GROUP_SECONDS / seconds)))
+        self._recent = max(1, min(GROUP_CALLS_MAX, int(self.group_seconds / seconds)))
         self._recent_seconds = self._recent * seconds
         return self._recent
 

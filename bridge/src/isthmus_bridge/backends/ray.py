@@ -135,6 +135,8 @@ class RayBackend(GroupingBackend):
     """
 
     keeps_values = True
+    # A task that passes Ray's client server costs several times as much as one of a driver.
+    group_seconds = 0.2
 
     def __init__(self, address: str | None, slots: int = 0, **how: Any) -> None:
         super().__init__(f"Ray at {address}" if address else "Ray")
@@ -274,8 +276,9 @@ class RayBackend(GroupingBackend):
         # Ray's workers cannot unpickle classes of this package before they run the group.
         origins = {text: tuple(origin) for text, origin in group.references.items()}
         group.handle = self._run.remote(
-            self._package, (signal.SIGINT,), BEGUN_SECONDS, group.name, data, origins, group.replies, *buffers
-        )
+            self._package, (signal.SIGINT,), group.begun_seconds,
+            group.name, data, origins, group.replies, *buffers,
+        )  # fmt: skip
         group.handle.future().add_done_callback(partial(self._done, group.name))
 
     def _done(self, name: str, future: Future[Any]) -> None:
