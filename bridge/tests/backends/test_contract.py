@@ -94,6 +94,17 @@ def test_large_values(client: TaskView) -> None:
     assert (client.submit(np.arange, size // 8).result(SECONDS) == data).all()
 
 
+def test_a_task_may_write_to_its_arguments(client: TaskView) -> None:
+    import numpy as np
+
+    def increment(array: Any) -> float:
+        array += 1
+        return float(array[-1])
+
+    for array in (np.zeros(20_000), np.zeros(1 << 20), client.submit(np.zeros, 1 << 20)):
+        assert [client.submit(increment, array).result(SECONDS) for _ in range(3)] == [1, 1, 1]
+
+
 def test_a_graph(client: TaskView) -> None:
     first = client.submit(lambda x: [x] * 3_000, 7)
     second = client.submit(sum, first)

@@ -7,9 +7,12 @@ import signal
 import time
 from typing import TYPE_CHECKING
 
+import pytest
 from backend_engines import SECONDS
 from cluster_kit import eventually
 from test_contract import hold, started
+
+import isthmus
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -88,3 +91,29 @@ def test_tasks_wait_for_a_paused_scheduler(client: TaskView, cluster: Cluster) -
     futures = [client.submit(abs, -number) for number in range(10)]
     process.send_signal(signal.SIGCONT)
     assert [future.result(SECONDS) for future in futures] == list(range(10))
+
+
+def test_a_timeout_ends_a_task_that_holds_the_gil(client: TaskView, engine: Engine, tmp_path: Path) -> None:
+    def block(path: Path) -> None:
+        path.write_text(str(os.getpid()))
+        sum(range(10**13))
+
+    if not engine.stops_running:
+        return
+    with pytest.raises(isthmus.TaskTimeout):
+        client.options(timeout=2, grace=0.5).submit(block, tmp_path / "pid").result(SECONDS)
+    if engine.name == "dask":
+        # The thread was only abandoned.
+        os.kill(int((tmp_path / "pid").read_text()), signal.SIGKILL)
+    assert client.submit(abs, -1).result(SECONDS) == 1
+
+
+@pytest.mark.parametrize("engine", ["dask"], indirect=True)
+def test_a_paused_engine_leaves_and_returns(client: TaskView, engine: Engine, cluster: Cluster) -> None:
+    engine.kill(engine.head, signal.SIGSTOP)
+    try:
+        future = client.submit(abs, -1)
+        eventually(lambda: not cluster.nodes(), "the silence is noticed", SECONDS)
+    finally:
+        engine.kill(engine.head, signal.SIGCONT)
+    assert future.result(SECONDS) == 1

@@ -29,11 +29,17 @@ from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.grouping import BEGUN_SECONDS, Group, GroupingBackend
 
 if TYPE_CHECKING:
+    from concurrent.futures import Future
+
     from isthmus_bridge.backends.loading import Address
 
 __all__ = ["DaskBackend", "make"]
 
 CONNECT_SECONDS = 5.0
+SILENCE_SECONDS = 20.0
+"""A scheduler that does not answer for this long counts as lost. A large graph can block it for seconds."""
+LOOK_SECONDS = 2.0
+"""The longest time between two questions to the scheduler."""
 SCATTER_BYTES_MIN = 1 << 20
 """Larger arguments are sent to a worker and do not use the scheduler's memory."""
 CLUSTER_DEFAULTS = {
@@ -178,6 +184,7 @@ class DaskBackend(GroupingBackend):
         self._cluster: Any = None
         self._threads = 0
         self._looked = 0.0
+        self._looking: Future[None] | None = None
         self._stopping: dict[str, Group] = {}
         self._done: collections.deque[tuple[str, Any]] = collections.deque()
         self._has_done = threading.Event()
@@ -244,15 +251,25 @@ class DaskBackend(GroupingBackend):
         if self._stopping and client is not None:
             groups, self._stopping = self._stopping, {}
             self._call(self._stop_there(client, groups))
-        now = time.monotonic()
-        if now >= self._looked + BEGUN_SECONDS and self.doubtful():
+        if not self._health.is_ready or client is None:
+            self._looking = None
+            return
+        now, names = time.monotonic(), [group.name for group in self.doubtful()]
+        is_due = now >= self._looked + (BEGUN_SECONDS if names else LOOK_SECONDS)
+        if is_due and (self._looking is None or self._looking.done()):
             self._looked = now
-            self._call(self._look(client, [group.name for group in self.doubtful()]))
+            self._looking = self._call(self._look(client, names))
 
     async def _look(self, client: Any, names: list[str]) -> None:
-        with contextlib.suppress(OSError):
-            for name in await client.scheduler.isthmus_claimed(names=names):
+        """Ask which of these groups have started. The answer also shows that the scheduler is alive."""
+        try:
+            for name in await asyncio.wait_for(
+                client.scheduler.isthmus_claimed(names=names), SILENCE_SECONDS
+            ):
                 self.begun(name)
+        except (asyncio.TimeoutError, OSError):
+            if client is self._client:
+                self.disconnected("its scheduler does not answer")
 
     def send(self, group: Group) -> None:
         data, buffers = group.task
@@ -369,9 +386,9 @@ class DaskBackend(GroupingBackend):
         words = f"Dask could not run it: {type(error).__name__}: {error}"
         self.failed(name, base.WORKER_LOST, words, may_have_run=True)
 
-    def _call(self, work: Any) -> None:
+    def _call(self, work: Any) -> Future[None]:
         """Run a coroutine in the client's event loop."""
-        asyncio.run_coroutine_threadsafe(work, self._client.loop.asyncio_loop)
+        return asyncio.run_coroutine_threadsafe(work, self._client.loop.asyncio_loop)
 
     def stop(self, group: Group) -> None:
         # Every worker has to be asked, so `watch` asks about all groups at once.
@@ -387,13 +404,18 @@ class DaskBackend(GroupingBackend):
             for name, waiting, running in orders:
                 if name in found:
                     continue
-                # It is not running. Calls that have not started will be left out.
+                # It has not started. If it still does, these calls are left out.
                 self.left_out(name, [*waiting, *running])
                 group = groups[name]
                 if len(group.stopped) == len(group.calls) and group.handle is not None:
                     unwanted.append(group.handle)
             if unwanted:
                 await client._cancel(unwanted)
+
+    def kill(self, group: Group) -> None:
+        # Dask cannot end a thread, but nobody has to wait for it.
+        if group.is_late or len(group.to_stop()[1]) == len(group.calls):
+            self.failed(group.name, base.CLIENT_REQUEST, "it was abandoned", may_have_run=True)
 
     def _disconnect(self) -> None:
         client, self._client = self._client, None

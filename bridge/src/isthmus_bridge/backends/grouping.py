@@ -448,7 +448,7 @@ class GroupingBackend(Backend):
             self._ready.append(Outcome(name, base.CANCELLED, base.CLIENT_REQUEST))
             return
         if group.is_late:
-            words = "It exceeded its time limit and did not stop, so its process was killed."
+            words = "It exceeded its time limit and did not stop, so it was killed or abandoned."
             self._ready.append(Outcome(name, base.TIMED_OUT, base.EXECUTION_TIMEOUT, words))
             return
         self._ready.append(

@@ -104,7 +104,10 @@ def run_group(package, signals, begun_seconds, name, data, origins, replies, *bu
     begun = ("isthmus-begun:" + name).encode()
     timer = threading.Timer(begun_seconds, internal_kv._internal_kv_put, (begun, b""))
     timer.daemon = True
-    timer.start()
+    if begun_seconds:
+        timer.start()
+    else:
+        timer.run()
     try:
         given = provided(package, origins) if origins else None
         reply = run(*package, name, (data, list(buffers)), signals, ask, given=given, replies=replies)
@@ -113,6 +116,8 @@ def run_group(package, signals, begun_seconds, name, data, origins, replies, *bu
         remote = importlib.import_module("isthmus_bridge.backends.remote")
         reply = remote.failure(getattr(error, "cause", error))
     finally:
+        if timer.finished.is_set():
+            internal_kv._internal_kv_del(begun)
         timer.cancel()
     # Return bytes: Ray's client server reads the reply, and could not serialise the buffers of its store
     # again.
@@ -275,10 +280,11 @@ class RayBackend(GroupingBackend):
         data, buffers = group.task
         # Ray's workers cannot unpickle classes of this package before they run the group.
         origins = {text: tuple(origin) for text, origin in group.references.items()}
+        # A call that holds the GIL would keep a later report, and with it its time limit, from happening.
+        begun_seconds = group.begun_seconds if group.options.timeout is None else 0
         group.handle = self._run.remote(
-            self._package, (signal.SIGINT,), group.begun_seconds,
-            group.name, data, origins, group.replies, *buffers,
-        )  # fmt: skip
+            self._package, (signal.SIGINT,), begun_seconds, group.name, data, origins, group.replies, *buffers
+        )
         group.handle.future().add_done_callback(partial(self._done, group.name))
 
     def _done(self, name: str, future: Future[Any]) -> None:

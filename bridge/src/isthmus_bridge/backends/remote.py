@@ -8,6 +8,7 @@ raising an exception in them, and abandons the thread if a call does not stop.
 from __future__ import annotations
 
 import asyncio
+import collections
 import contextvars
 import ctypes
 import pickle
@@ -117,10 +118,20 @@ def _shared_payload(payload: calls.Payload) -> tuple[int, Any, tuple[Any, ...]]:
     return codec, _shared(data), tuple(map(_shared, buffers))
 
 
+def _writable(payload: calls.Payload) -> calls.Payload:
+    """Copy the buffers that the engine shares between tasks, because a call may write to its arguments."""
+    codec, data, buffers = payload
+    if not buffers:
+        return payload
+    return codec, data, [bytearray(one) if memoryview(one).readonly else one for one in buffers]
+
+
 _orders: dict[str, Order] = {}
 """Orders for groups that may still arrive here, the newest last."""
 _ORDERS_MAX = 10_000
 _runs: dict[str, _Run] = {}
+_ended: collections.deque[str] = collections.deque(maxlen=_ORDERS_MAX)
+"""The last groups that ran here. An order may arrive before the backend has their replies."""
 
 
 def run(
@@ -155,6 +166,7 @@ def run(
         else:
             here.run_beside(is_alone=is_alone)
     finally:
+        _ended.append(name)
         del _runs[name]
     return _pack([result and _shared_result(result) for result in here.results])
 
@@ -171,10 +183,12 @@ def run_bytes(data: bytes, signals: Sequence[int] = (), ask: Callable[[str], Ord
 
 
 def order(name: str, waiting: Sequence[int], running: Sequence[int]) -> bool:
-    """Stop calls of a group that runs in a thread here, or may still arrive. Returns whether it runs here."""
+    """Stop calls of a group that runs in a thread here, or may still arrive. Returns whether it started."""
     told = Order(frozenset(waiting), frozenset(running))
     here = _runs.get(name)
     if here is None:
+        if name in _ended:
+            return True
         while len(_orders) >= _ORDERS_MAX:
             del _orders[next(iter(_orders))]
         before = _orders.pop(name, Order())
@@ -317,13 +331,14 @@ class _Run:
                 parts = results.failure_parts(refusal)
                 return Result(base.LOST, base.INITIALIZER_FAILED, words, parts + capture.end())
             function = None if work.function is None else self.functions[work.function]
-            call, args, kwargs = session.load(function, work.arguments, work.values)
+            values = tuple(map(_writable, work.values))
+            call, args, kwargs = session.load(function, _writable(work.arguments), values)
             began = time.perf_counter()
             value = call(*args, **kwargs)
             if isinstance(value, CoroutineType):
                 value = asyncio.run(value)
             ran = time.perf_counter() - began
-            del args, kwargs
+            del args, kwargs, values
             parts = results.value_parts(value, work.codec, call)
             return Result(base.VALUE, base.NO_REASON, "", parts + capture.end(), ran)
         except BaseException as error:
