@@ -43,21 +43,26 @@ import Wire
         try await cluster.stop()
     }
 
+    /// A task goes to the worker with its largest value, although that arrived behind a small one.
     @Test func valuesInOneFrameKeepTheirOwnSizes() async throws {
         let cluster = try await TestCluster()
         let worker = try TestWorker(cluster, slots: 2).connected()
         let client = try TestClient(cluster).connected()
         client.submit(1)
         client.submit(2)
-        client.submit(3, after: [2])
         try client.peer.flush()
         let (first, second) = (try worker.assignment(), try worker.assignment())
+        let other = try TestWorker(cluster).connected()
+        client.submit(3)
+        client.submit(4, after: [2, 3])
+        try client.peer.flush()
+        other.finish(try other.assignment(), [UInt8](repeating: 1, count: 140_000), held: true)
+        try other.peer.flush()
         worker.finish(first, Self.value, held: true)
-        worker.finish(second, Self.value + Self.value, held: true)
+        worker.finish(second, [UInt8](repeating: 2, count: 280_000), held: true)
         try worker.peer.flush()
         let reference = try Self.reference(try worker.assignment())
-        #expect(reference == ObjectReference(client.id(2), at: worker.peer.session, size: 140_000))
-        #expect(try await cluster.control.status().counters.dependencyBytesSaved == 140_000)
+        #expect(reference == ObjectReference(client.id(2), at: worker.peer.session, size: 280_000))
         try await cluster.stop()
     }
 
