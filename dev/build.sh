@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if [ ! -d .build ]; then
-    echo "First build: compiling the dependencies takes about ten minutes on two cores."
+    echo "First build: with the dependencies, it takes 15 to 35 minutes on two cores."
 fi
 swift build -c release --build-tests ${ISTHMUS_BUILD_FLAGS:-}
 .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --force-reinstall ./python
