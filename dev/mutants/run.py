@@ -90,7 +90,7 @@ class Programs:
 
     def test(self, mutant: str) -> Found | None:
         """Run the unit tests of the changed modules."""
-        command = [str(self.tests), "--testing-library", "swift-testing"]
+        command = [str(self.tests), "--testing-library", "swift-testing", "--no-parallel"]
         if mutant:
             modules = set(
                 re.findall(r"^\+\+\+ b/Sources/(\w+)", self.patches[mutant].read_text(), re.MULTILINE)
