@@ -61,7 +61,9 @@ import Wire
         worker.finish(first, Self.value, held: true)
         worker.finish(second, [UInt8](repeating: 2, count: 280_000), held: true)
         try worker.peer.flush()
-        let reference = try Self.reference(try worker.assignment())
+        let last = try worker.assignment()
+        #expect(last.head.attempt.number == 1, "it went to the other worker first")
+        let reference = try Self.reference(last)
         #expect(reference == ObjectReference(client.id(2), at: worker.peer.session, size: 280_000))
         try await cluster.stop()
     }
