@@ -87,6 +87,7 @@ package struct Scheduler: ~Copyable {
     var scratch = Scratch()
 
     let settings: SchedulerSettings
+    private let inPlace = InPlace()
 
     package init(_ settings: SchedulerSettings = SchedulerSettings()) {
         self.settings = settings

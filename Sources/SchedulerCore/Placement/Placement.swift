@@ -31,6 +31,8 @@ struct WorkerLoad: BitwiseCopyable {
 typealias GroupRow = Row<Placement.WorkerGroup>
 
 struct Placement: ~Copyable {
+    private let inPlace = InPlace()
+
     struct Member: BitwiseCopyable {
         var group = GroupRow.none
         var load = WorkerLoad(slots: 0, held: 0, weight: 0, excess: 0)
