@@ -10,6 +10,7 @@ struct Blames {
     private struct Blame: BitwiseCopyable {
         let worker: WorkerHandle
         let task: TaskHandle
+        var isCleared = false
     }
 
     private var blames: [Blame] = []
@@ -26,16 +27,19 @@ struct Blames {
         }
     }
 
-    /// The tasks that were blamed for the death of this worker. O(number of stored blames).
-    func tasks(blamedFor worker: WorkerHandle) -> [TaskHandle] {
-        blames.filter { $0.worker == worker }.map(\.task)
+    /// Returns the tasks that were blamed for the death of this worker, but only once, however often the
+    /// worker joins. O(number of stored blames).
+    mutating func clear(_ worker: WorkerHandle) -> [TaskHandle] {
+        let found = blames.indices.filter { blames[$0].worker == worker && !blames[$0].isCleared }
+        for index in found { blames[index].isCleared = true }
+        return found.map { blames[$0].task }
     }
 }
 
 extension Scheduler {
     /// Clears the blame of all tasks for the loss of this worker, which turned out to be alive.
     mutating func acquit(_ worker: WorkerHandle) {
-        for task in blames.tasks(blamedFor: worker) where isLive(task) {
+        for task in blames.clear(worker) where isLive(task) {
             tasks[task.row].losses.acquit()
         }
     }
