@@ -117,6 +117,9 @@ extension TaskOptions.Resources {
 extension TaskOptions.Placement {
     fileprivate var problem: String? {
         if backend == "" { return "backend is the name of one, as \"ray\", or \"native\"; not \"\"" }
+        if let bytes = backendOptions?.utf8.count, bytes > Limits.fieldValueBytesMax {
+            return "backendOptions has at most \(Limits.fieldValueBytesMax) bytes, not \(bytes)"
+        }
         return Self.problem("affinity", affinity) ?? Self.problem("antiAffinity", antiAffinity)
     }
 

@@ -194,11 +194,14 @@ extension TaskOptions {
         public var kind: Kind?
         /// Whether the task may run elsewhere if its `backend` is unavailable. If not, it ends as `refused`.
         public var fallback: Bool
+        /// Options of the engine that `backend` names, as a JSON object: `{"queue": "slow"}` for Celery, or
+        /// `{"runtime_env": {…}}` for Ray. Such a task never runs elsewhere. See docs/backends.md.
+        public var backendOptions: String?
 
         /// Makes a placement. Parameters that are omitted place no restriction.
         public init(
             affinity: [String: String] = [:], antiAffinity: [String: String] = [:], spread: Bool = false,
-            backend: String? = nil, kind: Kind? = nil, fallback: Bool = true
+            backend: String? = nil, kind: Kind? = nil, fallback: Bool = true, backendOptions: String? = nil
         ) {
             self.affinity = affinity
             self.antiAffinity = antiAffinity
@@ -206,6 +209,7 @@ extension TaskOptions {
             self.backend = backend
             self.kind = kind
             self.fallback = fallback
+            self.backendOptions = backendOptions
         }
 
         /// What kind of work a function does.
@@ -225,6 +229,9 @@ extension TaskOptions {
             if spread { fields.append(Field("spread", .flag(true), matters: true)) }
             if let backend { fields.append(Field("backend", .string(backend), matters: true)) }
             if let kind { fields.append(Field("kind", .string(kind.rawValue), matters: true)) }
+            if let backendOptions {
+                fields.append(Field("backend_options", .string(backendOptions), matters: true))
+            }
             if !fallback { fields.append(Field("fallback", .flag(false), matters: true)) }
             return fields
         }

@@ -61,17 +61,20 @@ package struct AttemptReport: Sendable, BitwiseCopyable {
 
         static let retryable = Notes(rawValue: 1 << 0)
         static let held = Notes(rawValue: 1 << 1)
+        static let largeArguments = Notes(rawValue: 1 << 2)
     }
 
     /// False for an exception that the task's `retry_on` does not include.
     package var isRetryable: Bool { notes.contains(.retryable) }
     /// Whether the worker keeps the value until it is told to drop it.
     package var isHeld: Bool { notes.contains(.held) }
+    /// Whether the arguments had at least `Limits.transferBytesMin`.
+    var hasLargeArguments: Bool { notes.contains(.largeArguments) }
 
     package init(
         task: TaskHandle, attempt: UInt32, worker: WorkerHandle, status: OutcomeStatus, reason: OutcomeReason,
         codec: Codec, isRetryable: Bool = true, ranMicroseconds: UInt32, valueBytes: UInt32 = 0,
-        isHeld: Bool = false
+        isHeld: Bool = false, argumentBytes: Int = 0
     ) {
         self.task = task
         self.attempt = attempt
@@ -81,6 +84,7 @@ package struct AttemptReport: Sendable, BitwiseCopyable {
         self.codec = codec
         notes = isRetryable ? .retryable : []
         if isHeld { notes.insert(.held) }
+        if argumentBytes >= Limits.transferBytesMin { notes.insert(.largeArguments) }
         self.ranMicroseconds = ranMicroseconds
         self.valueBytes = valueBytes
     }

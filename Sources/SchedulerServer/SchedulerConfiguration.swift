@@ -28,8 +28,8 @@ package struct SchedulerConfiguration: Sendable {
     package var core = SchedulerSettings()
     /// What the workers that are expected to join will offer.
     package var expected: [ExpectedOffer] = []
-    /// The names of backends that are expected to join, or to return. Tasks that ask for one of them wait
-    /// for it.
+    /// The names of backends that are expected to join. Tasks that ask for one of them wait for it, for up to
+    /// `Limits.backendStartMax`.
     package var expectedBackends: Set<String> = []
 
     package init(

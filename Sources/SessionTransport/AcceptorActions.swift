@@ -97,10 +97,7 @@ extension Acceptor {
                     + "isthmus on both sides",
                 session: session, to: entry.route)
         case .session:
-            sendRefusal(
-                .session, field: "session",
-                message: "session \(session) is unknown here or has expired: start a new one",
-                session: session, to: entry.route)
+            refuseUnknown(session, entry.route)
         case .epoch:
             sendRefusal(
                 .epoch, field: "epoch",

@@ -58,11 +58,15 @@ extension Acceptor {
                 .hello, field: "", message: "say hello on this connection", session: header.session, to: route
             )
         } else {
-            sendRefusal(
-                .session, field: "session",
-                message: "session \(header.session) is unknown here or has expired: start a new one",
-                session: header.session, to: route)
+            refuseUnknown(header.session, route)
         }
+    }
+
+    func refuseUnknown(_ session: SessionID, _ route: Route?) {
+        sendRefusal(
+            .session, field: "session",
+            message: "session \(session) is unknown here or has expired: start a new one", session: session,
+            to: route)
     }
 
     private func malformed(_ message: String, _ route: Route, _ now: Instant) {
@@ -98,6 +102,10 @@ extension Acceptor {
                     .unauthorised, field: "session",
                     message: "session \(hello.session) belongs to another peer",
                     session: hello.session, to: route)
+            }
+            // A late hello of an earlier session with this id would acknowledge frames that it never saw.
+            if let begun = hello.fields["begun"]?.unsigned, begun != entry.link.session.begun {
+                return refuseUnknown(hello.session, route)
             }
             takeOver(route, from: entry, now)
             table.move(entry, to: route)

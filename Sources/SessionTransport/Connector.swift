@@ -305,9 +305,10 @@ package final class Connector {
 
     private func sendHello(_ received: UInt64) {
         guard let connection else { return }
+        let resumed = received > 0 ? [Field("begun", .unsigned(link.session.begun))] : []
         let hello = Handshake(
             kind: .hello, role: configuration.role, session: session, epoch: link.session.epoch,
-            received: received, fields: configuration.fields)
+            received: received, fields: configuration.fields + resumed)
         _ = sender.send(hello, to: nil, over: connection.channel)
     }
 

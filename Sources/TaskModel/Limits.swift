@@ -204,6 +204,15 @@ package enum Limits {
     /// How long a task waits for the backend that it asks for when that backend is away. An engine or its
     /// connection can restart in this time.
     package static let fallbackDelay = Interval.seconds(10)
+    /// The same for an engine that the cluster itself starts or connects to, and that has not joined yet. Ray
+    /// needs 20 s to start on a small machine.
+    package static let backendStartMax = Interval.seconds(60)
+    /// When an engine has had no worker for this long, new tasks that may not run elsewhere are refused
+    /// immediately. A worker that only announces other slots is back sooner.
+    package static let backendRejoinMax = Interval.seconds(1)
+    /// From this size of arguments or value, the time to transfer them counts as a cost of the function.
+    /// Below, it is lost in the overhead of an engine.
+    package static let transferBytesMin = 256 << 10
     /// At most one of this many tasks of a function goes to another backend to measure it there. This is done
     /// `explorationTries` times at first. The first run often loads modules, so one is not enough.
     package static let explorationEvery: UInt32 = 8

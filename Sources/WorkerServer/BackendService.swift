@@ -18,8 +18,10 @@ package final class BackendService: Service {
     ///   - address: the address of the engine, such as `ray://host:10001`.
     ///   - python: the `python` of an environment that has the package `isthmus` and those of the engine.
     ///   - keys: the key file of this worker; only for `tcp://`.
+    ///   - labels: each as `KEY=VALUE`.
     package init(
-        address: String, python: String, scheduler: String, keys: String?, name: String, logger: Logger
+        address: String, python: String, scheduler: String, keys: String?, name: String, labels: [String],
+        logger: Logger
     ) {
         self.address = address
         arguments =
@@ -27,7 +29,7 @@ package final class BackendService: Service {
                 python, "-m", "isthmus.backend_worker", address, "--scheduler", scheduler, "--name", name,
                 "--embedded",
             ]
-            + (keys.map { ["--keys", $0] } ?? [])
+            + (keys.map { ["--keys", $0] } ?? []) + labels.map { "--label=\($0)" }
         self.logger = logger
     }
 

@@ -100,7 +100,7 @@ def test_without_other_engines_it_says_how_to_add_one(
 def test_a_cluster_reports_its_backends(cluster: Cluster) -> None:
     cluster.scheduler()
     cluster.worker()
-    engine = ("--backend", "futures?slots=2", "--python", sys.executable)
+    engine = ("--backend", "futures?slots=2", "--python", sys.executable, "--label", "size=large")
     cluster.start("engine", "worker", "--connect", cluster.address, *engine)
     eventually(lambda: len(cluster.nodes()) == 2, "the engine joins")
     client = cluster.client()
@@ -116,3 +116,4 @@ def test_a_cluster_reports_its_backends(cluster: Cluster) -> None:
     eventually(lambda: tasks() == {"native": 1, "futures": 2}, "the metrics are up to date")
     listed = cluster.listing("backends")["backends"]
     assert [(backend["workers"], backend["slots"]) for backend in listed] == [(1, 1), (1, 2)]
+    assert client.options(affinity={"size": "large"}).submit(abs, -1).result(60) == 1

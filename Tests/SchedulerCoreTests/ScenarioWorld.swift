@@ -63,7 +63,7 @@ struct ScenarioWorld: ~Copyable {
             scheduler = Scheduler(settings)
         case "store":
             storeIsManual = true
-        case "demand", "instead", "prefer", "forget":
+        case "demand", "instead", "starting", "prefer", "forget":
             try define(command)
         case "room":
             settings.sentValueBytesMax = Int(try command.number(0))
@@ -115,6 +115,9 @@ struct ScenarioWorld: ~Copyable {
         case "instead":
             let substitute = requirement(command.value("use") ?? "py")
             scheduler.substitute(requirement(try command.first()), by: substitute)
+        case "starting":
+            scheduler.expect(
+                backend: 1, namedBy: requirement(try command.first()), within: Limits.backendStartMax)
         case "forget":
             scheduler.absorb(
                 .functionForgotten(function(try command.first())), now: now, into: &actions)

@@ -34,10 +34,13 @@ import Testing
         }
     }
 
-    /// Seeds that have found a bug, with 8 nodes. After a change to the simulator, a seed gives another run.
-    @Test(arguments: [UInt64(2_222), 200_655, 460_241_423_452_674])
-    func guaranteesHoldForSeedsThatFailed(_ seed: UInt64) {
-        let result = Simulator.run(SimulationOptions(seed: seed, nodes: 8, faults: .heavy))
+    /// Seeds that have found a bug. After a change to the simulator, a seed gives another run.
+    @Test(arguments: [
+        (UInt64(1_064), 5), (1_682, 5), (2_222, 8), (200_655, 8), (900_172, 8), (900_437, 8), (901_600, 8),
+        (460_241_423_452_674, 8),
+    ])
+    func guaranteesHoldForSeedsThatFailed(_ seed: UInt64, nodes: Int) {
+        let result = Simulator.run(SimulationOptions(seed: seed, nodes: nodes, faults: .heavy))
         #expect(result.violation == nil, Comment(rawValue: result.report(commit: "this one")))
     }
 

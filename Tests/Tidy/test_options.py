@@ -51,6 +51,7 @@ def test_the_python_client_writes_all_options() -> None:
         backend="ray",
         kind="ml",
         fallback=False,
+        backend_options={"queue": "slow"},
         quiet=True,
     )
     assert {re.sub(r"^resource\..*", RESOURCE, name) for name in options.fields()} == declared()

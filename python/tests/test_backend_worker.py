@@ -119,7 +119,7 @@ def scheduler() -> Scheduler:
 def channel(scheduler: Scheduler) -> SchedulerChannel:
     """The channel of a worker that has joined with two slots."""
     channel = SchedulerChannel(lambda: scheduler, {"backend": "ray"})
-    channel.tell(READY, 2)
+    channel.tell(READY, 2, {})
     assert work(channel) == []
     return channel
 
@@ -138,21 +138,21 @@ def name(sequence: int, attempt: int = 1) -> CallId:
 
 def test_worker_joins_and_leaves_with_its_engine(scheduler: Scheduler) -> None:
     channel = SchedulerChannel(lambda: scheduler, {"backend": "ray"})
-    channel.tell(AWAY, 0)
+    channel.tell(AWAY, 0, {})
     assert work(channel) == []
     assert not scheduler.hellos
-    channel.tell(READY, 5_000)
+    channel.tell(READY, 5_000, {})
     work(channel)
     hello = scheduler.hellos[0]
     assert hello.role == wire.ROLE_WORKER
     assert (hello.fields["backend"], hello.fields["slots"]) == ("ray", limits.SLOTS_PER_WORKER_MAX)
     scheduler.assign(1)
     assert work(channel, 0) == []
-    channel.tell(AWAY, 0)
+    channel.tell(AWAY, 0, {})
     work(channel)
     assert scheduler.take(wire.RETURNED) == [[name(1)]]
     assert scheduler.has_left
-    channel.tell(READY, 2)
+    channel.tell(READY, 2, {})
     work(channel)
     again = scheduler.hellos[1]
     assert again.session != hello.session
@@ -289,6 +289,6 @@ def test_a_drain_returns_waiting_calls_and_finishes_the_others(
 def test_a_refusal_is_reported() -> None:
     scheduler = Scheduler({"code": "limit", "field": "slots", "message": "at most 1,024 slots"})
     channel = SchedulerChannel(lambda: scheduler, {"backend": "ray"})
-    channel.tell(READY, 2)
+    channel.tell(READY, 2, {})
     with pytest.raises(ClusterError, match="limit: slots: at most 1,024 slots"):
         work(channel)

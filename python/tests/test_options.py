@@ -80,6 +80,9 @@ def test_only_the_quiet_option_may_be_ignored() -> None:
         ({"affinity": {"zone": 1}}, TypeError, "'zone' is a text"),
         ({"anti_affinity": {"zone": "a\nb"}}, ValueError, "one line"),
         ({"spread": "yes"}, TypeError, "spread is True or False"),
+        ({"backend_options": "slow"}, TypeError, "backend_options is a dict"),
+        ({"backend_options": {"queue": object()}}, TypeError, "only what JSON can express"),
+        ({"backend_options": {"queue": "q" * 70_000}}, ValueError, "at most 65536 bytes"),
         ({"fallback": "no"}, TypeError, "fallback is True or False"),
         ({"backend": ""}, ValueError, "backend is the name of one"),
         (

@@ -164,7 +164,7 @@ struct WorkerOptions: ParsableArguments {
         }
         return backend.map { address in
             BackendService(
-                address: address, python: python, scheduler: scheduler, keys: keys, name: name,
+                address: address, python: python, scheduler: scheduler, keys: keys, name: name, labels: label,
                 logger: Logger(label: "backend"))
         }
     }

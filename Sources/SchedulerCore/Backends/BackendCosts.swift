@@ -26,6 +26,8 @@ struct MeanTime: BitwiseCopyable {
 struct BackendCosts: ~Copyable {
     private struct Entry: BitwiseCopyable {
         var run = MeanTime()
+        /// The time that its arguments and values add to the overhead of the backend.
+        var transfer = MeanTime()
         /// How often the function was sent there to measure it.
         var tries: UInt8 = 0
         /// How many results in a row took much longer than expected.
@@ -63,6 +65,15 @@ struct BackendCosts: ~Copyable {
 
     func run(_ function: FunctionKey, _ backend: UInt8) -> MeanTime {
         index(function, backend).map { entries[$0].run } ?? MeanTime()
+    }
+
+    /// In microseconds.
+    func transfer(_ function: FunctionKey, _ backend: UInt8) -> UInt32 {
+        index(function, backend).map { entries[$0].transfer.microseconds } ?? 0
+    }
+
+    mutating func learn(_ function: FunctionKey, _ backend: UInt8, transferMicroseconds: UInt32) {
+        entries[require(function, backend)].transfer.learn(transferMicroseconds)
     }
 
     func isUnfit(_ function: FunctionKey, _ backend: UInt8) -> Bool {
@@ -141,6 +152,7 @@ struct BackendCosts: ~Copyable {
         }
         entries[index].tries = min(tries(function, placement.choice.backend) + 1, Limits.explorationTries)
         entries[index].run.expire()
+        entries[index].transfer.expire()
         turns[Int(function)].used = 0
         turns[Int(function)].refreshed = placement.choice.backend
     }

@@ -99,8 +99,10 @@ struct Backends: ~Copyable {
 }
 
 struct BackendRecord: BitwiseCopyable {
-    /// Whether it has ever joined, or is expected to return after a restart of the scheduler.
+    /// Whether it has ever joined, or is expected to.
     var isKnown = false
+    /// How long it may take to join for the first time; nil once it has.
+    var startTime: Interval?
     /// The workers that accept tasks.
     var workers: UInt32 = 0
     /// The attempts that its workers hold. Without meaning for `native`, which may have had some before the

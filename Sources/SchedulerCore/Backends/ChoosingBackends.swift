@@ -2,7 +2,8 @@
 //
 // The time that a task takes in a backend is estimated as the sum of
 //   - the work that waits there before it,
-//   - the overhead of the backend (messages, the engine's own queue), and
+//   - the overhead of the backend (messages, the engine's own queue),
+//   - the time to transfer the function's arguments and value, and
 //   - the run time of the function there.
 // The task goes where the sum is least. If there is no room, it may be faster to wait than to run in a slower
 // backend; the other tasks in the queue then count as well, so that a long queue uses all backends.
@@ -123,8 +124,7 @@ extension Scheduler {
         let run = backends.costs.run(task.function, backend)
         var placement = BackendPlacement(choice: BackendChoice(backend, reason))
         if run.results > 0, worker != .none {
-            let known = UInt64(run.microseconds) + UInt64(backends[backend].overhead.microseconds)
-            placement.estimate = UInt32(clamping: known + waiting(at: worker))
+            placement.estimate = UInt32(clamping: time(task.function, backend) + waiting(at: worker))
         }
         backends.next = placement
         return worker
@@ -212,9 +212,10 @@ extension Scheduler {
         return candidate
     }
 
-    /// The run time of the function and the overhead of the backend.
+    /// The run time of the function, the transfer of its payloads, and the overhead of the backend.
     func time(_ function: FunctionKey, _ backend: UInt8) -> UInt64 {
         UInt64(backends.costs.run(function, backend).microseconds)
+            + UInt64(backends.costs.transfer(function, backend))
             + UInt64(backends[backend].overhead.microseconds)
     }
 

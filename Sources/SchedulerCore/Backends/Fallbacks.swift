@@ -2,9 +2,8 @@
 //
 // They first wait, because the engine or its connection may only restart. After `Limits.fallbackDelay`, they
 // get another requirement, which every backend can meet, and run elsewhere. Tasks whose client does not want
-// that, and those that are not idempotent, are refused. Until the engine is back, the same happens to later
-// tasks at once. An engine that has never joined is not away: its name may be wrong, or it is expected; see
-// `Unserved.swift`.
+// that are refused. Until the engine is back, the same happens to later tasks at once. An engine that has
+// never joined is only away if it is expected. Otherwise its name may be wrong; see `Unserved.swift`.
 
 package import TaskModel
 
@@ -16,7 +15,27 @@ extension Scheduler {
         backends.define(requirement, profile)
     }
 
-    /// Since when the engine that the requirement names is away; nil if it is there, has never joined, or
+    /// The engine that the requirement names should join within this time, unless it is already known.
+    package mutating func expect(backend: UInt8, namedBy requirement: RequirementID, within time: Interval) {
+        if !backends[backend].isKnown { backends[backend].startTime = time }
+        backends.know(backend, namedBy: [demands.base(requirement)])
+    }
+
+    /// When tasks with this requirement stop waiting for their engine; nil if it is not away.
+    func endOfWait(_ requirement: RequirementID) -> Instant? {
+        guard let since = awaySince(requirement) else { return nil }
+        return since + (backends[backends.named(by: requirement)].startTime ?? Limits.fallbackDelay)
+    }
+
+    /// Whether a new task is refused because its engine has no worker; nil if it asks for no such engine.
+    @inline(never) func isRefusedByAbsence(_ requirement: RequirementID, now: Instant) -> Bool? {
+        let backend = backends.named(by: requirement)
+        guard backend != Backends.native, backends[backend].workers == 0 else { return nil }
+        guard backends[backend].startTime == nil, let since = awaySince(requirement) else { return false }
+        return backends.profile(requirement).substitute == .none && now >= since + Limits.backendRejoinMax
+    }
+
+    /// Since when the engine that the requirement names is away; nil if it is there, is not known, or
     /// none is named.
     package func awaySince(_ requirement: RequirementID) -> Instant? {
         guard backends.isInUse else { return nil }
@@ -60,7 +79,7 @@ extension Scheduler {
         while position < unserved.entries.count, budget > 0 {
             let requirement = unserved.entries[position].requirement
             position += 1
-            guard let since = awaySince(requirement), now >= since + Limits.fallbackDelay else { continue }
+            guard let end = endOfWait(requirement), now >= end else { continue }
             budget -= fallBack(requirement, atMost: budget, now: now, into: &actions)
         }
     }
@@ -75,7 +94,7 @@ extension Scheduler {
                 count += 1
                 let task = tasks.front(queues.lanes[queues.frontLane(queue)])
                 queues.remove(task, &tasks)
-                if substitute != .none, tasks[task].flags.contains(.idempotent) {
+                if substitute != .none {
                     move(task, to: substitute, now: now)
                 } else {
                     conclude(task, .refused, .unservable, now: now, into: &actions)

@@ -6,6 +6,7 @@ extension Scheduler {
     /// A worker of an engine has joined.
     mutating func join(_ worker: WorkerRow, _ backend: UInt8, _ bases: [RequirementID]) {
         backends.know(backend, namedBy: bases)
+        backends[backend].startTime = nil
         workers[worker].backend = backend
         if backends[backend].workers == 0 { backends[backend].circuit.startSlowly() }
         backends[backend].workers += 1
@@ -71,8 +72,16 @@ extension Scheduler {
         if let holding = tasks[task].phase.holding, backends.placement(of: task).isDirect {
             let turnaround = (now - holding.since).wireMicroseconds
             let overhead = turnaround - min(turnaround, report.ranMicroseconds)
-            backends[backend].overhead.learn(overhead)
+            let isLarge = report.hasLargeArguments || report.valueBytes >= Limits.transferBytesMin
+            learn(overhead: overhead, function, backend, isLarge: isLarge || hasLargeValues(tasks[task]))
         }
+    }
+
+    /// The time for large payloads is charged to their function, not to all tasks of the backend.
+    private mutating func learn(overhead: UInt32, _ function: FunctionKey, _ backend: UInt8, isLarge: Bool) {
+        let transfer = isLarge ? overhead - min(overhead, backends[backend].overhead.microseconds) : 0
+        backends.costs.learn(function, backend, transferMicroseconds: transfer)
+        if !isLarge { backends[backend].overhead.learn(overhead) }
     }
 
     /// Whether the attempt failed only because it was placed in this backend by choice: the function or its

@@ -95,18 +95,12 @@ extension Scheduler {
                 BackendOption(
                     backend: backend,
                     waiting: candidate(backend, for: row, .ahead).total - time,
-                    overhead: UInt64(backends[backend].overhead.microseconds),
+                    overhead: time - UInt64(run.microseconds),
                     run: run.results == 0 ? nil : UInt64(run.microseconds),
                     isResting: backend != Backends.native && !backends[backend].isEligible,
                     isUnfit: backends.costs.isUnfit(row.function, backend)))
         }
         return options.sorted { $0.total < $1.total }
-    }
-
-    /// After a restart, a stored task asks for this engine, which therefore existed. If it does not return,
-    /// the task runs elsewhere.
-    package mutating func expectReturn(of backend: UInt8, namedBy requirement: RequirementID) {
-        backends.know(backend, namedBy: [demands.base(requirement)])
     }
 
     /// Functions of this kind run in this backend until they have been measured.

@@ -159,11 +159,9 @@ extension Scheduler {
 
     private func explainReady(_ row: TaskRecord) -> Explanation {
         let requirement = row.requirement
-        if let since = awaySince(requirement) {
-            let mayFallBack =
-                backends.profile(requirement).substitute != .none && row.flags.contains(.idempotent)
-            return .waitsForBackend(
-                requirement, since: since, until: since + Limits.fallbackDelay, mayFallBack: mayFallBack)
+        if let since = awaySince(requirement), let end = endOfWait(requirement) {
+            let mayFallBack = backends.profile(requirement).substitute != .none
+            return .waitsForBackend(requirement, since: since, until: end, mayFallBack: mayFallBack)
         }
         let (providers, slots) = (placement.providerCount(row.requirement), placement.slots(row.requirement))
         if providers > 0, !demands.isPlain(row.requirement) {

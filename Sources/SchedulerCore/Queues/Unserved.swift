@@ -50,11 +50,8 @@ package struct ExpectedWorker: Hashable, Sendable {
     package var resources: Resources
     /// The numbers of labels, which the server assigns.
     package var labels: [UInt32]
-    /// The only base that it will serve, if that is known.
-    package var serves: RequirementID?
 
-    package init(resources: Resources, labels: [UInt32] = [], serves: RequirementID? = nil) {
-        self.serves = serves
+    package init(resources: Resources, labels: [UInt32] = []) {
         self.resources = resources
         self.labels = labels
     }
@@ -69,7 +66,7 @@ extension Scheduler {
     /// Whether an expected worker could run tasks with this requirement.
     func isExpected(_ requirement: RequirementID) -> Bool {
         let base = demands.base(requirement)
-        for expected in expectedWorkers where expected.serves == nil || expected.serves == base {
+        for expected in expectedWorkers {
             let offer = Offer(provides: [base], resources: expected.resources, labels: expected.labels)
             if offer.serves(requirement, demands) { return true }
         }
@@ -80,7 +77,8 @@ extension Scheduler {
     private var isClusterKnown: Bool { placement.workerCount > 0 || !expectedWorkers.isEmpty }
 
     /// Whether a task with this requirement is refused when it is submitted.
-    func isRefusedAtOnce(_ requirement: RequirementID) -> Bool {
+    func isRefusedAtOnce(_ requirement: RequirementID, now: Instant) -> Bool {
+        if backends.isInUse, let isRefused = isRefusedByAbsence(requirement, now: now) { return isRefused }
         guard settings.unservableGrace == .zero, !placement.isServed(requirement),
             awaySince(requirement) == nil
         else { return false }
@@ -151,7 +149,7 @@ extension Scheduler {
     var unservedWakeUp: Instant {
         var wakeUp = Instant.distantFuture
         for entry in unserved.entries {
-            if let since = awaySince(entry.requirement) { wakeUp = min(wakeUp, since + Limits.fallbackDelay) }
+            if let end = endOfWait(entry.requirement) { wakeUp = min(wakeUp, end) }
             if let grace = settings.unservableGrace { wakeUp = min(wakeUp, entry.since + grace) }
         }
         return wakeUp

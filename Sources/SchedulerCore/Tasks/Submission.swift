@@ -18,7 +18,7 @@ extension Scheduler {
         options: TaskOptions, dependencies: [UInt64], now: Instant, into actions: inout [Action]
     ) -> Admission {
         if let repeated = useUp(session, sequence) { return repeated }
-        if let refusal = refusal(session.row, requirement, dependencies) {
+        if let refusal = refusal(session.row, requirement, dependencies, now: now) {
             counters.refused += 1
             markAccepted(session.row)
             return .refused(refusal)
@@ -77,12 +77,12 @@ extension Scheduler {
     }
 
     private func refusal(
-        _ session: SessionRow, _ requirement: RequirementID, _ dependencies: [UInt64]
+        _ session: SessionRow, _ requirement: RequirementID, _ dependencies: [UInt64], now: Instant
     ) -> Admission.Refusal? {
         let tasksMax = sessions[session].tasksMax
         if sessions[session].unfinished >= tasksMax { return .sessionTasks(limit: tasksMax) }
         if tasks.known >= Limits.tasksMax { return .tasks }
-        if isRefusedAtOnce(requirement) { return .unservable }
+        if isRefusedAtOnce(requirement, now: now) { return .unservable }
         if dependencies.isEmpty { return nil }
         if dependencies.count > Limits.dependenciesPerTaskMax { return .dependencies }
         for sequence in dependencies {

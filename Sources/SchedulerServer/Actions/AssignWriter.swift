@@ -39,7 +39,14 @@ extension SchedulerLoop {
             devices: core.devices(of: task), isCounted: isCounted, leader: leader)
         worker.link.beginRecord(.assign, flags: assignment.flags)
         write(assignment, of: entry, plan, over: worker.link, at: worker)
+        if !worker.about.backend.isEmpty { append(options.placement.engineFields, over: worker.link) }
         worker.link.endRecord()
+    }
+
+    private func append(_ fields: [Field], over link: OutgoingLink) {
+        if fields.isEmpty { return }
+        link.writer.uint32(UInt32(fields.count))
+        link.writer.fields(fields)
     }
 
     /// Sends an attempt to the client of its session, which is in a process of this worker, and runs it

@@ -27,7 +27,8 @@ extension SchedulerLoop {
         guard option.waiting + option.overhead > 0 else { return "\(name): \(total)\(state)" }
         let parts = [
             "\(describe(microseconds: option.waiting)) waiting",
-            "\(describe(microseconds: option.overhead)) overhead", "\(describe(microseconds: run)) run",
+            "\(describe(microseconds: option.overhead)) overhead and transfer",
+            "\(describe(microseconds: run)) run",
         ]
         return "\(name): \(total) (\(parts.joined(separator: " + ")))\(state)"
     }
@@ -59,8 +60,8 @@ extension SchedulerLoop {
         let name = engine(requirement)
         return
             "it asks for the backend \(name), which has been away for \(describe(now - since)), and may not "
-            + "run elsewhere, because of fallback=False or idempotent=False; see `isthmus backends` and the "
-            + "engine's log, start it with `isthmus worker --backend \(name)`, or leave out the option"
+            + "run elsewhere, because of fallback=False or backend_options; check its address and its "
+            + "log, start it with `isthmus worker --backend \(name)`, or leave out the option"
     }
 }
 

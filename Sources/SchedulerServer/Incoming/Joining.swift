@@ -188,6 +188,8 @@ extension SchedulerLoop {
                     message: "a resource is a whole number up to \(Limits.resourceAmountMax)")
             }
             guard let kind = requirements.kind(ofResource: name) else {
+                // An engine announces whatever it has. A task that asks for this one is told about the limit.
+                if hello.fields["backend"] != nil { continue }
                 throw HelloRefusal(
                     code: .limit, field: field.name,
                     message: "there are \(Limits.resourceKindsMax) kinds of resources already: "

@@ -87,7 +87,8 @@ extension SchedulerLoop {
             worker: worker ?? WorkerHandle(index: .max, generation: .max), status: head.status,
             reason: head.reason, codec: codec, isRetryable: isRetryable(head, record, of: frame, task),
             ranMicroseconds: head.ranMicroseconds, valueBytes: UInt32(clamping: valueBytes),
-            isHeld: isHeld && head.status == .value)
+            isHeld: isHeld && head.status == .value,
+            argumentBytes: tasks.holds(task) ? Int(tasks[task].submissionBytes) : 0)
         let submitted = core.submitted(task)
         let verdict =
             worker == nil

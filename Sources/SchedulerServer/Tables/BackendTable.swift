@@ -91,6 +91,6 @@ extension SchedulerLoop {
         guard !placement.backend.isEmpty, placement.backend != BackendTable.native,
             let number = backends.number(of: placement.backend)
         else { return }
-        core.expectReturn(of: number, namedBy: requirement)
+        core.expect(backend: number, namedBy: requirement, within: Limits.fallbackDelay)
     }
 }

@@ -82,6 +82,13 @@ struct OptionTable {
                 return .failure(error)
             }
         }
+        if options.placement.backendOptions.isEmpty { return .success(options) }
+        if ["", BackendTable.native].contains(options.placement.backend) {
+            let message = "backend_options are those of another engine: name it with the option backend"
+            return .failure(SubmitRefusal(reason: .malformed, message: message))
+        }
+        // Any other backend would ignore them.
+        options.placement.fallback = false
         return .success(options)
     }
 
@@ -99,6 +106,8 @@ struct OptionTable {
         case "affinity": options.placement.affinity = try labels(field)
         case "anti_affinity": options.placement.avoids = try labels(field)
         case "backend": options.placement.backend = try expect(field, field.string, "the name of a backend")
+        case "backend_options":
+            options.placement.backendOptions = try expect(field, field.string, "a JSON object")
         case "kind": options.placement.kind = try kind(field)
         case "fallback": options.placement.fallback = try expect(field, field.flag, "true or false")
         case "spread": options.placement.spread = try expect(field, field.flag, "true or false")

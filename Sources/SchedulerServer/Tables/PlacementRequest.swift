@@ -1,5 +1,6 @@
 import SchedulerCore
 import TaskModel
+import Wire
 
 /// The placement options of a task.
 struct PlacementRequest: Hashable, Sendable {
@@ -18,6 +19,17 @@ struct PlacementRequest: Hashable, Sendable {
     /// Whether the task may run elsewhere when that backend has been away for some time.
     var fallback = true
     var kind = WorkKind.unknown
+    /// Options of the engine itself, as a JSON object that only its worker reads. Empty if there are none.
+    var backendOptions = ""
+
+    /// What the worker of an engine is told with each attempt.
+    var engineFields: [Field] {
+        var fields = resources.sorted { $0.key < $1.key }.map {
+            Field(Self.prefix + $0.key, .unsigned($0.value))
+        }
+        if !backendOptions.isEmpty { fields.append(Field("backend_options", .string(backendOptions))) }
+        return fields
+    }
 
     var isPlain: Bool {
         resources.isEmpty && affinity.isEmpty && avoids.isEmpty && !spread && backend.isEmpty
@@ -90,9 +102,8 @@ extension SchedulerLoop {
                 message: "more than \(Limits.requirementsMax) different functions, Pythons and backends are "
                     + "named (requirementsMax)")
         }
-        if configuration.expectedBackends.contains(backend) {
-            let resources = Resources(cpu: Limits.resourceAmountMax)
-            core.expect(ExpectedWorker(resources: resources, serves: id))
+        if configuration.expectedBackends.contains(backend), let number = backends.number(of: backend) {
+            core.expect(backend: number, namedBy: id, within: Limits.backendStartMax)
         }
         return id
     }

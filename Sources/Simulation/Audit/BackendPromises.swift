@@ -29,7 +29,7 @@ extension Auditor {
         if assignment.isConversion {
             request.backend = 0
         } else if request.backend > 0, request.backend != Engine.none, request.backend != engine {
-            guard let task = task(id), mayLeaveEngine(task), spec.fallsBack, spec.isIdempotent else {
+            guard let task = task(id), mayLeaveEngine(task), spec.fallsBack else {
                 return request
             }
             world.coverage.count(.fellBack)
@@ -60,9 +60,10 @@ extension Auditor {
     /// A task is refused because the engine that it asks for is away.
     func isRefusedByEngine(_ task: Task) -> Bool {
         let asked = task.spec.request.backend
-        if asked > 0, asked != Engine.none, engines[Int(asked)].isUncertain { return true }
-        guard mayLeaveEngine(task) else { return false }
-        if task.spec.fallsBack, task.spec.isIdempotent { return false }
+        guard asked > 0, asked != Engine.none else { return false }
+        if engines[Int(asked)].isUncertain { return true }
+        let isTurnedAway = !task.isAdmitted && engines[Int(asked)].isDown(world.now)
+        guard !task.spec.fallsBack, isTurnedAway || mayLeaveEngine(task) else { return false }
         world.coverage.count(.engineRefused)
         return true
     }

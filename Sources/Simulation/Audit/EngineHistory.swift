@@ -77,6 +77,11 @@ struct EngineHistory {
         awaySince.map { now - $0 >= Limits.fallbackDelay.atLeast } ?? false
     }
 
+    /// Whether new tasks that may not run elsewhere need not wait for it.
+    func isDown(_ now: Instant) -> Bool {
+        workers == 0 && awaySince.map { now - $0 >= Limits.backendRejoinMax.atLeast } ?? false
+    }
+
     /// Whether tasks that ask for it have to wait, because it may return soon.
     /// - Parameter turn: the previous turn of the scheduler.
     func isAwaited(since turn: Instant, _ now: Instant) -> Bool {

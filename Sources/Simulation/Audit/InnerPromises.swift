@@ -23,6 +23,7 @@ extension Auditor {
             if lateCancel != .none { task.cancel = .none }
             checkDeparture(assignment, task)
             task.isInside = true
+            task.isUnfit = false
             // Estimates of native run times need no measurement there.
             task.isMeasured = true
             task.isCrowded = false

@@ -44,7 +44,8 @@ final class Connector {
         switch frame.kind {
         case .hello: return
         case .welcome(let epoch, let received, let begun, let incarnation, let heartbeat, let lease):
-            self.incarnation = incarnation
+            // A later welcome may be that of another session, which has none of this client's tasks.
+            self.incarnation = self.incarnation ?? incarnation
             link.session.policy.heartbeat = heartbeat
             link.session.policy.lease = min(lease, Limits.workerLease)
             let event = SessionEvent.welcomeReceived(
@@ -127,7 +128,8 @@ final class Connector {
             if let connection { world.network.close(connection) }
             connection = nil
         case .sendHello(let received):
-            let hello = Frame.Kind.hello(epoch: link.session.epoch, received: received, life: life)
+            let hello = Frame.Kind.hello(
+                epoch: link.session.epoch, received: received, begun: link.session.begun, life: life)
             send(Frame(session: id, kind: hello), world)
         case .transmit(let number): send(link.dataFrame(number), world)
         case .sendAcknowledge(let last): send(link.acknowledgement(last), world)

@@ -7,7 +7,7 @@ import Wire
 struct Frame {
     enum Kind: BitwiseCopyable {
         /// `life`: the number of the node's process.
-        case hello(epoch: Epoch, received: UInt64, life: Int)
+        case hello(epoch: Epoch, received: UInt64, begun: UInt64, life: Int)
         /// `incarnation`: that of a client's session, which may come from the store.
         case welcome(
             epoch: Epoch, received: UInt64, begun: UInt64, incarnation: UInt64, heartbeat: Interval,
@@ -35,7 +35,7 @@ struct Frame {
     var fingerprint: UInt64 {
         let bits: UInt64 =
             switch kind {
-            case .hello(_, let received, _): 1 << 56 ^ received
+            case .hello(_, let received, _, _): 1 << 56 ^ received
             case .welcome(_, let received, _, _, _, _): 2 << 56 ^ received
             case .refusal(let hello): 3 << 56 ^ (hello ? 1 : 0)
             case .data(let number, let acknowledged, _): 4 << 56 ^ number << 20 ^ acknowledged

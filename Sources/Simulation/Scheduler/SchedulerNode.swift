@@ -113,7 +113,7 @@ final class SchedulerNode: Node {
     /// Encodes a frame when it is written for the first time, because its definitions depend on the frames
     /// before it.
     func written(_ frame: Frame, by node: Int) {
-        if case .hello(_, _, let life) = frame.kind, peers[frame.session] == nil {
+        if case .hello(_, _, _, let life) = frame.kind, peers[frame.session] == nil {
             peers[frame.session] = Peer(
                 process: NodeProcess(node: node, life: life), frames: WrittenFrames(frame.session))
         }
@@ -137,8 +137,10 @@ final class SchedulerNode: Node {
         if peers[frame.session]?.connection == connection { peers[frame.session]?.lastArrival = world.now }
         var bytes = ByteWriter()
         var attachments: [MessagePart] = []
-        if case .hello(let epoch, let received, _) = frame.kind {
-            bytes.raw(hello(frame.session, epoch, received).encoded())
+        if case .hello(let epoch, let received, let begun, _) = frame.kind {
+            var hello = hello(frame.session, epoch, received)
+            if received > 0 { hello.fields.append(Field("begun", .unsigned(begun))) }
+            bytes.raw(hello.encoded())
         } else if var header = frame.header {
             let written = peers[frame.session]?.frames[header.number]
             if header.kind == .data, let written {

@@ -20,7 +20,7 @@ extension SchedulerNode {
     /// An attempt is sent in a second turn.
     func judgeDelay(_ assignment: Assignment, to session: SessionID) {
         guard assignment.leader == nil, let worker = world.auditor.worker(session),
-            worker.held < worker.offer.slots
+            worker.held + store.dispatchesPending < worker.offer.slots
         else { return }
         world.complain(
             "a task waits for another event, and worker \(worker.node) has a free slot",

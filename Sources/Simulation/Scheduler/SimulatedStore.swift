@@ -43,6 +43,9 @@ final class SimulatedStore: RecordStore {
         if mayCrash, world.faultOccurs(.schedulerCrash) { isSchedulerDying = true }
     }
 
+    /// The number of attempts that have a slot on some worker, and leave once they are stored.
+    var dispatchesPending: Int { pending.count { $0.kind == .recordDispatched } }
+
     /// Hands over what was recorded since the last call. Returns the last number, if there is any.
     func handOver() -> UInt64? {
         guard lastNumber > max(handedOver, recordedUpTo) else { return nil }

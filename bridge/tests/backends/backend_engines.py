@@ -170,7 +170,7 @@ class Dask(Engine):
         dask = (sys.executable, "-m", "dask")
         place = ("--host", "127.0.0.1", "--no-dashboard")
         self.run("scheduler", *dask, "scheduler", "--port", str(self.port), *place)
-        count = ("--nworkers", "2", "--nthreads", "1")
+        count = ("--nworkers", "2", "--nthreads", "1", "--resources", "GPU=1,licence=1")
         self.run("worker", *dask, "worker", f"tcp://127.0.0.1:{self.port}", *count, *place)
 
 
@@ -193,6 +193,7 @@ class Ray(Engine):
             f"--temp-dir={self.short}",
         )
         command += ("--node-ip-address=127.0.0.1", "--include-dashboard=false", "--disable-usage-stats")
+        command += ("--num-gpus=1", '--resources={"licence": 1}')
         self.run("head", *command, **HEAD_ENVIRONMENT)
 
     def end(self) -> None:
@@ -231,7 +232,7 @@ class Celery(Engine):
     def start(self) -> None:
         self.start_redis()
         celery = (sys.executable, "-m", "celery", "-A", self.module)
-        self.run("worker", *celery, "worker", "-c", "2", "-I", "isthmus_task")
+        self.run("worker", *celery, "worker", "-c", "2", "-I", "isthmus_task", "-Q", "celery,slow")
 
     def start_redis(self) -> None:
         server = str(Path(sys.executable).with_name("redis-server"))

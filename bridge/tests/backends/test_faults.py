@@ -108,12 +108,15 @@ def test_a_timeout_ends_a_task_that_holds_the_gil(client: TaskView, engine: Engi
     assert client.submit(abs, -1).result(SECONDS) == 1
 
 
-@pytest.mark.parametrize("engine", ["dask"], indirect=True)
 def test_a_paused_engine_leaves_and_returns(client: TaskView, engine: Engine, cluster: Cluster) -> None:
-    engine.kill(engine.head, signal.SIGSTOP)
+    if engine.name not in {"dask", "ray", "celery"}:
+        return
+    # Celery's broker accepts tasks even if no worker answers.
+    paused = engine.worker if engine.name == "celery" else engine.head
+    engine.kill(paused, signal.SIGSTOP)
     try:
         future = client.submit(abs, -1)
         eventually(lambda: not cluster.nodes(), "the silence is noticed", SECONDS)
     finally:
-        engine.kill(engine.head, signal.SIGCONT)
+        engine.kill(paused, signal.SIGCONT)
     assert future.result(SECONDS) == 1

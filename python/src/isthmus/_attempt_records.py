@@ -11,6 +11,7 @@ from . import _wire as wire
 
 _ATTEMPT = Struct("<QQII")
 _TASK = Struct("<QQ")
+_COUNT = Struct("<I")
 _PAIR = Struct("<II")
 _FUNCTION = Struct("<QIBBH16s")
 _SETUP = Struct("<QII")
@@ -66,6 +67,8 @@ class Assignment(NamedTuple):
     """Whether the attempt needs the value of another attempt that has not ended."""
     arguments: wire.Payload
     values: list[wire.Payload | Reference]
+    fields: dict[str, wire.FieldValue]
+    """The options that only an engine's worker gets."""
 
 
 class Definition(NamedTuple):
@@ -104,7 +107,13 @@ def decode_assign(data: wire.Bytes, record: wire.Record, attachments: Sequence[w
         value, offset, used = _value(data, offset, attachments, used)
         values.append(value)
     name = (session, sequence, attempt)
-    return Assignment(name, function, kind, codec, mode, rank, timeout, grace, follows, arguments, values)
+    fields: dict[str, wire.FieldValue] = {}
+    if offset < record.end:
+        count = wire.unpack(_COUNT, data, offset, "number of fields")[0]
+        fields, _ = wire.decode_fields(data, offset + _COUNT.size, count)
+    return Assignment(
+        name, function, kind, codec, mode, rank, timeout, grace, follows, arguments, values, fields
+    )
 
 
 def decode_run_inside(

@@ -205,7 +205,7 @@ class Cluster:
     def say_why_it_ended(self) -> str:
         """Wait for the child to end and describe how it ended."""
         self.process.wait()
-        return f"the embedded cluster {self._exit_description()}{self._quoted_log()}"
+        return f"the embedded cluster {self._exit_description()}{self.quoted_log()}"
 
     def stop(self) -> None:
         """End the child and remove its folder. May be called again."""
@@ -226,7 +226,7 @@ class Cluster:
         _running_clusters.discard(self)
 
     def _give_up(self, words: str) -> None:
-        message = f"the embedded cluster {words}{self._quoted_log()}"
+        message = f"the embedded cluster {words}{self.quoted_log()}"
         self.process.kill()
         self.stop()
         raise ClusterError(message)
@@ -243,7 +243,8 @@ class Cluster:
         except OSError:
             return ""
 
-    def _quoted_log(self) -> str:
+    def quoted_log(self) -> str:
+        """The end of the log, to be appended to a sentence; empty if there is none."""
         tail = self._log_tail()
         return f". The end of its log:\n{tail}" if tail else ""
 

@@ -166,6 +166,10 @@ SOCKET_PATH_BYTES_MAX: Final = 100
 
 # The worker of a backend engine.
 SLOTS_PER_WORKER_MAX: Final = 1_024
+DEVICES_PER_WORKER_MAX: Final = 64
+RESOURCE_AMOUNT_MAX: Final = 1 << 50
+#: The kinds of resources that an engine announces. The other half of `resourceKindsMax` is left for others.
+ENGINE_RESOURCES_MAX: Final = 8
 #: Total size of the values that the engine has made and keeps for later tasks. This process keeps them as
 #: well, in case the engine loses them: half of `heldValuesBytesMax`, as in every worker.
 MADE_VALUES_BYTES_MAX: Final = 256 << 20

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Mapping
 from typing import Any, Final
@@ -10,6 +11,8 @@ from . import _limits as limits
 from ._wire import FieldValue
 
 _NAME: Final = re.compile(r"[A-Za-z0-9_.\-/]+", re.ASCII)
+_PREFIX: Final = "resource."
+_NAME_MAX: Final = limits.FIELD_NAME_BYTES_MAX - len(_PREFIX)
 _SIZE: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?) *([KMGT]i?)?B?", re.ASCII)
 _UNITS: Final = {"": 1} | {f"{u}i": 1 << (10 * n) for n, u in enumerate("KMGT", 1)} | {
     u: 1000**n for n, u in enumerate("KMGT", 1)
@@ -60,6 +63,48 @@ def _bytes(amount: Any) -> int:
     return int(float(found[1]) * _UNITS[found[2] or ""])
 
 
+def offered(amounts: Mapping[str, float]) -> dict[str, FieldValue]:
+    """The fields for the resources of an engine, as far as tasks can ask for them. Its cpus are its slots."""
+    usable = [name for name in amounts if name != "cpu" and _is_name(name)]
+    usable.sort(key=lambda name: (name not in {"gpu", "memory"}, name))
+    found: dict[str, FieldValue] = {}
+    for name in usable[: limits.ENGINE_RESOURCES_MAX]:
+        amount = int(min(amounts[name], limits.DEVICES_PER_WORKER_MAX)) if name == "gpu" else amounts[name]
+        found[_PREFIX + name] = round(min(amount * _scale(name), limits.RESOURCE_AMOUNT_MAX))
+    return found
+
+
+def asked(fields: Mapping[str, FieldValue]) -> Pairs:
+    """The resources in these fields, in the units in which users write them."""
+    named = {name[len(_PREFIX) :]: int(fields[name]) for name in fields if name.startswith(_PREFIX)}
+    return tuple((name, amount / _scale(name)) for name, amount in named.items())
+
+
+def _scale(name: str) -> int:
+    return 1 if name == "memory" else 1000
+
+
+class _Json(str):
+    """Options that are already checked and encoded."""
+
+    __slots__ = ()
+
+
+def backend_options(value: Any) -> str | None:
+    """The options of an engine as a JSON object; None if there are none."""
+    if value is None or isinstance(value, _Json):
+        return value
+    if not isinstance(value, Mapping):
+        raise TypeError(f'backend_options is a dict like {{"queue": "slow"}}, not {value!r}')
+    try:
+        text = json.dumps(dict(value), sort_keys=True)
+    except (TypeError, ValueError) as error:
+        raise TypeError(f"backend_options contains only what JSON can express: {error}") from None
+    if len(text) > limits.FIELD_VALUE_BYTES_MAX:
+        raise ValueError(f"backend_options has at most {limits.FIELD_VALUE_BYTES_MAX} bytes, not {len(text)}")
+    return _Json(text) if value else None
+
+
 def labels(option: str, value: Mapping[str, str] | Pairs | None) -> Pairs | None:
     """Labels of workers by key."""
     if value is None or isinstance(value, tuple):
@@ -74,13 +119,16 @@ def labels(option: str, value: Mapping[str, str] | Pairs | None) -> Pairs | None
     return tuple(sorted((_name(option, key), label) for key, label in value.items()))
 
 
+def _is_name(name: str) -> bool:
+    return bool(_NAME.fullmatch(name)) and len(name) <= _NAME_MAX
+
+
 def _name(option: str, name: Any) -> str:
-    longest = limits.FIELD_NAME_BYTES_MAX - len("resource.")
     if not isinstance(name, str):
         raise TypeError(f"{option}: a name is a text, not {name!r}")
-    if not _NAME.fullmatch(name) or len(name) > longest:
+    if not _is_name(name):
         raise ValueError(
-            f"{option}: a name has letters, digits and _ . - / and at most {longest} of them, not {name!r}"
+            f"{option}: a name has letters, digits and _ . - / and at most {_NAME_MAX} of them, not {name!r}"
         )
     return name
 
@@ -110,7 +158,7 @@ def fields(
     resources: Pairs | None, affinity: Pairs | None, anti_affinity: Pairs | None, retry_on: Any
 ) -> dict[str, FieldValue]:
     """The fields for the protocol."""
-    found: dict[str, FieldValue] = {f"resource.{name}": amount for name, amount in resources or ()}
+    found: dict[str, FieldValue] = {_PREFIX + name: amount for name, amount in resources or ()}
     for name, pairs in (("affinity", affinity), ("anti_affinity", anti_affinity)):
         if pairs:
             found[name] = "\n".join(f"{key}={label}" for key, label in pairs)

@@ -122,6 +122,10 @@ class Session:
         self.actions.append(("established", resumed))
         self._transmit_from(self.acknowledged + 1, now)
 
+    def hello_fields(self) -> dict[str, int]:
+        """What a hello must say so that `received` is not applied to a later session with the same id."""
+        return {"begun": self._begun} if self.received else {}
+
     def refusal_received(self, hello: bool, now: int) -> None:
         """The scheduler refused.
 

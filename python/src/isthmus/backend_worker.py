@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from functools import partial
 from importlib.metadata import version
 from typing import Any
+from urllib.parse import parse_qsl, urlencode
 
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.driver import drive
@@ -43,6 +44,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
                 f"{asked.scheduler} needs --keys FILE: the worker.key that `isthmus keys` made"
             )
         check_address(asked.scheduler, keys, is_awaited=True)
+        _change_python(asked.address, sys.argv[1:] if arguments is None else arguments)
         backend = load(asked.address)
         channel = SchedulerChannel(partial(channel_to, asked.scheduler, keys), _about(asked))
         _heed_signals(channel)
@@ -55,6 +57,20 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print(f"isthmus.backend_worker: {error}", file=sys.stderr)
         return 1
     return 0
+
+
+def _change_python(address: str, arguments: Sequence[str]) -> None:
+    """If the address has the option `python`, continue in that environment. Engines may need their own."""
+    place, _, query = address.partition("?")
+    options = dict(parse_qsl(query, keep_blank_values=True))
+    python = options.pop("python", None)
+    if python is None:
+        return
+    changed = [f"{place}?{urlencode(options)}" if one == address else one for one in arguments]
+    try:
+        os.execvp(python, [python, "-m", "isthmus.backend_worker", *changed])
+    except (OSError, ValueError) as error:
+        raise BackendError(f"{address}: this Python cannot be started: {error}") from None
 
 
 def _parser() -> argparse.ArgumentParser:

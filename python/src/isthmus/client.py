@@ -148,6 +148,7 @@ class Client(View, Executor):  # type: ignore[misc]
             raise
         if cluster is not None:
             engine.watch_process(cluster.descriptor, cluster.say_why_it_ended)
+            engine.link.quote_log = cluster.quoted_log
             engine.when_closed(cluster.stop)
         self._engine = engine
         self._submitter = submitter
@@ -185,6 +186,8 @@ class Client(View, Executor):  # type: ignore[misc]
         kind: what kind of work the function does: "cpu", "io", "dataframe", "ml", "background", "latency" or
             "gpu". It helps the cluster to choose a backend until the function has been measured.
         fallback: False if the task must not run elsewhere when its `backend` is unavailable.
+        backend_options: options of the engine that `backend` names: {"runtime_env": {...}} for Ray,
+            {"queue": "slow"} for Celery. Such a task never runs elsewhere.
         """
         return TaskView(self, TaskOptions().changed({**options}))
 

@@ -44,6 +44,7 @@ class Options(TypedDict, total=False):
     backend: str | None
     kind: Kind | None
     fallback: bool | None
+    backend_options: Mapping[str, Any] | None
 
 
 @dataclass(frozen=True)
@@ -69,6 +70,7 @@ class TaskOptions:
     backend: str | None = None
     kind: Kind | None = None
     fallback: bool | None = None
+    backend_options: Any = None
     #: Internal: the value is only used by other tasks and is not sent to the client.
     quiet: bool | None = None
 
@@ -96,6 +98,7 @@ class TaskOptions:
         set_once = object.__setattr__
         set_once(self, "retry_on", requirements.exception_names(self.retry_on))
         set_once(self, "resources", requirements.resources(self.resources))
+        set_once(self, "backend_options", requirements.backend_options(self.backend_options))
         for name in ("affinity", "anti_affinity"):
             set_once(self, name, requirements.labels(name, getattr(self, name)))
 
@@ -139,6 +142,7 @@ class TaskOptions:
             "backend": self.backend,
             "kind": self.kind,
             "fallback": self.fallback,
+            "backend_options": self.backend_options,
             "quiet": self.quiet or None,
         }
         fields: dict[str, FieldValue] = {n: value for n, value in values.items() if value is not None}

@@ -8,10 +8,11 @@ and the scheduler decides whether there is another attempt.
 from __future__ import annotations
 
 import abc
+import json
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from isthmus_bridge.calls import Payload
     from isthmus_bridge.results import Part
@@ -54,6 +55,20 @@ class Options(NamedTuple):
     """Seconds between the exception inside a call that is stopped and its forced end, if that is possible."""
     priority: int = 0
     """Calls with a larger number start first, if the engine supports priorities."""
+    resources: tuple[tuple[str, float], ...] = ()
+    """The names and amounts of the task option `resources`. `memory` is in bytes."""
+    engine_json: str = ""
+    """The task option `backend_options`; empty if there is none."""
+
+    def engine(self) -> dict[str, Any]:
+        """The options of the engine itself. Raises `BackendError` if they are not a JSON object."""
+        try:
+            found = json.loads(self.engine_json or "{}")
+        except (ValueError, RecursionError) as error:
+            raise BackendError(f"backend_options is not JSON: {error}") from None
+        if not isinstance(found, dict):
+            raise BackendError(f"backend_options is a JSON object, not {type(found).__name__}")
+        return found
 
 
 class Function(NamedTuple):
@@ -125,6 +140,16 @@ class Backend(abc.ABC):
     """
 
     notify: Callable[[], object] = staticmethod(lambda: None)
+
+    option_names: tuple[str, ...] = ()
+    """The keys that `Options.engine` may have. Calls with others are refused."""
+
+    def check_options(self, options: Options) -> None:  # noqa: B027 - most engines have no options
+        """Raise `BackendError` if a value in `options.engine()` is invalid. The call is then refused."""
+
+    def machines(self) -> Sequence[Mapping[str, float]]:
+        """The resources of each machine or worker of the engine, named as in `Options.resources`."""
+        return ()
 
     @abc.abstractmethod
     def health(self) -> Health:

@@ -27,7 +27,7 @@ from celery.exceptions import SoftTimeLimitExceeded, TimeLimitExceeded, WorkerLo
 
 from isthmus_bridge import neutral, results
 from isthmus_bridge.backends import base
-from isthmus_bridge.backends.base import BackendError, Call, Outcome
+from isthmus_bridge.backends.base import BackendError, Call, Options, Outcome
 from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.celery_task import KEPT_SECONDS
 from isthmus_bridge.backends.celery_watch import Watch
@@ -55,10 +55,12 @@ NAMED_AHEAD = 64
 class CeleryBackend(GroupingBackend):
     """`app` is a Celery app whose result backend is Redis. `queue` replaces the app's default queue."""
 
+    option_names = ("queue",)
+
     def __init__(self, app: Any, queue: str | None = None) -> None:
         super().__init__(f"Celery app {app.main}")
         self.app = app
-        self._send_options = {"retry": False, **({"queue": queue} if queue else {})}
+        self._send_options: dict[str, Any] = {"retry": False, **({"queue": queue} if queue else {})}
         self._looked = 0.0
         self._replies = f"{self._prefix}-replies"
         self._release = f"isthmus:release:{carried().digest}"
@@ -96,11 +98,21 @@ class CeleryBackend(GroupingBackend):
         """See `Backend`."""
         return max(1, self.workers.slots)
 
+    def check_options(self, options: Options) -> None:
+        """See `Backend`."""
+        asked = options.engine()
+        if "queue" in asked and not self.workers.reads(asked["queue"]):
+            raise BackendError(
+                f"no worker of {self._title} reads the queue {asked['queue']!r}: start one with -Q, or use "
+                f"one of {', '.join(self.workers.queues)}"
+            )
+
     def send(self, group: Group) -> None:
         name = group.name
         self.store.set(f"{name}:call", pickle.dumps((name, group.task), 5), ex=KEPT_SECONDS)
         call = (name, self._release, self._replies)
-        self.app.send_task(TASK, call, task_id=name, ignore_result=True, **self._send_options)
+        how = self._send_options | group.options.engine()
+        self.app.send_task(TASK, call, task_id=name, ignore_result=True, **how)
         self.workers.add(name)
 
     def _collect(self) -> None:
@@ -128,7 +140,7 @@ class CeleryBackend(GroupingBackend):
         self.ended(name, reply if isinstance(reply, str) else pickle.loads(reply))
 
     def lost(self, detail: str) -> None:
-        """Redis is not reachable. Running calls continue, and their replies arrive later."""
+        """Redis or the workers do not answer. Running calls continue, and their replies arrive later."""
         self.disconnected(detail, keeps_groups=True)
 
     def stop(self, group: Group) -> None:
@@ -205,14 +217,14 @@ class CeleryBackend(GroupingBackend):
         return True
 
     def _send_named(self, call: Call, name: str, args: Any, kwargs: Any) -> None:
-        limits = {}
+        how = self._send_options | call.options.engine()
         if call.options.timeout is not None:
             timeout = call.options.timeout
-            limits = {"soft_time_limit": timeout, "time_limit": timeout + call.options.grace}
+            how |= {"soft_time_limit": timeout, "time_limit": timeout + call.options.grace}
         key = f"{self._prefix}-{next(self._names)}"
         self._named[key] = call
         try:
-            self.app.send_task(name, tuple(args), kwargs, task_id=key, **limits, **self._send_options)
+            self.app.send_task(name, tuple(args), kwargs, task_id=key, **how)
         except BaseException:
             del self._named[key]
             raise

@@ -49,11 +49,22 @@ class Watch:
         self._last_loss = 0.0
         self.slots = 0
         self.has_task = False
+        self.queues: list[str] = []
+        """The queues that the workers read."""
+        self._readers: dict[str, Any] = {}
+        """The worker processes when the queues were last listed."""
         threading.Thread(target=self._serve, name="isthmus-celery-watch", daemon=True).start()
 
     def add(self, name: str) -> None:
         """A group or task was sent."""
         self._sent[name] = time.monotonic()
+
+    def reads(self, queue: object) -> bool:
+        """Whether a worker reads this queue. If none does, they are asked again, because one may begin to."""
+        if queue in self.queues:
+            return True
+        self._readers = {}
+        return False
 
     def look(self) -> bool:
         """Ask the workers for their state. Returns false if none answers."""
@@ -73,6 +84,14 @@ class Watch:
         for worker in [worker for worker, heard in self._heard.items() if now > heard + SILENT_SECONDS]:
             del self._heard[worker], self._processes[worker]
             self._last_loss = now
+        if stats and self._readers != self._processes:
+            answers = inspect.active_queues() or {}
+            queues = {one["name"] for own in answers.values() for one in own}
+            if answers.keys() >= self._processes.keys():
+                self._readers = dict(self._processes)
+            else:
+                queues.update(self.queues)
+            self.queues = sorted(queues)
         self.slots = sum(int(one.get("pool", {}).get("max-concurrency", 1)) for one in stats.values())
         return bool(stats)
 
@@ -83,6 +102,8 @@ class Watch:
                 continue
             try:
                 self._round()
+                if not self._heard:
+                    backend.lost("none of its workers answers")
             except Exception as error:
                 if not backend._closed.is_set():
                     backend.lost(f"{type(error).__name__}: {error}")

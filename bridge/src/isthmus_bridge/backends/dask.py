@@ -26,7 +26,7 @@ from isthmus_bridge import references
 from isthmus_bridge.backends import base
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.carrying import boot_text, carried
-from isthmus_bridge.backends.grouping import BEGUN_SECONDS, Group, GroupingBackend
+from isthmus_bridge.backends.grouping import BEGUN_SECONDS, SILENCE_SECONDS, Group, GroupingBackend
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
@@ -36,8 +36,6 @@ if TYPE_CHECKING:
 __all__ = ["DaskBackend", "make"]
 
 CONNECT_SECONDS = 5.0
-SILENCE_SECONDS = 20.0
-"""A scheduler that does not answer for this long counts as lost. A large graph can block it for seconds."""
 LOOK_SECONDS = 2.0
 """The longest time between two questions to the scheduler."""
 SCATTER_BYTES_MIN = 1 << 20
@@ -53,6 +51,9 @@ CLUSTER_DEFAULTS = {
 To feed one, each process of Dask wakes 150 times per second, also when it is idle.
 """
 
+_NAMES = {"GPU": "gpu", "MEMORY": "memory"}
+"""Our names for the resources that Dask's documentation suggests."""
+
 _CLAIMS_TEXT = """
 import asyncio
 from distributed.diagnostics.plugin import SchedulerPlugin
@@ -67,6 +68,7 @@ class Claims(SchedulerPlugin):
         scheduler.handlers["isthmus_await"] = self.await_keys
         scheduler.handlers["isthmus_claim"] = self.claim
         scheduler.handlers["isthmus_claimed"] = self.which
+        scheduler.handlers["isthmus_resources"] = lambda: [w.resources for w in scheduler.workers.values()]
 
     def claim(self, name):
         if name in self.claimed:
@@ -179,11 +181,14 @@ class DaskBackend(GroupingBackend):
         super().__init__(f"Dask at {address}" if address else "Dask")
         self._address = address
         self._own_slots = slots
-        self._resources = resources or None
+        self._resources = resources or {}
         self._client: Any = None
         self._cluster: Any = None
         self._threads = 0
-        self._looked = 0.0
+        self._machines: list[dict[str, float]] = []
+        self._spelling: dict[str, str] = {}
+        """Dask's own name of each resource."""
+        self._looked = self._counted = 0.0
         self._looking: Future[None] | None = None
         self._stopping: dict[str, Group] = {}
         self._done: collections.deque[tuple[str, Any]] = collections.deque()
@@ -217,6 +222,7 @@ class DaskBackend(GroupingBackend):
                 _Plugin("exec(text, globals()) or plugin(*package)", text=text, package=tuple(package))
             )
             self._threads = sum(client.nthreads().values())
+            client.sync(self._count_resources, client)
         except BaseException:
             client.close()
             raise
@@ -243,6 +249,16 @@ class DaskBackend(GroupingBackend):
         info = self._client._scheduler_identity
         return int(info.get("total_threads") or self._threads)
 
+    def machines(self) -> list[dict[str, float]]:
+        """See `Backend`."""
+        return self._machines
+
+    async def _count_resources(self, client: Any) -> None:
+        self._counted = time.monotonic()
+        workers = await client.scheduler.isthmus_resources()
+        self._spelling |= {_NAMES.get(name, name): name for worker in workers for name in worker}
+        self._machines = [{_NAMES.get(name, name): one[name] for name in one} for one in workers]
+
     def watch(self) -> None:
         client = self._client
         if client is not None and self._health.is_ready and client.status != "running":
@@ -267,6 +283,8 @@ class DaskBackend(GroupingBackend):
                 client.scheduler.isthmus_claimed(names=names), SILENCE_SECONDS
             ):
                 self.begun(name)
+            if time.monotonic() >= self._counted + LOOK_SECONDS:
+                await asyncio.wait_for(self._count_resources(client), SILENCE_SECONDS)
         except (asyncio.TimeoutError, OSError):
             if client is self._client:
                 self.disconnected("its scheduler does not answer")
@@ -306,11 +324,13 @@ class DaskBackend(GroupingBackend):
         return given
 
     def _submit(self, group: Group, buffers: list[Any], given: dict[str, Any]) -> None:
+        names = self._spelling
+        asked = {names[name]: amount for name, amount in group.options.resources if amount and name in names}
         # Do not use the name as the key: Dask would replace an argument that equals a key by its value.
         group.handle = self._client.submit(
             _RUN, group.name, group.task[0], given, group.replies, *buffers,
             key=f"{group.name}-run", pure=False, retries=0,
-            priority=group.options.priority, resources=self._resources,
+            priority=group.options.priority, resources=self._resources | asked or None,
         )  # fmt: skip
         group.handle.add_done_callback(partial(self._note, group.name))
 
@@ -398,8 +418,13 @@ class DaskBackend(GroupingBackend):
     async def _stop_there(self, client: Any, groups: dict[str, Group]) -> None:
         orders = [(name, *group.to_stop()) for name, group in groups.items()]
         with contextlib.suppress(OSError):
-            answers = await client._run(_ORDER, orders, on_error="ignore")
+            answers = await client._run(_ORDER, orders, on_error="return")
+            if any(isinstance(answer, BaseException) for answer in answers.values()):
+                # That worker may still start any of the groups, so only their replies can tell.
+                return
             found = {name for names in answers.values() for name in names}
+            # The worker that has started a group may no longer exist.
+            found.update(await client.scheduler.isthmus_claimed(names=list(groups)))
             unwanted = []
             for name, waiting, running in orders:
                 if name in found:

@@ -9,12 +9,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from isthmus_bridge.backends.base import Call, CallId
+from isthmus_bridge.backends import base, demands
+from isthmus_bridge.backends.base import Call, CallId, Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
-    from isthmus_bridge.backends.base import Backend, Health, Outcome
+    from isthmus_bridge.backends.base import Backend, Health
 
 __all__ = ["Cancel", "Channel", "Work", "drive"]
 
@@ -50,25 +51,25 @@ class Channel(Protocol):
     def started(self, calls: Sequence[CallId]) -> None:
         """These calls have been running for some time."""
 
-    def tell(self, health: Health, slots: int) -> None:
-        """The state of the engine and its number of slots. Called when one of them changes."""
+    def tell(self, health: Health, slots: int, resources: Mapping[str, float]) -> None:
+        """The state of the engine, its slots and its total resources. Called when one of them changes."""
 
 
 def drive(channel: Channel, backend: Backend) -> None:
     """Run until the channel requests to stop, then close the backend."""
     backend.notify = channel.wake
-    told: tuple[Health, int] | None = None
+    told: tuple[Health, int, Sequence[Mapping[str, float]]] | None = None
     try:
         while True:
             health = backend.health()
-            state = (health, backend.slots() if health.is_ready else 0)
+            state = (health, backend.slots(), [*backend.machines()]) if health.is_ready else (health, 0, [])
             if state != told:
-                channel.tell(*state)
+                channel.tell(health, state[1], demands.total(state[2]))
                 told = state
             work = channel.next(backend.capacity() if health.is_ready else 0, TICK_SECONDS)
             if work is None:
                 return
-            _pass_on(work, backend)
+            _pass_on(work, backend, channel)
             started = backend.started()
             if started:
                 channel.started(started)
@@ -79,12 +80,15 @@ def drive(channel: Channel, backend: Backend) -> None:
         backend.close()
 
 
-def _pass_on(work: Sequence[Work], backend: Backend) -> None:
+def _pass_on(work: Sequence[Work], backend: Backend, channel: Channel) -> None:
     """Pass work to the backend in the order in which it arrived."""
     calls: list[Call] = []
     for item in work:
         if isinstance(item, Call):
-            calls.append(item)
+            if problem := demands.problem(backend, item.options):
+                channel.report([Outcome(item.id, base.REFUSED, base.UNSERVABLE, problem)])
+            else:
+                calls.append(item)
             continue
         if calls:
             backend.submit(calls)

@@ -58,6 +58,8 @@ SHORT_CALLS_BEGUN_SECONDS = 1.0
 """The same for a group of several calls. It should have ended by then, which saves the question."""
 LATE_SECONDS = 1.0
 """The delay before a call is ended by force if its worker did not enforce its time limit and grace period."""
+SILENCE_SECONDS = 20.0
+"""An engine that does not answer for this long counts as lost. A large graph can block it for seconds."""
 REST_SECONDS = 1.0
 """The pause after an engine has refused a call."""
 SENDS_MAX = 20

@@ -27,9 +27,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.backends import base, following
-from isthmus_bridge.backends.base import BackendError
+from isthmus_bridge.backends.base import BackendError, Options
 from isthmus_bridge.backends.carrying import boot_text, carried
-from isthmus_bridge.backends.grouping import BEGUN_SECONDS, Group, GroupingBackend
+from isthmus_bridge.backends.grouping import BEGUN_SECONDS, SILENCE_SECONDS, Group, GroupingBackend
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -52,6 +52,11 @@ HEAD_ENVIRONMENT = {"GRPC_ENABLE_FORK_SUPPORT": "0"}
 
 The client then waits 40 s before it can try again (https://github.com/ray-project/ray/issues/63202).
 """
+
+_NAMES = {"CPU": "cpu", "GPU": "gpu"}
+"""Our names for Ray's resources."""
+_ARGUMENTS = {"cpu": "num_cpus", "gpu": "num_gpus", "memory": "memory"}
+"""The resources that have an argument of their own in `remote`."""
 
 
 def _imported() -> Any:
@@ -140,6 +145,7 @@ class RayBackend(GroupingBackend):
     """
 
     keeps_values = True
+    option_names = ("runtime_env", "scheduling_strategy")
     # A task that passes Ray's client server costs several times as much as one of a driver.
     group_seconds = 0.2
 
@@ -157,9 +163,12 @@ class RayBackend(GroupingBackend):
 
         On a busy machine, a cluster that was just started may answer only the second or third try.
         """
+        self._function: Any = None
         self._run: Any = None
+        """The function with the options of the address."""
+        self._machines: list[dict[str, float]] = []
         self._package: Any = None
-        self._how = {"num_cpus": 1.0, **how}
+        self._how: dict[str, Any] = {"num_cpus": 1.0, **how, "max_retries": 0, "name": "isthmus"}
         self._cpus = 1
         self._looked = self._counted = 0.0
         self._is_looking = False
@@ -193,9 +202,11 @@ class RayBackend(GroupingBackend):
                 f"{error}; for a cluster with tokens, set {MODE}=token and its token here"
             ) from error
         self._client.log_client.disable_logs()
-        self._run = ray.remote(_function()).options(**self._how, max_retries=0, name="isthmus")
+        self._function = ray.remote(_function())
+        self._run = self._function.options(**self._how)
         self._package = ray.put(tuple(carried()))
-        self._cpus = int(ray.cluster_resources().get("CPU", 0))
+        self._count_resources()
+        self._looked = time.monotonic()
         self._needs_cluster = True
 
     @property
@@ -249,8 +260,39 @@ class RayBackend(GroupingBackend):
         """See `Backend`."""
         return int(self._cpus / self._how["num_cpus"]) if self._how["num_cpus"] else self._cpus
 
+    def machines(self) -> list[dict[str, float]]:
+        """See `Backend`."""
+        return self._machines
+
+    def _count_resources(self) -> None:
+        nodes = [node["Resources"] for node in self._ray.nodes() if node["Alive"]]
+        self._machines = [
+            {_NAMES.get(name, name): node[name] for name in node if name != "object_store_memory"}
+            for node in nodes
+        ]
+        self._cpus = int(sum(node.get("CPU", 0) for node in nodes))
+
+    def check_options(self, options: Options) -> None:
+        """See `Backend`."""
+        try:
+            self._with(options)
+            self._ray.runtime_env.RuntimeEnv(**options.engine().get("runtime_env", {}))
+        except Exception as error:
+            raise BackendError(f"Ray refuses its options: {_summary(error)}") from error
+
+    def _with(self, options: Options) -> Any:
+        """The remote function for calls with these options, which replace those of the address."""
+        if not options.resources and not options.engine_json:
+            return self._run
+        asked = dict(options.resources)
+        how = {argument: asked.pop(name) for name, argument in _ARGUMENTS.items() if name in asked}
+        how["resources"] = self._how.get("resources", {}) | asked
+        return self._function.options(**self._how | how | options.engine())
+
     def watch(self) -> None:
         now = time.monotonic()
+        if self._health.is_ready and self._is_looking and now >= self._looked + SILENCE_SECONDS:
+            self.disconnected("it does not answer")
         pause = BEGUN_SECONDS if self.doubtful() else LOOK_SECONDS
         if self._health.is_ready and not self._is_looking and now >= self._looked + pause:
             self._looked = now
@@ -264,7 +306,7 @@ class RayBackend(GroupingBackend):
         try:
             if time.monotonic() >= self._counted + LOOK_SECONDS:
                 self._counted = time.monotonic()
-                self._cpus = int(self._ray.cluster_resources().get("CPU", 0))
+                self._count_resources()
                 if not self._groups:
                     _internal_kv_del(orders, del_by_prefix=True)
             if self.doubtful():
@@ -282,7 +324,7 @@ class RayBackend(GroupingBackend):
         origins = {text: tuple(origin) for text, origin in group.references.items()}
         # A call that holds the GIL would keep a later report, and with it its time limit, from happening.
         begun_seconds = group.begun_seconds if group.options.timeout is None else 0
-        group.handle = self._run.remote(
+        group.handle = self._with(group.options).remote(
             self._package, (signal.SIGINT,), begun_seconds, group.name, data, origins, group.replies, *buffers
         )
         group.handle.future().add_done_callback(partial(self._done, group.name))
@@ -303,6 +345,9 @@ class RayBackend(GroupingBackend):
             group = self._groups.get(name)
             may_have_run = group is None or any(group.stopped.values()) or not group.stopped
             self.failed(name, base.CLIENT_REQUEST, "Ray cancelled it", may_have_run=may_have_run)
+        elif isinstance(error, (known.RuntimeEnvSetupError, ValueError, TypeError)):
+            # Ray's client server returns the last two for invalid options. Another attempt would not help.
+            self.failed(name, base.UNSERVABLE, f"Ray refuses its options: {error}", may_have_run=False)
         elif isinstance(error, known.OutOfMemoryError):
             self.failed(
                 name, base.EXECUTOR_CRASHED, f"there was no memory for it: {words}", may_have_run=True

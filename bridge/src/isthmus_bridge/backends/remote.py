@@ -253,9 +253,10 @@ class _Run:
         results = self.results
         session = sessions.get(self.head.session)
         for index, work in enumerate(self.work):
-            if self.is_left:
+            # A group is killed if it still runs after the grace period, so its other calls go back instead.
+            if self.is_left or self.order.running:
                 break
-            if index in self.order.waiting or index in self.order.running:
+            if index in self.order.waiting:
                 continue
             try:
                 self.started = time.monotonic()

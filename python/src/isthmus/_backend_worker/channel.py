@@ -11,7 +11,7 @@ import logging
 import secrets
 import select
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from isthmus_bridge.backends import base
@@ -20,6 +20,7 @@ from isthmus_bridge.backends.driver import Cancel, Work
 
 from .. import _attempt_records as records
 from .. import _limits as limits
+from .. import _requirements as requirements
 from .. import _wire as wire
 from .._engine.waker import Waker
 from .._transport.channel import Channel
@@ -45,8 +46,10 @@ class SchedulerChannel:
         self._clients = Clients()
         self._health = Health(False)
         self._slots = 0
-        self._offered = 0
-        """The number of slots announced to the scheduler in the current session."""
+        self._offer: dict[str, wire.FieldValue] = {}
+        """The slots and resources of the engine, as fields of the hello."""
+        self._offered = self._offer
+        """Those that were announced to the scheduler in the current session."""
         self._waiting: dict[CallId, Call] = {}
         """Calls for which the engine has no room, in order of arrival."""
         self._open: set[CallId] = set()
@@ -134,7 +137,7 @@ class SchedulerChannel:
         if known and self._link is not None:
             self._link.add(records.attempts(wire.WORKER_STARTED, known))
 
-    def tell(self, health: Health, slots: int) -> None:
+    def tell(self, health: Health, slots: int, resources: Mapping[str, float]) -> None:
         """See `driver.Channel`."""
         if health.is_final:
             raise base.BackendError(health.detail)
@@ -154,6 +157,7 @@ class SchedulerChannel:
                 )  # fmt: skip
             slots = limits.SLOTS_PER_WORKER_MAX
         self._slots = slots
+        self._offer = {"slots": slots, **requirements.offered(resources)}
 
     # The session.
 
@@ -166,9 +170,9 @@ class SchedulerChannel:
         if not self._health.is_ready and (not self._open or now >= self._give_up_at):
             self._work += self._leave("the engine is away")
             return
-        if self._health.is_ready and self._slots != self._offered and not (self._open or self._waiting):
-            # The number of slots can only be changed by starting a new session.
-            self._work += self._leave(f"the engine has {self._slots} slots now, not {self._offered}")
+        if self._health.is_ready and self._offer != self._offered and not (self._open or self._waiting):
+            # Slots and resources can only be changed by starting a new session.
+            self._work += self._leave(f"the engine has {self._offer} now, not {self._offered}")
             return
         if now >= self._report_at:
             self._report_at = now + limits.REPORT_SECONDS
@@ -178,8 +182,8 @@ class SchedulerChannel:
             self._absorb(event)
 
     def _join(self) -> None:
-        self._offered = self._slots
-        hello = {**self._about, "slots": self._offered}
+        self._offered = self._offer
+        hello = self._about | self._offer
         self._link = WorkerLink(self._make_channel(), secrets.randbits(64), hello)
         self._report_at = 0.0
 
@@ -234,7 +238,7 @@ class SchedulerChannel:
         if isinstance(event, ReceivedRecord):
             self._take_record(event)
         elif isinstance(event, Welcome):
-            _logger.info("joined with %d slots", self._offered)
+            _logger.info("joined with %d slots", self._offered["slots"])
         elif isinstance(event, Interrupted):
             _logger.warning(
                 "the connection to the scheduler was lost; running calls continue (%s)", event.trouble
@@ -306,12 +310,16 @@ class SchedulerChannel:
 
     def _call(self, name: CallId, assignment: records.Assignment) -> Call:
         timeout = assignment.timeout / 1_000 if assignment.timeout else None
+        options = Options(timeout, assignment.grace / 1_000, assignment.rank)
+        if fields := assignment.fields:
+            engine = str(fields.get("backend_options", ""))
+            options = options._replace(resources=requirements.asked(fields), engine_json=engine)
         return Call(
             name,
             self._clients.function(name.session, assignment.function),
             assignment.arguments,
             self._clients.values(assignment.values),
-            Options(timeout, assignment.grace / 1_000, assignment.rank),
+            options,
             assignment.result_codec,
             self._clients.setups(name.session),
             self._clients.kept(assignment.values),

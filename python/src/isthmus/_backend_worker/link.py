@@ -62,8 +62,7 @@ class WorkerLink:
         self.channel = channel
         self.identity = session
         self._session = Session(session, SessionPolicy(), time.monotonic_ns())
-        self._hello = wire.encode_fields(hello)
-        self._hello_count = len(hello)
+        self._hello = hello
         #: Frames that the scheduler has not acknowledged, by number.
         self._kept: dict[int, _Frame] = {}
         self._records: list[bytes] = []
@@ -217,9 +216,10 @@ class WorkerLink:
 
     def _greeting(self) -> bytes:
         session = self._session
+        fields = {**self._hello, **session.hello_fields()}
         return wire.encode_handshake(
-            wire.HELLO, session.identity, session.epoch, session.received, self._hello, self._hello_count,
-            wire.ROLE_WORKER,
+            wire.HELLO, session.identity, session.epoch, session.received, wire.encode_fields(fields),
+            len(fields), wire.ROLE_WORKER,
         )  # fmt: skip
 
     def _header(self, kind: int, number: int = 0, records: int = 0) -> bytes:

@@ -53,8 +53,9 @@ class Link(LinkState):
         self.unfetched = UnfetchedValues(ledger, self.outbox)
         self.receiver = Receiver(ledger, self.unfetched, Fallbacks(self.outbox, ledger, outage.later))
         self.welcomed = False
-        self._hello = wire.encode_fields(hello)
-        self._hello_count = len(hello)
+        #: Returns the end of the scheduler's log, if it belongs to an embedded cluster.
+        self.quote_log: Callable[[], str] = str
+        self._hello = hello
         self._must_reconnect = False
         self._sent_something = False
         #: Whether the last turn only received a short message.
@@ -387,7 +388,7 @@ class Link(LinkState):
         if why == "forgotten":
             self._session_forgotten()
         elif why == "closed":
-            self._lose(f"the scheduler at {self.channel.address} was stopped", "closed")
+            self._lose(f"the scheduler at {self.channel.address} was stopped{self.quote_log()}", "closed")
         else:
             self.fail(ClusterError(f"the session with {self.channel.address} has ended: {why}"))
 
@@ -421,9 +422,11 @@ class Link(LinkState):
                 self._ended(value)
 
     def _greeting(self) -> bytes:
-        session, count = self.session, self._hello_count
+        session = self.session
+        fields = {**self._hello, **session.hello_fields()}
+        encoded = wire.encode_fields(fields)
         return wire.encode_handshake(
-            wire.HELLO, session.identity, session.epoch, session.received, self._hello, count
+            wire.HELLO, session.identity, session.epoch, session.received, encoded, len(fields)
         )
 
     def _header(self, kind: int, number: int = 0, records: int = 0) -> bytes:
