@@ -54,7 +54,10 @@ package final class BackendService: Service {
             }
             logger.warning(
                 "a backend has ended; starting it again",
-                metadata: ["backend": "\(address)", "why": "it \(status)", "in": "\(delay)"])
+                metadata: [
+                    "backend": "\(address)", "why": "it \(status)",
+                    "in_ms": "\(delay.nanoseconds / 1_000_000)",
+                ])
             let pause = delay.nanoseconds
             try? await cancelWhenGracefulShutdown { try await Task.sleep(for: .nanoseconds(pause)) }
             delay = min(delay + delay, Limits.executorRestartDelayMax)

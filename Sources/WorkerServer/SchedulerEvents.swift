@@ -198,10 +198,8 @@ extension WorkerLoop {
             grace: .milliseconds(Int64(assignment.graceMilliseconds)), rank: assignment.rank,
             devices: assignment.devices, isCounted: assignment.isCounted,
             leader: assignment.leader?.attempt)
-        guard let handle = core.admit(order) else {
-            if core.find(attempt) == nil { writeAttempt(.returned, attempt) }
-            return
-        }
+        // An attempt with the same id can only be one of an earlier scheduler, which will not be reported.
+        guard let handle = core.admit(order) else { return writeAttempt(.returned, attempt) }
         definitions.retain(function)
         let payload = AttemptPayload(frame: frame, record: record, function: function, values: values)
         if Int(handle.index) < payloads.count {

@@ -199,7 +199,7 @@ ROWS: dict[str, list[Row]] = {
         Row(
             "placement",
             "options(affinity); options(anti_affinity); options(spread); options(backend); options(kind); "
-            "options(fallback) options(backend_options)",
+            "options(fallback); options(backend_options)",
             "TaskOptions.placement; TaskOptions.Placement*",
         ),
         Row("name in listings", "options(name)", "TaskOptions.name"),

@@ -292,3 +292,13 @@ def test_a_refusal_is_reported() -> None:
     channel.tell(READY, 2, {})
     with pytest.raises(ClusterError, match="limit: slots: at most 1,024 slots"):
         work(channel)
+
+
+def test_attempts_on_their_way_are_returned_before_other_slots_are_announced(
+    scheduler: Scheduler, channel: SchedulerChannel
+) -> None:
+    scheduler.assign(1)
+    channel.tell(READY, 3, {"gpu": 1})
+    assert work(channel) == []
+    assert scheduler.take(wire.RETURNED) == [[name(1)]]
+    assert (scheduler.hellos[1].fields["slots"], scheduler.hellos[1].fields["resource.gpu"]) == (3, 1000)

@@ -21,6 +21,7 @@ extension Scheduler {
     ) {
         guard note(handle, attempt, awaits: awaited), let worker = tasks[handle.row].phase.holding?.worker
         else { return blocked(handle, attempt, into: &actions) }
+        started(handle, attempt, workers.handle(worker), into: &actions)
         let stuck = neverStarting(for: awaited.row, now: now)
         if stuck != .none {
             queues.remove(stuck, &tasks)

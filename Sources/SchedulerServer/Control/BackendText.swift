@@ -61,7 +61,8 @@ extension SchedulerLoop {
         return
             "it asks for the backend \(name), which has been away for \(describe(now - since)), and may not "
             + "run elsewhere, because of fallback=False or backend_options; check its address and its "
-            + "log, start it with `isthmus worker --backend \(name)`, or leave out the option"
+            + "log, start it with `isthmus worker --backend \(name)`, or leave out the option. If the engine "
+            + "was lost while it had the task, the task may have run"
     }
 }
 

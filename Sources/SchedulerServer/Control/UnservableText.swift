@@ -49,7 +49,11 @@ extension SchedulerLoop {
             let have = peers.workerCount == 1 ? "it has" : "they have"
             return "\(have) \(pythonsPresent()): run the client with one of these, or start a worker with "
                 + "--python"
-        case .backend(let name, _):
+        case .backend(let name, let python):
+            let present = peers.allWorkers().first { $0.about.backend == name }?.about.python
+            if let python, let present, present != python {
+                return "\(name) runs Python \(present): use the same version for the client and the backend"
+            }
             let names = Set(peers.allWorkers().map(\.about.backend)).subtracting([""]).sorted()
             let have =
                 names.isEmpty ? "no engine is connected" : "connected are \(names.joined(separator: ", "))"

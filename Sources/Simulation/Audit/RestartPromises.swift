@@ -43,6 +43,9 @@ extension Auditor {
                     session.tasks[place].forgetAdmission()
                 }
             }
+            // Refusals are not stored, so refused tasks after the last stored one may be submitted again.
+            let lastStored = session.tasks.lastIndex { $0.isStored } ?? -1
+            session.accepted = min(session.accepted, numericCast(lastStored + 1))
         }
     }
 

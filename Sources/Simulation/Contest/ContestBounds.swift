@@ -32,8 +32,9 @@ enum ContestBounds {
     /// already holds ends or starts first.
     static func behindOthers(longest: Interval) -> Interval { held(longest) + longest + slack }
 
-    /// The same for a task that needs a whole worker.
-    static func largeTask(longest: Interval) -> Interval { behindOthers(longest: longest) }
+    /// The same for a task that needs a whole worker. All held tasks end first, with a turn of the worker
+    /// between any two.
+    static func largeTask(longest: Interval) -> Interval { behindOthers(longest: longest) + slack }
 
     /// The same if another session may first catch up on what it could not use.
     static func catchUp(longest: Interval) -> Interval {

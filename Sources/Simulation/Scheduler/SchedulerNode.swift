@@ -133,7 +133,12 @@ final class SchedulerNode: Node {
     func receive() -> RawFrame? {
         guard !inbox.isEmpty else { return nil }
         let (frame, connection) = inbox.removeFirst()
-        if case .hello = frame.kind { peers[frame.session]?.connection = connection }
+        // The hello of an earlier session with the same id does not renew the lease.
+        if case .hello(_, let received, let begun, _) = frame.kind,
+            received == 0 || begun == peers[frame.session]?.begun
+        {
+            peers[frame.session]?.connection = connection
+        }
         if peers[frame.session]?.connection == connection { peers[frame.session]?.lastArrival = world.now }
         var bytes = ByteWriter()
         var attachments: [MessagePart] = []

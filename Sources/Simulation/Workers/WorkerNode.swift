@@ -323,10 +323,7 @@ final class WorkerNode: Node {
             rank: assignment.rank, devices: assignment.devices,
             owner: world.setting.owner(of: assignment.attempt.task.session), isCounted: assignment.isCounted,
             leader: assignment.leader)
-        guard let handle = core.admit(order) else {
-            if core.find(assignment.attempt) == nil { send(.returned(assignment.attempt)) }
-            return
-        }
+        guard let handle = core.admit(order) else { return send(.returned(assignment.attempt)) }
         while carried.count <= handle.index { carried.append(nil) }
         definitions.retain(function)
         arrivals += 1

@@ -210,6 +210,10 @@ app = Celery("shop", broker="redis://127.0.0.1:{port}/0", backend="redis://127.0
 def total(self, *prices, discount=0):
     return sum(prices) - discount, self.request.id
 
+@app.task(name="shop.mute", ignore_result=True)
+def mute():
+    pass
+
 @app.task(name="shop.fail")
 def fail(text):
     raise ValueError(text)

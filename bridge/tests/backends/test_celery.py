@@ -37,6 +37,7 @@ def test_registered_tasks_are_called_by_name(client: TaskView, shop: Any) -> Non
         assert name is not None
     with pytest.raises(ValueError, match="sold out"):
         client.submit(shop.fail, "sold out").result(SECONDS)
+    assert "has ignore_result" in str(client.submit(shop.mute).exception(SECONDS))
 
 
 def test_a_registered_task_is_a_function_of_its_own() -> None:

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 from backend_engines import SECONDS
 
+from isthmus_bridge.backends import demands
+
 if TYPE_CHECKING:
     from backend_engines import Engine
 
@@ -49,9 +51,15 @@ def test_options_of_the_engine(client: TaskView, engine: Engine) -> None:
         coloured = client.options(backend_options={"runtime_env": {"env_vars": {"COLOUR": "red"}}})
         assert coloured.submit(os.getenv, "COLOUR").result(SECONDS) == "red"
         assert client.submit(os.getenv, "COLOUR").result(SECONDS) is None
+        assert "has no env_var" in refusal(client, backend_options={"runtime_env": {"env_var": {}}})
         for invalid in ({"env_vars": 1}, {"working_dir": "/no/such/folder"}):
             assert "Ray refuses its options" in refusal(client, backend_options={"runtime_env": invalid})
     elif engine.name == "celery":
         assert client.options(backend_options={"queue": "slow"}).submit(queue).result(SECONDS) == "slow"
         assert client.submit(queue).result(SECONDS) == "celery"
         assert "use one of celery, slow" in refusal(client, backend_options={"queue": "slwo"})
+
+
+def test_an_engine_is_not_ready_without_the_resources_in_its_address() -> None:
+    assert demands.health("Ray", {"gpu": 2}, [{"gpu": 1}, {"gpu": 2}]).is_ready
+    assert not demands.health("Ray", {"gpu": 2}, [{"gpu": 1}, {"gpu": 1}]).is_ready

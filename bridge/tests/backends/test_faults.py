@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import time
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
@@ -120,3 +121,21 @@ def test_a_paused_engine_leaves_and_returns(client: TaskView, engine: Engine, cl
     finally:
         engine.kill(paused, signal.SIGCONT)
     assert future.result(SECONDS) == 1
+
+
+def test_an_engine_that_is_connected_but_cannot_run_tasks_leaves(
+    client: TaskView, engine: Engine, cluster: Cluster
+) -> None:
+    if engine.name == "dask":
+        engine.kill(engine.worker)
+        mend = partial(engine.start_again, engine.worker)
+    elif engine.name == "celery":
+        engine.kill(engine.head, signal.SIGSTOP)
+        mend = partial(engine.kill, engine.head, signal.SIGCONT)
+    else:
+        return
+    try:
+        eventually(lambda: not cluster.nodes(), "the engine leaves", SECONDS)
+    finally:
+        mend()
+    assert client.submit(abs, -1).result(SECONDS) == 1

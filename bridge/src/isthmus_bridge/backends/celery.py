@@ -31,7 +31,7 @@ from isthmus_bridge.backends.base import BackendError, Call, Options, Outcome
 from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.celery_task import KEPT_SECONDS
 from isthmus_bridge.backends.celery_watch import Watch
-from isthmus_bridge.backends.grouping import BEGUN_SECONDS, Group, GroupingBackend
+from isthmus_bridge.backends.grouping import BEGUN_SECONDS, SILENCE_SECONDS, Group, GroupingBackend
 from isthmus_bridge.calls import NEUTRAL, PICKLE, load_arguments
 
 if TYPE_CHECKING:
@@ -88,6 +88,9 @@ class CeleryBackend(GroupingBackend):
         self.store.set(self._release, pickle.dumps((boot_text(), tuple(carried())), 5), ex=30 * KEPT_SECONDS)
         if not self.workers.look():
             raise RuntimeError("none of its workers answers")
+        queue = self._send_options.get("queue")
+        if queue and not self.workers.reads(queue):
+            raise RuntimeError(f"none of its workers reads the queue {queue!r}")
         if not self.workers.has_task:
             raise BackendError(
                 f"its workers do not know the task {TASK}: start them with "
@@ -97,6 +100,11 @@ class CeleryBackend(GroupingBackend):
     def slots(self) -> int:
         """See `Backend`."""
         return max(1, self.workers.slots)
+
+    def watch(self) -> None:
+        # The threads that ask cannot notice this themselves, because they wait for Redis.
+        if self._health.is_ready and time.monotonic() > self.workers.looked + SILENCE_SECONDS:
+            self.lost("its broker or store does not answer")
 
     def check_options(self, options: Options) -> None:
         """See `Backend`."""
@@ -217,6 +225,10 @@ class CeleryBackend(GroupingBackend):
         return True
 
     def _send_named(self, call: Call, name: str, args: Any, kwargs: Any) -> None:
+        if getattr(self.app.tasks.get(name), "ignore_result", False):
+            words = f"the Celery task {name} has ignore_result, so its end would never be known: remove that"
+            self._ready.append(Outcome(call.id, base.REFUSED, base.UNSERVABLE, words))
+            return
         how = self._send_options | call.options.engine()
         if call.options.timeout is not None:
             timeout = call.options.timeout

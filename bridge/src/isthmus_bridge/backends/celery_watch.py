@@ -47,6 +47,8 @@ class Watch:
         self._children: dict[str, frozenset[int]] = {}
         """The processes of each worker that run its tasks."""
         self._last_loss = 0.0
+        self.looked = 0.0
+        """When the workers were last asked."""
         self.slots = 0
         self.has_task = False
         self.queues: list[str] = []
@@ -73,7 +75,7 @@ class Watch:
         if not self.has_task:
             registered = (inspect.registered() or {}).values()
             self.has_task = any("isthmus.run" in name for names in registered for name in names)
-        now = time.monotonic()
+        now = self.looked = time.monotonic()
         for worker, told in stats.items():
             if self._processes.get(worker, told.get("pid")) != told.get("pid"):
                 # Another worker has taken its name.

@@ -23,7 +23,7 @@ import distributed
 from distributed.diagnostics.plugin import SchedulerPlugin, WorkerPlugin
 
 from isthmus_bridge import references
-from isthmus_bridge.backends import base
+from isthmus_bridge.backends import base, demands
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.grouping import BEGUN_SECONDS, SILENCE_SECONDS, Group, GroupingBackend
@@ -258,6 +258,7 @@ class DaskBackend(GroupingBackend):
         workers = await client.scheduler.isthmus_resources()
         self._spelling |= {_NAMES.get(name, name): name for worker in workers for name in worker}
         self._machines = [{_NAMES.get(name, name): one[name] for name in one} for one in workers]
+        self._usable = demands.health(self._title, self._resources, workers)
 
     def watch(self) -> None:
         client = self._client

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from isthmus_bridge.backends.base import BackendError
+from isthmus_bridge.backends.base import BackendError, Health
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from isthmus_bridge.backends.base import Backend, Options
 
-__all__ = ["problem", "total"]
+__all__ = ["health", "problem", "total"]
 
 
 def total(machines: Sequence[Mapping[str, float]]) -> dict[str, float]:
@@ -24,6 +24,17 @@ def total(machines: Sequence[Mapping[str, float]]) -> dict[str, float]:
         for name, amount in machine.items():
             found[name] = found.get(name, 0) + amount
     return found
+
+
+def health(title: str, asked: Mapping[str, float], machines: Sequence[Mapping[str, float]]) -> Health:
+    """Whether a connected engine can run calls that need what its address says."""
+    if not machines:
+        return Health(False, f"{title} has no workers")
+    try:
+        _check_resources(asked, machines)
+    except BackendError as error:
+        return Health(False, f"{title} cannot run a call with the resources in its address: {error}")
+    return Health(True)
 
 
 def problem(backend: Backend, options: Options) -> str:

@@ -166,6 +166,8 @@ class GroupingBackend(Backend):
         self._names = itertools.count()
         self._prefix = f"isthmus-{os.getpid():x}-{time.time_ns():x}"
         self._health = Health(False, f"{title}: connecting")
+        self._usable = Health(True)
+        """Whether the engine can run calls while it is connected. It may have no suitable worker."""
         self._lock = threading.Lock()
         self._connecting = False
         self._rests_until = 0.0
@@ -279,7 +281,7 @@ class GroupingBackend(Backend):
 
     def health(self) -> Health:
         """See `Backend`."""
-        return self._health
+        return self._usable if self._health.is_ready else self._health
 
     def capacity(self) -> int:
         """See `Backend`."""

@@ -26,7 +26,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.backends import base, following
+from isthmus_bridge.backends import base, demands, following
 from isthmus_bridge.backends.base import BackendError, Options
 from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.grouping import BEGUN_SECONDS, SILENCE_SECONDS, Group, GroupingBackend
@@ -145,7 +145,7 @@ class RayBackend(GroupingBackend):
     """
 
     keeps_values = True
-    option_names = ("runtime_env", "scheduling_strategy")
+    option_names = ("runtime_env",)
     # A task that passes Ray's client server costs several times as much as one of a driver.
     group_seconds = 0.2
 
@@ -271,14 +271,19 @@ class RayBackend(GroupingBackend):
             for node in nodes
         ]
         self._cpus = int(sum(node.get("CPU", 0) for node in nodes))
+        asked = {name: self._how.get(argument, 0) for name, argument in _ARGUMENTS.items()}
+        self._usable = demands.health(self._title, asked | self._how.get("resources", {}), self._machines)
 
     def check_options(self, options: Options) -> None:
         """See `Backend`."""
         try:
             self._with(options)
-            self._ray.runtime_env.RuntimeEnv(**options.engine().get("runtime_env", {}))
+            environment = self._ray.runtime_env.RuntimeEnv(**options.engine().get("runtime_env", {}))
         except Exception as error:
             raise BackendError(f"Ray refuses its options: {_summary(error)}") from error
+        # Ray would ignore them.
+        if unknown := environment.keys() - environment.known_fields:
+            raise BackendError(f"a runtime_env of Ray has no {', '.join(sorted(unknown))}")
 
     def _with(self, options: Options) -> Any:
         """The remote function for calls with these options, which replace those of the address."""

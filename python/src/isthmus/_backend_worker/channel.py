@@ -66,6 +66,11 @@ class SchedulerChannel:
         self._report_at = 0.0
         self._leave_at: float | None = None
         """While draining: the time at which the worker leaves even with unfinished calls. Otherwise None."""
+        self._parting = ""
+        """Why the session ends as soon as the scheduler knows that it must send nothing more.
+
+        An attempt that is still on its way at the goodbye would count as possibly started.
+        """
         self._is_finished = False
 
     def drain(self, seconds: float) -> None:
@@ -167,21 +172,28 @@ class SchedulerChannel:
             if self._health.is_ready and self._slots and now >= self._join_at and self._leave_at is None:
                 self._join()
             return
-        if not self._health.is_ready and (not self._open or now >= self._give_up_at):
-            self._work += self._leave("the engine is away")
-            return
-        if self._health.is_ready and self._offer != self._offered and not (self._open or self._waiting):
-            # Slots and resources can only be changed by starting a new session.
-            self._work += self._leave(f"the engine has {self._offer} now, not {self._offered}")
+        if not self._parting and (why := self._reason_to_leave(now)):
+            self._parting, self._report_at = why, 0.0
+        elif self._parting and link.is_delivered():
+            self._work += self._leave(self._parting)
             return
         if now >= self._report_at:
             self._report_at = now + limits.REPORT_SECONDS
-            draining = self._leave_at is not None
+            draining = self._leave_at is not None or bool(self._parting)
             link.add(records.report(len(self._open), len(self._waiting), draining=draining))
         for event in link.turn():
             self._absorb(event)
 
+    def _reason_to_leave(self, now: float) -> str:
+        if not self._health.is_ready:
+            return "the engine is away" if not self._open or now >= self._give_up_at else ""
+        if self._offer != self._offered and not (self._open or self._waiting):
+            # Slots and resources can only be changed by starting a new session.
+            return f"the engine has {self._offer} now, not {self._offered}"
+        return ""
+
     def _join(self) -> None:
+        self._parting = ""
         self._offered = self._offer
         hello = self._about | self._offer
         self._link = WorkerLink(self._make_channel(), secrets.randbits(64), hello)
@@ -284,7 +296,7 @@ class SchedulerChannel:
     def _assign(self, assignment: records.Assignment, attachments: Sequence[wire.Bytes]) -> None:
         name, link = CallId(*assignment.attempt), self._link
         assert link is not None, "records arrive only on a link"
-        if assignment.follows or self._leave_at is not None:
+        if assignment.follows or self._leave_at is not None or self._parting:
             # The engine runs the attempt that this one follows, but cannot pass its value on. The scheduler
             # will send this attempt again together with the value.
             link.add(records.attempts(wire.RETURNED, [name]))
@@ -327,7 +339,7 @@ class SchedulerChannel:
 
     def _take(self, room: int) -> list[Call]:
         """Remove as many waiting calls as the engine has room for, the most urgent ones first."""
-        if room <= 0 or not self._waiting:
+        if room <= 0 or not self._waiting or self._parting:
             return []
         calls = list(self._waiting.values())
         if len({call.options.priority for call in calls}) > 1:
