@@ -134,6 +134,8 @@ extension Scheduler {
             assign(task, to: worker, into: &actions)
         } else {
             tasks.enter(.recording(holding), task)
+            // Tasks that are prefetched meanwhile reach the worker first, and take the free slot.
+            if sessions[session].held == 1 { tasks[task].flags.insert(.alone) }
             record(.dispatched(handle), attempt: attempt, into: &actions)
             if log.keepsFacts { log.write(.dispatched(taskID(task), attempt: attempt)) }
         }

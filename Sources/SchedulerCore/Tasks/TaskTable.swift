@@ -32,8 +32,8 @@ struct TaskFlags: OptionSet, BitwiseCopyable {
     /// reports.
     static let expired = TaskFlags(rawValue: 1 << 9)
 
-    /// When the current attempt was placed, it had to wait for others, and its session had no other task on
-    /// any worker.
+    /// When the current attempt was placed, it had to wait for others or for the store, and its session had
+    /// no other task on any worker.
     static let alone = TaskFlags(rawValue: 1 << 10)
     /// Some of its dependencies have large values.
     static let needsLargeValues = TaskFlags(rawValue: 1 << 11)
