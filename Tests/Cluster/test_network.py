@@ -43,7 +43,12 @@ class Proxy:
             if not self.lets_through:
                 near.close()
                 continue
-            far = socket.create_connection(("127.0.0.1", self.target_port))
+            try:
+                far = socket.create_connection(("127.0.0.1", self.target_port))
+            except ConnectionError:
+                # At the end of a test, the scheduler may stop while a peer still reconnects.
+                near.close()
+                continue
             with self.lock:
                 self.sockets |= {near, far}
             for source, sink in ((near, far), (far, near)):
