@@ -33,6 +33,7 @@ struct WrittenFrames {
     private var frames: [UInt64: WrittenFrame] = [:]
     private var functions: [Function: UInt32] = [:]
     private var functionsDefined: UInt32 = 0
+    private var numbersReused: Set<UInt32> = []
     /// Numbers of forgotten functions that no task uses any more.
     private var numbersFree: [UInt32] = []
     private var options: [[Field]: UInt32] = [:]
@@ -153,7 +154,11 @@ struct WrittenFrames {
     private mutating func number(of function: Function) -> UInt32 {
         if let known = functions[function] { return known }
         let number = numbersFree.popLast() ?? Self.firstFunction + functionsDefined
-        if number == Self.firstFunction + functionsDefined { functionsDefined += 1 }
+        if number == Self.firstFunction + functionsDefined {
+            functionsDefined += 1
+        } else {
+            numbersReused.insert(number)
+        }
         functions[function] = number
         define(number, function.kind)
         return number
@@ -203,6 +208,8 @@ struct WrittenFrames {
     /// The restarted scheduler may lack what no stored submission has used.
     private mutating func repeatDefinitions() {
         for (function, number) in functions.sorted(by: { $0.value < $1.value }) {
+            // The store may have the previous function with this number.
+            if numbersReused.contains(number) { record(.forgetFunction, nil) { $0.uint32(number) } }
             define(number, function.kind)
         }
         for (fields, number) in options.sorted(by: { $0.value < $1.value }) { define(number, fields) }
