@@ -60,7 +60,8 @@ public enum IsthmusError: Error, Sendable, Hashable {
         case .python, .swift, .executorCrashed, .memoryLimit, .timedOut, .deadlineExceeded, .cancelled, .lost,
             .workerLost, .resultNotDecodable, .sessionRefused, .closed:
             true
-        case .initializerFailed, .dependencyFailed, .refused, .limit, .argumentNotEncodable, .invalidFunction,
+        case .refused(let failure): failure.attempt > 0
+        case .initializerFailed, .dependencyFailed, .limit, .argumentNotEncodable, .invalidFunction,
             .invalidOptions, .connection:
             false
         }

@@ -8,28 +8,40 @@ package struct PythonExecutor {
     package let python: String
     /// The path of its libpython.
     package let library: String
-    /// The folder of `isthmus_bridge`.
-    package let bridge: String
 
-    package init(python: String, library: String, bridge: String) {
+    package init(python: String, library: String) {
         self.python = python
         self.library = library
-        self.bridge = bridge
     }
 
     /// Runs tasks on the calling thread, which must be the first thread of the process, until the worker
     /// asks for a shutdown. Returns an exit status. Throws if the library cannot be loaded.
-    package func run(_ channel: ExecutorChannel) throws(ExecutorError) -> Int32 {
+    /// - Parameter bridge: the folder of `isthmus_bridge`.
+    package func run(_ channel: ExecutorChannel, bridge: String) throws(ExecutorError) -> Int32 {
+        try load()
+        BuiltinModule.register(channel)
+        let thread = StopSignal.thisThread
+        channel.onStop { _, _ in StopSignal.send(to: thread) }
+        return main([python, "-c", bootstrap(bridge)])
+    }
+
+    /// Runs the client of another engine instead of tasks. The arguments are those of
+    /// `isthmus.backend_worker`.
+    package func drive(_ arguments: some Sequence<String>) throws(ExecutorError) -> Int32 {
+        try load()
+        return main([python, "-m", "isthmus.backend_worker"] + arguments)
+    }
+
+    private func load() throws(ExecutorError) {
         Self.prepareEnvironment()
         Self.growStack()
         if let complaint = unsafe cpython_load(library) {
             throw unsafe ExecutorError(String(cString: complaint))
         }
-        BuiltinModule.register(channel)
-        let thread = StopSignal.thisThread
-        channel.onStop { _, _ in StopSignal.send(to: thread) }
+    }
+
+    private func main(_ arguments: [String]) -> Int32 {
         // Never freed, because the interpreter keeps pointers to them.
-        let arguments = [python, "-c", bootstrap]
         let vector = UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>.allocate(
             capacity: arguments.count + 1)
         for (index, argument) in arguments.enumerated() { unsafe vector[index] = strdup(argument) }
@@ -42,7 +54,7 @@ package struct PythonExecutor {
     /// where `python -c` has put it first; a file in it could hide a module of the standard library.
     /// `threading` is imported before all other modules, so that Python considers this thread the main
     /// thread.
-    private var bootstrap: String {
+    private func bootstrap(_ bridge: String) -> String {
         """
         import sys
         if sys.path[:1] == ['']: del sys.path[0]

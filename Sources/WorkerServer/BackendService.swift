@@ -4,7 +4,7 @@ import Posix
 import ServiceLifecycle
 import TaskModel
 
-/// Runs a process that joins the scheduler as a worker and passes its tasks to another engine (Ray, Dask,
+/// Runs an executor that joins the scheduler as a worker and passes its tasks to another engine (Ray, Dask,
 /// Celery). The process is restarted when it ends.
 ///
 /// On a graceful shutdown, the process finishes the running tasks. If `run` is cancelled, the process is
@@ -22,15 +22,24 @@ package final class BackendService: Service {
     package init(
         address: String, python: String, scheduler: String, keys: String?, name: String, labels: [String],
         logger: Logger
-    ) {
+    ) throws(WorkerError) {
         self.address = address
+        let environment = try PythonEnvironment.probe(Self.python(in: address) ?? python)
         arguments =
             [
-                python, "-m", "isthmus.backend_worker", address, "--scheduler", scheduler, "--name", name,
-                "--embedded",
+                try WorkerService.locateInstallation().executor, "--python", environment.python,
+                "--library", environment.library, "--backend", address, "--scheduler", scheduler,
+                "--name", name, "--embedded",
             ]
             + (keys.map { ["--keys", $0] } ?? []) + labels.map { "--label=\($0)" }
         self.logger = logger
+    }
+
+    /// The option `python` of an address, if it is the path of a program. The backend handles other values.
+    private static func python(in address: String) -> String? {
+        let options = address.drop { $0 != "?" }.dropFirst().split(separator: "&")
+        let paths = options.filter { $0.hasPrefix("python=/") }.map { String($0.drop { $0 != "/" }) }
+        return paths.last(where: isExecutable)
     }
 
     /// Runs until a shutdown or cancellation. Call it only once.

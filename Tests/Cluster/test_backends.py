@@ -117,3 +117,14 @@ def test_a_cluster_reports_its_backends(cluster: Cluster) -> None:
     listed = cluster.listing("backends")["backends"]
     assert [(backend["workers"], backend["slots"]) for backend in listed] == [(1, 1), (1, 2)]
     assert client.options(affinity={"size": "large"}).submit(abs, -1).result(60) == 1
+    assert "did you mean gpu?" in str(client.options(resources={"GPU": 1}).submit(abs, -1).exception(60))
+
+
+def test_the_error_of_a_task_says_why_its_engine_is_unavailable(cluster: Cluster) -> None:
+    cluster.scheduler("--unservable-grace", "0")
+    cluster.worker()
+    engine = ("--backend", "ray://127.0.0.1:1", "--python", sys.executable)
+    cluster.start("engine", "worker", "--connect", cluster.address, *engine)
+    eventually(lambda: "is unavailable" in cluster.log("scheduler"), "the backend has reported it")
+    error = cluster.client().options(backend="ray").submit(abs, -1).exception(60)
+    assert "Ray at 127.0.0.1:1 cannot be reached" in str(error)

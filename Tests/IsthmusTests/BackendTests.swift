@@ -12,6 +12,20 @@ import Testing
         #expect(outcome.choice == .onlyOption)
     }
 
+    @Test func `A Swift function feeds a Ray task, which feeds a Swift function`() async throws {
+        let client = try await Build.makeEmbedded(slots: 1, backends: ["ray?slots=1"])
+        let environment = #"{"runtime_env": {"env_vars": {"FACTOR": "3"}}}"#
+        let onRay = TaskOptions(placement: .init(backend: "ray", backendOptions: environment))
+        let scale = TaskFunction.python(
+            source: "import os\ndef f(x):\n    return x * int(os.environ['FACTOR'])\n", name: "f")
+        let first = try await client.submit(.swift("add1"), 1, as: Int.self)
+        let second = try await client.submit(scale, first, as: Int.self, options: onRay)
+        let third = try await client.submit(.swift("add1"), second, as: Int.self)
+        #expect(try await third.value == 7)
+        #expect(try await second.outcome.backend == "ray")
+        await client.close()
+    }
+
     @Test func `A task that never started has no backend`() async throws {
         let client = try await SharedCluster.client
         let options = TaskOptions(resources: .init(others: ["telescope": 1]))

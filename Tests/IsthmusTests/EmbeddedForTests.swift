@@ -20,9 +20,10 @@ enum Build {
         return FileManager.default.isExecutableFile(atPath: path) ? path : nil
     }
 
-    static func makeEmbedded(slots: Int? = 2) async throws -> Client {
+    static func makeEmbedded(slots: Int? = 2, backends: [String] = []) async throws -> Client {
         try await Client.makeEmbedded(
-            slots: slots, python: python, swiftExecutable: try product("TestFunctions"), binary: binary)
+            slots: slots, python: python, swiftExecutable: try product("TestFunctions"), backends: backends,
+            binary: binary)
     }
 }
 

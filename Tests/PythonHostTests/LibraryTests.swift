@@ -12,8 +12,8 @@ import Testing
     ]) func aLibraryThatCannotBeUsedIsNamed(library: String, expected: String) throws {
         let socket = try SocketPair().split { _, theirs in theirs.release() }
         let channel = try ExecutorChannel(socket: socket, whenAbandoned: {})
-        let executor = PythonExecutor(python: "/usr/bin/python3", library: library, bridge: "/nowhere")
-        let error = #expect(throws: ExecutorError.self) { try executor.run(channel) }
+        let executor = PythonExecutor(python: "/usr/bin/python3", library: library)
+        let error = #expect(throws: ExecutorError.self) { try executor.run(channel, bridge: "/nowhere") }
         #expect(error?.description.contains(expected) == true)
     }
 }

@@ -27,7 +27,8 @@ LAYERS = {
     "_graph.dask_graph _graph.dask_callbacks _graph.nodes _graph.run",
     "client": "_running_task _completion _async_signatures _signatures _progress _view _embedded "
     "client _current_client",
-    "backend workers": "_backend_worker.clients _backend_worker.link _backend_worker.channel backend_worker",
+    "backend workers": "_backend_worker.clients _backend_worker.link _backend_worker.attempts "
+    "_backend_worker.channel backend_worker",
 }
 ORDER = [module for modules in LAYERS.values() for module in modules.split()]
 

@@ -20,7 +20,7 @@ from isthmus_bridge.backends.driver import Cancel
 CLIENT = 7
 ARGUMENTS = wire.payload(wire.PICKLE, b"arguments")[0]
 READY = Health(is_ready=True)
-AWAY = Health(is_ready=False, detail="the engine is away")
+AWAY = Health(is_ready=False)
 
 
 class Scheduler:
@@ -294,11 +294,34 @@ def test_a_refusal_is_reported() -> None:
         work(channel)
 
 
-def test_attempts_on_their_way_are_returned_before_other_slots_are_announced(
+def test_attempts_on_their_way_are_returned_when_the_engine_is_lost(
     scheduler: Scheduler, channel: SchedulerChannel
 ) -> None:
     scheduler.assign(1)
-    channel.tell(READY, 3, {"gpu": 1})
+    channel.tell(AWAY, 0, {})
     assert work(channel) == []
     assert scheduler.take(wire.RETURNED) == [[name(1)]]
-    assert (scheduler.hellos[1].fields["slots"], scheduler.hellos[1].fields["resource.gpu"]) == (3, 1000)
+
+
+@pytest.mark.parametrize("between", [READY, AWAY])
+def test_a_busy_engine_announces_new_slots_and_keeps_its_calls(between: Health) -> None:
+    old, new = Scheduler(), Scheduler()
+    channel = SchedulerChannel([new, old].pop, {"backend": "ray"})
+    channel.tell(READY, 1, {})
+    work(channel)
+    old.assign(1)
+    old.assign(2)
+    work(channel, 1)
+    channel.tell(between, 1, {})
+    assert work(channel, 0) == []
+    channel.tell(READY, 3, {"gpu": 1})
+    assert work(channel, 0) == []
+    assert (new.hellos[0].fields["slots"], new.hellos[0].fields["resource.gpu"]) == (3, 1000)
+    assert old.take(wire.RETURNED) == [[name(2)]]
+    assert not old.has_left
+    new.assign(2, attempt=2)
+    work(channel)
+    channel.report([Outcome(name(2, 2), base.VALUE), Outcome(name(1), base.VALUE)])
+    work(channel)
+    assert [[head.sequence for head in one.take(wire.FINISHED)] for one in (old, new)] == [[1], [2]]
+    assert (old.has_left, new.has_left) == (True, False)

@@ -162,8 +162,8 @@ struct WorkerOptions: ParsableArguments {
         guard let python = try python.choose() else {
             throw CommandFailure("--backend needs a Python: leave --no-python out", code: .usage)
         }
-        return backend.map { address in
-            BackendService(
+        return try backend.map { address in
+            try BackendService(
                 address: address, python: python, scheduler: scheduler, keys: keys, name: name, labels: label,
                 logger: Logger(label: "backend"))
         }

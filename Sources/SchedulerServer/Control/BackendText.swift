@@ -53,6 +53,7 @@ extension SchedulerLoop {
         return
             "waits for the backend \(engine(requirement)), which has been away for \(describe(now - since)); "
             + (mayFallBack ? "it runs elsewhere in \(left)" : "it is refused in \(left) unless it returns")
+            + (problem(of: engine(requirement)).map { "; \($0)" } ?? "")
     }
 
     /// Why a task is refused whose engine is away.
@@ -60,9 +61,17 @@ extension SchedulerLoop {
         let name = engine(requirement)
         return
             "it asks for the backend \(name), which has been away for \(describe(now - since)), and may not "
-            + "run elsewhere, because of fallback=False or backend_options; check its address and its "
-            + "log, start it with `isthmus worker --backend \(name)`, or leave out the option. If the engine "
-            + "was lost while it had the task, the task may have run"
+            + "run elsewhere, because of fallback=False or backend_options. If the engine was lost while it "
+            + "had the task, the task may have run; \(remedy(forBackend: name))"
+    }
+
+    func remedy(forBackend name: String) -> String {
+        problem(of: name)
+            ?? "start it with `isthmus worker --backend \(name)`, or leave the option backend out"
+    }
+
+    private func problem(of name: String) -> String? {
+        backends.problems[name].map { "the backend reports: \($0)" }
     }
 }
 

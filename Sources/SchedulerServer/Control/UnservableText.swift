@@ -57,8 +57,7 @@ extension SchedulerLoop {
             let names = Set(peers.allWorkers().map(\.about.backend)).subtracting([""]).sorted()
             let have =
                 names.isEmpty ? "no engine is connected" : "connected are \(names.joined(separator: ", "))"
-            return
-                "\(have); start it with `isthmus worker --backend \(name)`, or leave the option backend out"
+            return "\(have); \(remedy(forBackend: name))"
         case .swift(let function):
             return "\(registered(near: function)); check the name, or start a worker with "
                 + "`isthmus worker --swift EXECUTABLE` whose TaskRegistry contains it"
@@ -89,7 +88,12 @@ extension SchedulerLoop {
         for kind in requirements.resourceNames.indices {
             let most = workers.map { $0.resources[kind] }.max() ?? 0
             guard demand.resources[kind] > most else { continue }
-            missing.append("the most that one has is \(requirements.amount(most, kind))")
+            let name = requirements.resourceNames[kind]
+            let similar = requirements.resourceNames.first {
+                $0 != name && $0.lowercased() == name.lowercased()
+            }
+            let hint = most == 0 ? similar.map { " (did you mean \($0)?)" } : nil
+            missing.append("the most that one has is \(requirements.amount(most, kind))\(hint ?? "")")
         }
         for label in demand.labels.map({ requirements.labels[Int($0)] })
         where !workers.contains(where: { WorkerPeer.names($0.labels).contains(label) }) {

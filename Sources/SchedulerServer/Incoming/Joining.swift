@@ -88,8 +88,9 @@ extension SchedulerLoop {
             hello,
             known: [
                 "slots", "host", "pid", "name", "python", "cloudpickle", "python_executable", "swift",
-                "labels", "gpus", "memory", "life", "backend",
+                "labels", "gpus", "memory", "life", "backend", "unavailable",
             ])
+        try checkAvailable(hello)
         try checkUnknown(hello)
         guard peers.workerCount < Limits.workersMax else {
             throw HelloRefusal(

@@ -9,6 +9,8 @@ struct BackendTable {
     static let native = "native"
 
     private(set) var names = [native]
+    /// Why an engine is unavailable, in the words of its worker.
+    var problems: [String: String] = [:]
 
     /// Nil if there are too many (`Limits.backendsMax`).
     mutating func number(of name: String) -> UInt8? {
@@ -36,6 +38,16 @@ struct BackendTable {
 }
 
 extension SchedulerLoop {
+    /// Refuses a worker that only reports why its engine is unavailable, and keeps the reason.
+    mutating func checkAvailable(_ hello: Hello) throws(HelloRefusal) {
+        guard let name = hello.fields["backend"]?.string else { return }
+        backends.problems[name] = nil
+        guard let problem = hello.fields["unavailable"]?.string else { return }
+        if backends.problems.count < Limits.backendsMax { backends.problems[name] = problem }
+        throw HelloRefusal(
+            code: .role, field: "unavailable", message: "the backend \(name) is unavailable: \(problem)")
+    }
+
     /// The number of a worker's backend.
     mutating func backend(_ about: PeerDescription) throws(HelloRefusal) -> UInt8 {
         let name = about.backend

@@ -16,7 +16,11 @@ from typing import Any
 from cluster_kit import BINARY, Cluster, children_of, descendants_of
 
 from isthmus_bridge.backends import celery_task, following
-from isthmus_bridge.backends.ray import HEAD_ENVIRONMENT
+from isthmus_bridge.backends.base import Backend
+from isthmus_bridge.backends.celery import CeleryBackend
+from isthmus_bridge.backends.dask import DaskBackend
+from isthmus_bridge.backends.futures import FuturesBackend
+from isthmus_bridge.backends.ray import HEAD_ENVIRONMENT, RayBackend
 
 SECONDS = 60.0
 
@@ -40,8 +44,8 @@ class Engine:
     """The name of the process whose children run calls."""
     head = ""
     """The name of the process that the others need."""
-    stops_running = True
-    """Whether running calls can be stopped."""
+    backend: type[Backend] | None = None
+    """Its class, which declares what it promises."""
 
     def __init__(self, folder: Path, cluster: Cluster) -> None:
         self.folder = folder
@@ -131,7 +135,7 @@ class Futures(Engine):
     address = "futures?slots=2"
     worker = "backend"
     head = "backend"
-    stops_running = False
+    backend = FuturesBackend
 
     def restart(self) -> None:
         self.start_again("backend")
@@ -159,6 +163,7 @@ class Limited(Futures):
 
 class Dask(Engine):
     name = "dask"
+    backend = DaskBackend
     worker = "worker"
     head = "scheduler"
 
@@ -176,6 +181,7 @@ class Dask(Engine):
 
 class Ray(Engine):
     name = "ray"
+    backend = RayBackend
     worker = "head"
     head = "head"
 
@@ -202,6 +208,7 @@ class Ray(Engine):
 
 
 APP = """
+import os, time
 from celery import Celery
 
 app = Celery("shop", broker="redis://127.0.0.1:{port}/0", backend="redis://127.0.0.1:{port}/1")
@@ -214,6 +221,13 @@ def total(self, *prices, discount=0):
 def mute():
     pass
 
+@app.task(name="shop.hold")
+def hold(folder):
+    with open(folder + "/starts", "a") as file:
+        print(os.getpid(), file=file)
+    while not os.path.exists(folder + "/gate"):
+        time.sleep(0.01)
+
 @app.task(name="shop.fail")
 def fail(text):
     raise ValueError(text)
@@ -222,6 +236,7 @@ def fail(text):
 
 class Celery(Engine):
     name = "celery"
+    backend = CeleryBackend
     worker = "worker"
     head = "redis"
 
@@ -235,8 +250,10 @@ class Celery(Engine):
 
     def start(self) -> None:
         self.start_redis()
-        celery = (sys.executable, "-m", "celery", "-A", self.module)
-        self.run("worker", *celery, "worker", "-c", "2", "-I", "isthmus_task", "-Q", "celery,slow")
+        self.start_worker("worker", "-c", "2", "-I", "isthmus_task", "-Q", "celery,slow")
+
+    def start_worker(self, name: str, *options: str) -> None:
+        self.run(name, sys.executable, "-m", "celery", "-A", self.module, "worker", "-n", name, *options)
 
     def start_redis(self) -> None:
         server = str(Path(sys.executable).with_name("redis-server"))
@@ -245,3 +262,6 @@ class Celery(Engine):
 
 
 KINDS: dict[str, type[Engine]] = {kind.name: kind for kind in (Celery, Dask, Futures, Limited, Native, Ray)}
+FOREIGN = [name for name, kind in KINDS.items() if kind.backend]
+STOPPING = [name for name, kind in KINDS.items() if kind.backend is None or kind.backend.stops_running]
+"""The engines that promise to stop running calls."""

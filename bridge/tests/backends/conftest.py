@@ -22,6 +22,16 @@ if TYPE_CHECKING:
     from isthmus.client import TaskView
 
 
+def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
+    """Apply the mark `engines`. With `parametrize`, pytest would start an engine several times."""
+
+    def applies(item: pytest.Function) -> bool:
+        mark = item.get_closest_marker("engines")
+        return mark is None or item.callspec.params["engine"] in mark.args
+
+    items[:] = filter(applies, items)
+
+
 @pytest.fixture(scope="session", params=sorted(engines.KINDS))
 def engine(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory

@@ -1,19 +1,25 @@
-"""Tasks that are already registered in a Celery app."""
+"""Tasks that are already registered in a Celery app, and faults that only Celery has."""
 
 from __future__ import annotations
 
 import importlib
+import signal
 import sys
 from typing import TYPE_CHECKING, Any
 
 import celery
 import pytest
 from backend_engines import SECONDS
+from cluster_kit import eventually
+from test_contract import started
 
 from isthmus._pickling.packing import definition_by_name
 
 if TYPE_CHECKING:
-    from backend_engines import Engine
+    from pathlib import Path
+
+    from backend_engines import Celery, Engine
+    from cluster_kit import Cluster
 
     from isthmus.client import TaskView
 
@@ -21,13 +27,11 @@ if TYPE_CHECKING:
 @pytest.fixture
 def shop(engine: Engine) -> Any:
     """The module of the Celery app, imported into this process."""
-    if engine.name != "celery":
-        pytest.fail(f"for celery, and not for {engine.name}")
     sys.path.append(str(engine.folder))
     return importlib.import_module(engine.address.partition("//")[2].partition(":")[0])
 
 
-@pytest.mark.parametrize("engine", ["celery"], indirect=True)
+@pytest.mark.engines("celery")
 def test_registered_tasks_are_called_by_name(client: TaskView, shop: Any) -> None:
     # The first call includes the function. Later calls only refer to it.
     for _ in range(3):
@@ -46,3 +50,50 @@ def test_a_registered_task_is_a_function_of_its_own() -> None:
 
     task = celery.Celery("shop").task(name="shop.wrap")(wrap)
     assert b"shop.wrap" in (definition_by_name(task) or b"")
+
+
+@pytest.mark.engines("celery")
+def test_a_registered_task_that_was_given_up_does_not_run_later(
+    client: TaskView, engine: Celery, cluster: Cluster, shop: Any, tmp_path: Path
+) -> None:
+    engine.kill("worker")
+    future = client.submit(shop.hold, str(tmp_path))
+    eventually(lambda: not cluster.nodes(), "its first attempt is given up", 30)
+    engine.start_again("worker")
+    eventually(future.running, "the client knows that it runs")
+    assert not future.cancel()
+    (tmp_path / "gate").touch()
+    future.result(SECONDS)
+    assert future.outcome is not None
+    assert future.outcome.attempt == 2
+    assert len(started(tmp_path)) == 1
+
+
+@pytest.mark.engines("celery")
+def test_the_backend_answers_while_redis_is_paused(client: TaskView, engine: Celery) -> None:
+    engine.kill("redis", signal.SIGSTOP)
+    try:
+        future = client.options(idempotent=False).submit(abs, -1)
+        for _ in range(3):
+            invalid = client.options(backend_options={"colour": "red"}).submit(abs, -1)
+            assert "has no option" in str(invalid.exception(10))
+    finally:
+        engine.kill("redis", signal.SIGCONT)
+    assert future.result(SECONDS) == 1
+
+
+@pytest.mark.engines("celery")
+def test_workers_without_our_module_run_registered_tasks(client: TaskView, engine: Celery, shop: Any) -> None:
+    engine.kill("backend")
+    engine.kill("worker")
+    engine.start_worker("plain", "-c", "1")
+    engine.start_again("backend")
+    try:
+        assert client.submit(shop.total, 1, 2).result(SECONDS)[0] == 3
+        assert "start every worker with -I" in str(client.submit(abs, -1).exception(SECONDS))
+    finally:
+        engine.kill("plain")
+        engine.kill("backend")
+        engine.start_again("worker")
+        engine.start_again("backend")
+    assert client.submit(abs, -1).result(SECONDS) == 1

@@ -8,7 +8,7 @@ from concurrent.futures import CancelledError
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from backend_engines import SECONDS
+from backend_engines import SECONDS, STOPPING
 from cluster_kit import eventually
 
 import isthmus
@@ -147,6 +147,7 @@ def test_an_initializer_runs_once_per_process_and_shares_its_globals(
     assert max(map(len, found)) >= 4
 
 
+@pytest.mark.engines(*STOPPING)
 def test_a_running_task_can_be_stopped(client: TaskView, engine: Engine, tmp_path: Path) -> None:
     def wait(path: str) -> None:
         import pathlib
@@ -159,8 +160,6 @@ def test_a_running_task_can_be_stopped(client: TaskView, engine: Engine, tmp_pat
         finally:
             pathlib.Path(path, "ended").touch()
 
-    if not engine.stops_running:
-        return
     future = client.submit(wait, str(tmp_path))
     eventually((tmp_path / "begun").exists, "the function has begun")
     eventually(future.running, "the client knows that it runs")

@@ -53,3 +53,5 @@ def test_a_backend_may_have_an_environment_of_its_own(tmp_path: Path) -> None:
     with isthmus.Client(slots=1, backends=[f"futures?slots=1&python={tmp_path}/bin/python"]) as client:
         future = client.options(backend="futures").submit(lambda: __import__("only_here").answer)
         assert future.result(engines.SECONDS) == 42
+        driver = client.options(backend="futures").submit(os.getppid).result(engines.SECONDS)
+        assert Path(f"/proc/{driver}/exe").resolve().name == "isthmus-executor"

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import os
 import signal
+import sys
 import time
 from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
-from backend_engines import SECONDS
+from backend_engines import FOREIGN, SECONDS, STOPPING
 from cluster_kit import eventually
 from test_contract import hold, started
 
@@ -55,11 +56,10 @@ def test_tasks_wait_for_a_killed_engine(
     assert all(engine.is_worker(future.result(SECONDS)) for future in futures)
 
 
+@pytest.mark.engines(*FOREIGN)
 def test_tasks_survive_a_killed_backend_worker(
     client: TaskView, engine: Engine, cluster: Cluster, tmp_path: Path
 ) -> None:
-    if "backend" not in engine.processes:
-        return
     futures = [client.submit(hold(str(tmp_path))) for _ in range(3)]
     eventually(lambda: len(started(tmp_path)) == 2, "both slots are taken")
     engine.kill("backend")
@@ -68,11 +68,10 @@ def test_tasks_survive_a_killed_backend_worker(
     assert all(engine.is_worker(future.result(SECONDS)) for future in futures)
 
 
+@pytest.mark.engines(*FOREIGN)
 def test_a_terminated_backend_worker_finishes_running_tasks(
     client: TaskView, engine: Engine, cluster: Cluster, tmp_path: Path
 ) -> None:
-    if "backend" not in engine.processes:
-        return
     futures = [client.submit(hold(str(tmp_path))) for _ in range(4)]
     first = eventually(lambda: len(started(tmp_path)) == 2 and started(tmp_path), "both slots are taken")
     engine.terminate("backend")
@@ -94,13 +93,12 @@ def test_tasks_wait_for_a_paused_scheduler(client: TaskView, cluster: Cluster) -
     assert [future.result(SECONDS) for future in futures] == list(range(10))
 
 
+@pytest.mark.engines(*STOPPING)
 def test_a_timeout_ends_a_task_that_holds_the_gil(client: TaskView, engine: Engine, tmp_path: Path) -> None:
     def block(path: Path) -> None:
         path.write_text(str(os.getpid()))
         sum(range(10**13))
 
-    if not engine.stops_running:
-        return
     with pytest.raises(isthmus.TaskTimeout):
         client.options(timeout=2, grace=0.5).submit(block, tmp_path / "pid").result(SECONDS)
     if engine.name == "dask":
@@ -109,9 +107,8 @@ def test_a_timeout_ends_a_task_that_holds_the_gil(client: TaskView, engine: Engi
     assert client.submit(abs, -1).result(SECONDS) == 1
 
 
+@pytest.mark.engines("dask", "ray", "celery")
 def test_a_paused_engine_leaves_and_returns(client: TaskView, engine: Engine, cluster: Cluster) -> None:
-    if engine.name not in {"dask", "ray", "celery"}:
-        return
     # Celery's broker accepts tasks even if no worker answers.
     paused = engine.worker if engine.name == "celery" else engine.head
     engine.kill(paused, signal.SIGSTOP)
@@ -123,19 +120,35 @@ def test_a_paused_engine_leaves_and_returns(client: TaskView, engine: Engine, cl
     assert future.result(SECONDS) == 1
 
 
+@pytest.mark.engines("dask", "celery")
 def test_an_engine_that_is_connected_but_cannot_run_tasks_leaves(
     client: TaskView, engine: Engine, cluster: Cluster
 ) -> None:
     if engine.name == "dask":
         engine.kill(engine.worker)
         mend = partial(engine.start_again, engine.worker)
-    elif engine.name == "celery":
+    else:
         engine.kill(engine.head, signal.SIGSTOP)
         mend = partial(engine.kill, engine.head, signal.SIGCONT)
-    else:
-        return
     try:
         eventually(lambda: not cluster.nodes(), "the engine leaves", SECONDS)
     finally:
         mend()
     assert client.submit(abs, -1).result(SECONDS) == 1
+
+
+@pytest.mark.engines("dask")
+def test_a_busy_engine_can_grow(client: TaskView, engine: Engine, cluster: Cluster, tmp_path: Path) -> None:
+    def has_slots(count: int) -> bool:
+        return [node["slots"] for node in cluster.nodes()] == [count]
+
+    eventually(partial(has_slots, 2), "both workers are there")
+    futures = [client.options(idempotent=False).submit(hold(str(tmp_path))) for _ in range(3)]
+    eventually(lambda: len(started(tmp_path)) == 2, "both slots are taken")
+    address = engine.address.replace("dask", "tcp")
+    engine.run("third", sys.executable, "-m", "dask", "worker", address, "--nthreads", "1", "--no-dashboard")
+    eventually(lambda: len(started(tmp_path)) == 3, "the new slot is used")
+    (tmp_path / "gate").touch()
+    assert sorted(future.result(SECONDS) for future in futures) == sorted(started(tmp_path))
+    engine.kill("third")
+    eventually(partial(has_slots, 2), "the engine has its former size")

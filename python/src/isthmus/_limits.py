@@ -178,6 +178,11 @@ REPORT_SECONDS: Final = 1.0
 #: After this time without a connection, the engine's calls are given up. Some engines return them
 #: immediately.
 ENGINE_AWAY_SECONDS: Final = 15.0
+#: Each change of an engine's size takes a new session, while the old one lasts as long as its calls. With
+#: this many, further changes wait, because each session keeps its own functions and values.
+ENGINE_SESSIONS_MAX: Final = 16
+#: The scheduler repeats the reason why an engine is unavailable in the error of each task.
+ENGINE_PROBLEM_CHARACTERS_MAX: Final = 500
 #: The delay before a new session, after the scheduler has ended the last one.
 REJOIN_SECONDS: Final = 1.0
 #: How long running calls may continue when the worker drains, as for other workers.

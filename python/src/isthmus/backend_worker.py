@@ -44,8 +44,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
                 f"{asked.scheduler} needs --keys FILE: the worker.key that `isthmus keys` made"
             )
         check_address(asked.scheduler, keys, is_awaited=True)
-        _change_python(asked.address, sys.argv[1:] if arguments is None else arguments)
-        backend = load(asked.address)
+        backend = load(_change_python(asked.address, sys.argv[1:] if arguments is None else arguments))
         channel = SchedulerChannel(partial(channel_to, asked.scheduler, keys), _about(asked))
         _heed_signals(channel)
         if asked.embedded:
@@ -59,14 +58,17 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 0
 
 
-def _change_python(address: str, arguments: Sequence[str]) -> None:
-    """If the address has the option `python`, continue in that environment. Engines may need their own."""
+def _change_python(address: str, arguments: Sequence[str]) -> str:
+    """Continue in the environment that the option `python` names. Returns the address without the option."""
     place, _, query = address.partition("?")
     options = dict(parse_qsl(query, keep_blank_values=True))
     python = options.pop("python", None)
     if python is None:
-        return
-    changed = [f"{place}?{urlencode(options)}" if one == address else one for one in arguments]
+        return address
+    rest = f"{place}?{urlencode(options)}"
+    if python == sys.executable:
+        return rest
+    changed = [rest if one == address else one for one in arguments]
     try:
         os.execvp(python, [python, "-m", "isthmus.backend_worker", *changed])
     except (OSError, ValueError) as error:

@@ -141,6 +141,9 @@ class Backend(abc.ABC):
 
     notify: Callable[[], object] = staticmethod(lambda: None)
 
+    stops_running = False
+    """Promises that `cancel` stops running calls. Otherwise they run to their end, and this is logged."""
+
     option_names: tuple[str, ...] = ()
     """The keys that `Options.engine` may have. Calls with others are refused."""
 

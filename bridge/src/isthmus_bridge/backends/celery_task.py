@@ -14,6 +14,8 @@ import time
 from typing import Any
 
 from celery import shared_task
+from celery.signals import task_prerun, task_received
+from celery.worker import state
 
 KEPT_SECONDS = 86_400
 """How long unused data stays in Redis."""
@@ -82,3 +84,22 @@ def ask(store: Any, name: str) -> Any:
 
     told = store.get(f"{name}:order")
     return Order(*map(frozenset, pickle.loads(told))) if told else Order()
+
+
+def is_registered(task: Any, task_id: Any) -> bool:
+    """Whether this is a task of the app itself that Isthmus has sent."""
+    return task.name != "isthmus.run" and str(task_id).startswith("isthmus-")
+
+
+@task_received.connect  # type: ignore[untyped-decorator]
+def drop_if_revoked(request: Any, **_: Any) -> None:
+    """Honour a revocation from the time when no worker was alive, which Celery itself forgets."""
+    if is_registered(request.task, request.id) and request.app.backend.client.exists(f"{request.id}:revoked"):
+        state.revoked.add(request.id)
+
+
+@task_prerun.connect  # type: ignore[untyped-decorator]
+def report_start(task: Any, task_id: str, **_: Any) -> None:
+    """Tell the backend that a registered task runs."""
+    if is_registered(task, task_id):
+        task.app.backend.client.set(f"{task_id}:begun", "", ex=KEPT_SECONDS)

@@ -50,7 +50,9 @@ class Watch:
         self.looked = 0.0
         """When the workers were last asked."""
         self.slots = 0
-        self.has_task = False
+        self._slots: dict[str, int] = {}
+        self.has_task: bool | None = None
+        """Whether any worker has loaded `celery_task`; None until one has answered."""
         self.queues: list[str] = []
         """The queues that the workers read."""
         self._readers: dict[str, Any] = {}
@@ -72,9 +74,8 @@ class Watch:
         """Ask the workers for their state. Returns false if none answers."""
         inspect = self._backend.app.control.inspect(timeout=ANSWER_SECONDS)
         stats = inspect.stats() or {}
-        if not self.has_task:
-            registered = (inspect.registered() or {}).values()
-            self.has_task = any("isthmus.run" in name for names in registered for name in names)
+        if stats and not self.has_task and (registered := inspect.registered()):
+            self.has_task = any("isthmus.run" in name for names in registered.values() for name in names)
         now = self.looked = time.monotonic()
         for worker, told in stats.items():
             if self._processes.get(worker, told.get("pid")) != told.get("pid"):
@@ -82,9 +83,10 @@ class Watch:
                 self._last_loss = now
             self._processes[worker] = told.get("pid")
             self._heard[worker] = now
+            self._slots[worker] = int(told.get("pool", {}).get("max-concurrency", 1))
             self._children[worker] = frozenset(told.get("pool", {}).get("processes", ()))
         for worker in [worker for worker, heard in self._heard.items() if now > heard + SILENT_SECONDS]:
-            del self._heard[worker], self._processes[worker]
+            del self._heard[worker], self._processes[worker], self._children[worker], self._slots[worker]
             self._last_loss = now
         if stats and self._readers != self._processes:
             answers = inspect.active_queues() or {}
@@ -94,7 +96,7 @@ class Watch:
             else:
                 queues.update(self.queues)
             self.queues = sorted(queues)
-        self.slots = sum(int(one.get("pool", {}).get("max-concurrency", 1)) for one in stats.values())
+        self.slots = sum(self._slots.values())
         return bool(stats)
 
     def _serve(self) -> None:
@@ -112,7 +114,7 @@ class Watch:
 
     def _round(self) -> None:
         backend = self._backend
-        for name in [name for name in self._sent if not backend.has(name)]:
+        for name in [name for name in list(self._sent) if not backend.has(name)]:
             self._sent.pop(name, None)
             self._missing.pop(name, None)
         # Read the claims first, so that the list of processes includes all that have claimed something.
@@ -120,13 +122,17 @@ class Watch:
         self.look()
         self._give_up_dead(claims)
         now = time.monotonic()
-        old = [name for name, sent in list(self._sent.items()) if now > sent + YOUNG_SECONDS]
+        old = [
+            name for name, sent in list(self._sent.items()) if now > sent + YOUNG_SECONDS or not self._heard
+        ]
         if not old:
             return
         inspect = backend.app.control.inspect(timeout=ANSWER_SECONDS)
-        answers: dict[str, Any] = inspect.query_task(*old) or {}
-        known = {name for answer in answers.values() for name in answer}
+        answers: dict[str, Any] = (inspect.query_task(*old) or {}) if self._heard else {}
+        known = {name: state for answer in answers.values() for name, (state, _) in answer.items()}
         for name in old:
+            if known.get(name) == "active":
+                backend.registered.begun(name)
             if name in known:
                 self._missing.pop(name, None)
             else:
@@ -166,5 +172,5 @@ class Watch:
         else:
             words = "the app's broker or store has lost it"
         self._missing[name] = self._missing.get(name, 0) + 1
-        if self._missing[name] >= ROUNDS or not may_have_run:
+        if self._missing[name] >= ROUNDS or not may_have_run or not self._heard:
             backend.given_up(name, words, may_have_run=may_have_run)

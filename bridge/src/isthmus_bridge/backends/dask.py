@@ -26,7 +26,8 @@ from isthmus_bridge import references
 from isthmus_bridge.backends import base, demands
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.carrying import boot_text, carried
-from isthmus_bridge.backends.grouping import BEGUN_SECONDS, SILENCE_SECONDS, Group, GroupingBackend
+from isthmus_bridge.backends.group import BEGUN_SECONDS
+from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
@@ -53,6 +54,8 @@ To feed one, each process of Dask wakes 150 times per second, also when it is id
 
 _NAMES = {"GPU": "gpu", "MEMORY": "memory"}
 """Our names for the resources that Dask's documentation suggests."""
+
+_WORKER_DIED = "the Dask worker that ran it died, or was killed at its memory limit; its log says which"
 
 _CLAIMS_TEXT = """
 import asyncio
@@ -173,6 +176,7 @@ class DaskBackend(GroupingBackend):
     each call needs of the resources declared by Dask's workers.
     """
 
+    stops_running = True
     keeps_values = True
 
     def __init__(
@@ -365,7 +369,7 @@ class DaskBackend(GroupingBackend):
             self.lost_reply(name)
         elif reply is None:
             # Dask ran the task a second time, and that run found that the group was already claimed.
-            self.failed(name, base.EXECUTOR_CRASHED, "the worker that ran it was lost", may_have_run=True)
+            self.failed(name, base.EXECUTOR_CRASHED, _WORKER_DIED, may_have_run=True)
         else:
             self.ended(name, reply)
 
@@ -396,9 +400,7 @@ class DaskBackend(GroupingBackend):
             if group is not None and group.replies and str(error.task) != f"{name}-run":
                 self.lost_reply(name)
                 return
-            self.failed(
-                name, base.EXECUTOR_CRASHED, f"the worker that ran it died: {error}", may_have_run=True
-            )
+            self.failed(name, base.EXECUTOR_CRASHED, f"{_WORKER_DIED}. {error}", may_have_run=True)
             return
         if group is not None and group.references:
             # The task that should have provided an argument has failed.

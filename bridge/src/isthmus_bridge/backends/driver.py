@@ -7,6 +7,7 @@ Calls that the engine had are returned, and the scheduler decides whether there 
 
 from __future__ import annotations
 
+import logging
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from isthmus_bridge.backends import base, demands
@@ -93,6 +94,8 @@ def _pass_on(work: Sequence[Work], backend: Backend, channel: Channel) -> None:
         if calls:
             backend.submit(calls)
             calls = []
+        if item.running and not backend.stops_running:
+            logging.getLogger("isthmus.backend").warning("this engine cannot stop calls that have started")
         backend.cancel(item.calls, running=item.running)
     if calls:
         backend.submit(calls)

@@ -24,11 +24,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from isthmus_bridge import references
 from isthmus_bridge.backends import base, kept, remote
 from isthmus_bridge.backends.base import Backend, BackendError, Call, CallId, Health, Outcome
+from isthmus_bridge.backends.group import Group
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from isthmus_bridge.backends.remote import Packed
     from isthmus_bridge.results import Part
 
 __all__ = ["Group", "GroupingBackend"]
@@ -52,10 +52,6 @@ FUNCTIONS_MAX = 10_000
 """The number of functions whose run times are remembered."""
 RECONNECT_SECONDS = (0.2, 5.0)
 """The first and the longest pause between two attempts to reach an unavailable engine."""
-BEGUN_SECONDS = 0.1
-"""After this time, the backend asks whether an unfinished group has started."""
-SHORT_CALLS_BEGUN_SECONDS = 1.0
-"""The same for a group of several calls. It should have ended by then, which saves the question."""
 LATE_SECONDS = 1.0
 """The delay before a call is ended by force if its worker did not enforce its time limit and grace period."""
 SILENCE_SECONDS = 20.0
@@ -64,51 +60,6 @@ REST_SECONDS = 1.0
 """The pause after an engine has refused a call."""
 SENDS_MAX = 20
 """How often a call is offered to an engine that refuses it."""
-
-
-class Group:
-    """Calls that form one task of the engine."""
-
-    __slots__ = (
-        "calls", "handle", "has_begun", "is_direct", "is_late", "name", "options", "references", "replies",
-        "since", "stopped", "task", "told", "until",
-    )  # fmt: skip
-
-    def __init__(self, name: str, calls: list[Call], task: Packed, replies: list[Any]) -> None:
-        self.name = name
-        self.calls = calls
-        self.options = calls[0].options
-        self.task = task
-        """The argument of `remote.run`."""
-        self.references = references.found(calls[0].arguments[1]) if len(calls) == 1 else {}
-        """The arguments that are values of an engine. A call with such arguments is alone in its group."""
-        self.replies = replies
-        """The handles of earlier groups whose replies `remote.run` needs; see `keeps_values`."""
-        self.handle: Any = None
-        """The engine's own object for the task."""
-        self.since = time.monotonic()
-        self.is_direct = False
-        """Whether the engine had a free slot for it."""
-        self.has_begun = False
-        """Whether the group is known to be running."""
-        self.stopped: dict[int, bool] = {}
-        """The indexes of calls that have to stop; True means even if they are running."""
-        self.until = float("inf")
-        """The time at which the group is ended by force."""
-        self.is_late = False
-        """Whether it was ended by force because of its time limit."""
-        self.told: set[int] = set()
-        """The indexes of calls that have ended before the group."""
-
-    @property
-    def begun_seconds(self) -> float:
-        """After this time, the backend has to know whether the group has started."""
-        return BEGUN_SECONDS if len(self.calls) == 1 else SHORT_CALLS_BEGUN_SECONDS
-
-    def to_stop(self) -> tuple[list[int], list[int]]:
-        """The indexes of the calls that must not start, and of those that must stop even if they run."""
-        stopped = list(self.stopped.items())
-        return [index for index, hard in stopped if not hard], [index for index, hard in stopped if hard]
 
 
 class _Event(NamedTuple):
@@ -165,7 +116,7 @@ class GroupingBackend(Backend):
         """How much longer than its calls a group took that did not wait for others, in seconds."""
         self._names = itertools.count()
         self._prefix = f"isthmus-{os.getpid():x}-{time.time_ns():x}"
-        self._health = Health(False, f"{title}: connecting")
+        self._health = Health(False)
         self._usable = Health(True)
         """Whether the engine can run calls while it is connected. It may have no suitable worker."""
         self._lock = threading.Lock()
@@ -208,6 +159,12 @@ class GroupingBackend(Backend):
     def failed(self, name: str, reason: int, detail: str, *, may_have_run: bool) -> None:
         """The engine has no result for a group."""
         self._say(_Event(_FAILED, name, None, reason, detail, may_have_run))
+
+    def refused(self, group: Group, detail: str) -> None:
+        """The engine has not accepted a group. Its calls are offered again after a pause."""
+        reason = base.WORKER_LOST if group.calls[0].id.attempt < SENDS_MAX else base.UNSERVABLE
+        self._rests_until = time.monotonic() + REST_SECONDS
+        self.failed(group.name, reason, f"{self._title} refused it: {detail}", may_have_run=False)
 
     def lacks_argument(self, name: str, error: BaseException) -> None:
         """The engine could not provide the value of a reference, so the only call of this group fails."""
@@ -339,10 +296,7 @@ class GroupingBackend(Backend):
         try:
             self.send(group)
         except Exception as error:
-            words = f"{type(error).__name__}: {error}"
-            reason = base.WORKER_LOST if calls[0].id.attempt < SENDS_MAX else base.UNSERVABLE
-            self.failed(group.name, reason, f"{self._title} refused it: {words}", may_have_run=False)
-            self._rests_until = time.monotonic() + REST_SECONDS
+            self.refused(group, f"{type(error).__name__}: {error}")
 
     def cancel(self, calls: Sequence[CallId], *, running: bool) -> None:
         """See `Backend`."""

@@ -29,7 +29,8 @@ from typing import TYPE_CHECKING, Any
 from isthmus_bridge.backends import base, demands, following
 from isthmus_bridge.backends.base import BackendError, Options
 from isthmus_bridge.backends.carrying import boot_text, carried
-from isthmus_bridge.backends.grouping import BEGUN_SECONDS, SILENCE_SECONDS, Group, GroupingBackend
+from isthmus_bridge.backends.group import BEGUN_SECONDS
+from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -144,6 +145,7 @@ class RayBackend(GroupingBackend):
     `resources`.
     """
 
+    stops_running = True
     keeps_values = True
     option_names = ("runtime_env",)
     # A task that passes Ray's client server costs several times as much as one of a driver.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import re
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
@@ -22,15 +23,21 @@ _REQUESTED: Final = choices("requested")
 class Fallbacks:
     """Logs one warning when tasks begin to fall back, and one when their backend runs tasks again.
 
-    `later` runs an action without holding any lock, because log handlers are user code.
+    `later` runs an action without holding any lock, because log handlers are user code. `log` returns the
+    end of an embedded cluster's log, which its user does not see otherwise.
     """
 
     def __init__(
-        self, outbox: Outbox, ledger: Ledger, later: Callable[[Callable[[], object]], object]
+        self,
+        outbox: Outbox,
+        ledger: Ledger,
+        later: Callable[[Callable[[], object]], object],
+        log: Callable[[], str],
     ) -> None:
         self._outbox = outbox
         self._ledger = ledger
         self._later = later
+        self._log = log
         self._unavailable: set[str] = set()
         #: The last task that was submitted before a backend was available again. Earlier ones may still
         #: report the same outage.
@@ -55,13 +62,15 @@ class Fallbacks:
         if requested in self._unavailable or future.sequence <= self._returned.get(requested, 0):
             return
         self._unavailable.add(requested)
+        problems = re.findall(rf"the backend {re.escape(requested)} is unavailable: ([^\n\"]*)", self._log())
         self._later(
             partial(
                 _logger.warning,
                 "the backend %r is unavailable, so tasks that request it run elsewhere, the first one (%s) "
-                "on %r; with the option fallback=False they fail instead",
+                "on %r; with the option fallback=False they fail instead%s",
                 requested,
                 future.task_id,
                 self._ledger.backends.get(head.choice & 15, "another"),
+                f". {problems[-1]}" if problems else "",
             )
         )

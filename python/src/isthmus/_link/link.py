@@ -51,7 +51,8 @@ class Link(LinkState):
         self.outage = outage
         #: Values that stay at the scheduler until they are requested.
         self.unfetched = UnfetchedValues(ledger, self.outbox)
-        self.receiver = Receiver(ledger, self.unfetched, Fallbacks(self.outbox, ledger, outage.later))
+        fallbacks = Fallbacks(self.outbox, ledger, outage.later, lambda: self.quote_log())
+        self.receiver = Receiver(ledger, self.unfetched, fallbacks)
         self.welcomed = False
         #: Returns the end of the scheduler's log, if it belongs to an embedded cluster.
         self.quote_log: Callable[[], str] = str

@@ -1,0 +1,211 @@
+"""Calls whose function is a registered task of a Celery app.
+
+Each is one message with the app's own serializer, and its value comes through the app's result backend.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import functools
+import itertools
+import pickle
+from typing import TYPE_CHECKING, Any
+
+from celery import Task
+from celery.exceptions import OperationalError, SoftTimeLimitExceeded, TimeLimitExceeded, WorkerLostError
+from redis import RedisError
+
+from isthmus_bridge import neutral, results
+from isthmus_bridge.backends import base
+from isthmus_bridge.backends.base import Call, CallId, Outcome
+from isthmus_bridge.backends.celery_task import KEPT_SECONDS
+from isthmus_bridge.calls import NEUTRAL, PICKLE, load_arguments
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from isthmus_bridge.backends.celery import CeleryBackend
+
+__all__ = ["RegisteredTasks"]
+
+_TASK_MARK, _MARK_BYTES = b"_unpickle_task", 256
+"""This text appears in a pickle that begins with a registered task."""
+
+
+class RegisteredTasks:
+    """The ids of the tasks begin with `prefix`."""
+
+    def __init__(self, backend: CeleryBackend, prefix: str) -> None:
+        self._backend = backend
+        self._app = backend.app
+        self._ids = (f"{prefix}-task-{number}" for number in itertools.count())
+        self.calls: dict[str, Call] = {}
+        """The calls without an outcome, by Celery's task id."""
+        self._ended: collections.deque[tuple[str, Outcome]] = collections.deque()
+        self._begun: collections.deque[str] = collections.deque()
+        self._running: set[str] = set()
+        self._terminated: set[str] = set()
+
+    def submit(self, call: Call) -> bool:
+        """Send a call if its function is a registered task. Returns whether it is."""
+        name, has_callable = None, call.function is None
+        if call.function is not None:
+            codec, data, _ = call.function.definition
+            name = _task_name(codec, bytes(data))
+        elif _TASK_MARK in bytes(memoryview(call.arguments[1])[:_MARK_BYTES]):
+            name = ""
+        if name is None:
+            return False
+        key = next(self._ids)
+        try:
+            task, args, kwargs = load_arguments(0, call.arguments, call.values, with_callable=has_callable)
+        except Exception as error:
+            self.calls[key] = call
+            self._end(key, _unsendable(call, error))
+            return True
+        if has_callable and not isinstance(task, Task):
+            return False
+        self.calls[key] = call
+        name = name or task.name  # type: ignore[union-attr]
+        self._backend.request(self._send, key, call, name, args, kwargs)
+        return True
+
+    def _send(self, key: str, call: Call, name: str, args: Any, kwargs: Any) -> None:
+        if getattr(self._app.tasks.get(name), "ignore_result", False):
+            words = f"the Celery task {name} has ignore_result, so its end would never be known: remove that"
+            self._end(key, Outcome(call.id, base.REFUSED, base.UNSERVABLE, words))
+            return
+        how = self._backend.send_options | call.options.engine()
+        if (timeout := call.options.timeout) is not None:
+            how |= {"soft_time_limit": timeout, "time_limit": timeout + call.options.grace}
+        try:
+            self._app.send_task(name, tuple(args), kwargs, task_id=key, **how)
+        except (OperationalError, RedisError, OSError, RuntimeError) as error:
+            # Celery raises `RuntimeError` if it cannot reconnect to its result backend.
+            words = f"the broker was lost while the task was sent: {error}"
+            self._end(key, Outcome(call.id, base.LOST, base.WORKER_LOST, words, is_given_back=True))
+            raise
+        except Exception as error:
+            self._end(key, _unsendable(call, error))
+        else:
+            self._backend.workers.add(key)
+
+    def cancel(self, calls: Sequence[CallId], *, running: bool) -> None:
+        """See `Backend`."""
+        wanted = set(calls)
+        keys = [key for key, call in self.calls.items() if call.id in wanted]
+        if running:
+            self._terminated.update(keys)
+        if keys := [key for key in keys if running or key not in self._running]:
+            self._backend.request(self._revoke, keys, running)
+
+    def give_up(self, key: str, detail: str) -> None:
+        """No worker has this task. Its message may still be in the broker, so it is revoked."""
+        if (call := self.calls.get(key)) is not None:
+            self._revoke([key], terminate=False)
+            self._end(key, Outcome(call.id, base.LOST, base.WORKER_LOST, detail, is_given_back=True))
+
+    def _revoke(self, keys: list[str], terminate: bool) -> None:
+        # Celery tells only the present workers. Later ones find these marks; see `celery_task`.
+        pipe = self._backend.store.pipeline()
+        for key in keys:
+            pipe.set(f"{key}:revoked", "", ex=KEPT_SECONDS)
+        pipe.execute()
+        self._app.control.revoke(keys, terminate=terminate, signal="SIGTERM")
+
+    def look(self) -> None:
+        """Ask Redis which tasks have started or ended."""
+        store, backend, calls = self._backend.store, self._app.backend, self.calls.copy()
+        if not calls:
+            return
+        places = [place for key in calls for place in (backend.get_key_for_task(key), f"{key}:begun")]
+        found = store.mget(places)
+        used: list[Any] = []
+        for (key, call), data, begun in zip(calls.items(), found[::2], found[1::2], strict=True):
+            meta = {"status": "PENDING"} if data is None else backend.decode_result(data)
+            # Celery marks a task as revoked even if it runs on. Its result then replaces the mark.
+            may_run_on = meta["status"] == "REVOKED" and key not in self._terminated
+            if may_run_on and not self._backend.workers.has_task:
+                self.give_up(key, "it was revoked, and its worker does not tell whether it had started")
+            elif meta["status"] in backend.READY_STATES and not (may_run_on and begun is not None):
+                self._end(key, _outcome(call, meta))
+                used += backend.get_key_for_task(key), f"{key}:begun"
+            elif begun is not None:
+                self.begun(key)
+        if used:
+            store.delete(*used)
+
+    def begun(self, key: str) -> None:
+        """A task is running."""
+        if key not in self._running:
+            self._begun.append(key)
+
+    def _end(self, key: str, outcome: Outcome) -> None:
+        self._ended.append((key, outcome))
+        self._backend.notify()
+
+    def started(self) -> list[CallId]:
+        """See `Backend`."""
+        keys = {self._begun.popleft() for _ in range(len(self._begun))} & self.calls.keys()
+        self._running |= keys
+        return [self.calls[key].id for key in keys]
+
+    def outcomes(self) -> list[Outcome]:
+        """See `Backend`."""
+        found = []
+        while self._ended:
+            key, outcome = self._ended.popleft()
+            self._running.discard(key)
+            self._terminated.discard(key)
+            if self.calls.pop(key, None) is not None:
+                found.append(outcome)
+        return found
+
+
+def _unsendable(call: Call, error: Exception) -> Outcome:
+    words = f"the Celery task cannot be sent with these arguments: {type(error).__name__}: {error}"
+    parts = results.exception_parts(error)
+    return Outcome(call.id, base.EXCEPTION, base.ARGUMENTS_NOT_LOADABLE, words, parts)
+
+
+@functools.lru_cache(maxsize=1_024)
+def _task_name(codec: int, data: bytes) -> str | None:
+    if codec == NEUTRAL:
+        content = neutral.unpack(memoryview(data))
+        name = content.get("name") if isinstance(content, dict) and "source" not in content else content
+        return name if isinstance(name, str) and ":" not in name else None
+    if codec == PICKLE and _TASK_MARK in data:
+        with contextlib.suppress(Exception):
+            found = pickle.loads(data)
+            return str(found.name) if isinstance(found, Task) else None
+    return None
+
+
+def _outcome(call: Call, meta: Any) -> Outcome:
+    status, value = meta["status"], meta["result"]
+    if status == "REVOKED":
+        return Outcome(call.id, base.CANCELLED, base.CLIENT_REQUEST)
+    if isinstance(value, (SoftTimeLimitExceeded, TimeLimitExceeded)):
+        return Outcome(call.id, base.TIMED_OUT, base.EXECUTION_TIMEOUT)
+    if isinstance(value, WorkerLostError):
+        return Outcome(call.id, base.LOST, base.EXECUTOR_CRASHED, str(value), is_given_back=True)
+    if status == "SUCCESS":
+        try:
+            return Outcome(
+                call.id, base.VALUE, parts=results.value_parts(value, call.result_codec, "the task")
+            )
+        except results.NotSerializableError as error:
+            return Outcome(
+                call.id, base.EXCEPTION, base.NOT_SERIALIZABLE, str(error), results.exception_parts(error)
+            )
+    raised = value if isinstance(value, BaseException) else RuntimeError(str(value))
+    parts = results.exception_parts(raised)
+    text = str(meta.get("traceback") or "").encode("utf-8", "backslashreplace")
+    return Outcome(
+        call.id,
+        base.EXCEPTION,
+        parts=tuple(
+            (kind, codec, text if kind == 4 and text else data, rest) for kind, codec, data, rest in parts
+        ),
+    )
