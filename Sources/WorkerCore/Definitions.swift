@@ -217,8 +217,10 @@ package struct Definitions: ~Copyable {
         let (session, number) = (functions[place].session, functions[place].number)
         guard sessions[session].functions.removeValue(forKey: number) != nil else { return }
         functions[place].isUsed = false
+        // Executors that have forgotten the session may know a newer function with this number.
+        let isKnown = !sessions[session].isTold
         for executor in known.indices
-        where known[executor].hasFunction(place, version: functions[place].version) {
+        where isKnown && known[executor].hasFunction(place, version: functions[place].version) {
             removals.append(
                 .forgetFunction(sessions[session].id, number, tell: ExecutorIndex(executor)))
         }

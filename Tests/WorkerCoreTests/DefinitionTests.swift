@@ -63,6 +63,21 @@ import WorkerCore
         }
     }
 
+    @Test func aForgottenFunctionOfAnOldSessionDoesNotRemoveItsSuccessor() {
+        let worker = Worker()
+        worker.define(1)
+        #expect(worker.send(1, to: 0))
+        let old = worker.place(1)
+        worker.definitions.forget(1, in: Self.session)
+        worker.definitions.forgetAll()
+        worker.define(1)
+        worker.tell()
+        #expect(worker.send(1, to: 0))
+        worker.definitions.release(old)
+        worker.tell()
+        #expect(worker.send(1, to: 0))
+    }
+
     @Test func aReturningSessionIsKnownAlthoughOldAttemptsEndLater() {
         let worker = Worker()
         worker.define(1)

@@ -43,7 +43,9 @@ extension Auditor {
                 task.isInside = false
                 if task.cancel != .strong {
                     task.cancelledAt = world.now
-                    task.cancelMoment = nextMoment()
+                    // The loss of its attempt ends an expired task, which is only seen later in the turn.
+                    let mayHaveEnded = task.holder == nil && task.changedAt == world.now
+                    if !(mayHaveEnded && mayHaveExpired(task)) { task.cancelMoment = nextMoment() }
                 }
                 task.cancel = .strong
             } else if !task.isInside, task.holder == nil || !task.startReported {
