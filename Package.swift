@@ -146,7 +146,7 @@ let package = Package(
             swiftSettings: settings, linkerSettings: standalone),
 
         // MARK: C, as it is
-        ours("ZeroMQ", ["CZeroMQ"]),
+        ours("ZeroMQ", ["CZeroMQ", "Posix"]),
         .systemLibrary(name: "CZeroMQ", providers: [.apt(["libzmq3-dev"])]),
         ours("Posix", ["TaskModel", "CPosix"]),
         .target(name: "CPosix"),

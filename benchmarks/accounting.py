@@ -10,7 +10,7 @@ import os
 import subprocess
 import time
 import uuid
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 MARK = "ISTHMUS_BENCHMARK_RUN"
@@ -44,16 +44,24 @@ def cpu_seconds() -> float:
 
 def proportional_bytes(leave_out: int) -> int:
     """Memory of all processes except one. Shared pages are divided among the processes that use them."""
-    return sum(share(process) for process in marked_processes() if process.name != str(leave_out))
+    return memory(process for process in marked_processes() if process.name != str(leave_out))
 
 
-def share(process: Path) -> int:
-    """Memory of a process, or 0 if it has ended."""
-    try:
-        rollup = (process / "smaps_rollup").read_text()
-    except OSError:
-        return 0
-    return sum(int(line.split()[1]) << 10 for line in rollup.splitlines() if line.startswith("Pss:"))
+def memory(processes: Iterable[Path]) -> int:
+    """Their memory in bytes. A segment of Isthmus counts in full, also if no process has touched it."""
+    total, segments = 0, {}
+    for process in processes:
+        try:
+            rollup, maps = (process / "smaps_rollup").read_text(), (process / "maps").read_text()
+        except OSError:
+            continue
+        sizes = {line.split()[0]: int(line.split()[1]) << 10 for line in rollup.splitlines()[1:]}
+        mapped = [line.split() for line in maps.splitlines() if "isthmus-value" in line]
+        total += sizes.get("Pss:", 0) - (sizes.get("Pss_Shmem:", 0) if mapped else 0)
+        for addresses, _, _, _, inode, *_ in mapped:
+            start, end = addresses.split("-")
+            segments[inode] = int(end, 16) - int(start, 16)
+    return total + sum(segments.values())
 
 
 def watched(command: list[str], timeout: float) -> tuple[str, int]:
@@ -68,7 +76,7 @@ def watched(command: list[str], timeout: float) -> tuple[str, int]:
         command, env=os.environ | {MARK: run}, stdout=subprocess.PIPE, text=True
     ) as process:
         while process.poll() is None:
-            most = max(most, sum(map(share, marked_processes(run))))
+            most = max(most, memory(marked_processes(run)))
             if time.monotonic() > deadline:
                 process.kill()
             time.sleep(LOOK_SECONDS)

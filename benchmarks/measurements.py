@@ -12,7 +12,7 @@ from typing import Any
 from . import accounting
 from .engines.base import Engine
 from .graphs import graphs
-from .work import add_one, echo, last, nothing, report_speed, spin
+from .work import add_one, echo, last, nothing, ones, report_speed, spin, total
 
 Figures = dict[str, float]
 
@@ -121,6 +121,25 @@ def array(engine: Engine) -> Figures:
     return {"array_10mb_ms": 1e3 * statistics.median(samples[2:])}
 
 
+def gigabyte(engine: Engine) -> Figures:
+    """An array of 1 GB as an argument and as a result. The receiver reads all of it."""
+    import numpy as np
+
+    if not hasattr(engine, "put"):
+        # It is not made for large values.
+        return {}
+    count = 10**9 // 8
+    data, there, back = np.ones(count), [], []
+    for _ in range(3):
+        started = time.perf_counter()
+        assert engine.call(total, data) == count
+        between = time.perf_counter()
+        assert engine.call(ones, count).sum() == count
+        there.append(between - started)
+        back.append(time.perf_counter() - between)
+    return {"argument_1gb_s": statistics.median(there), "result_1gb_s": statistics.median(back)}
+
+
 def shared(engine: Engine) -> Figures:
     """Tasks per second that each read an element of one large array, which was sent to the cluster once."""
     import numpy as np
@@ -215,6 +234,7 @@ ALL: dict[str, Callable[[Engine], Figures]] = {
     "chain": chain,
     "roundtrip": round_trip,
     "array": array,
+    "gigabyte": gigabyte,
     "shared": shared,
     "metg": granularity,
     "graphs": graphs,

@@ -29,6 +29,8 @@ ROWS: list[tuple[str, str, str, bool]] = [
     ("round_trip_p99_us", "round trip of a task, p99", "µs", False),
     ("own_round_trip_p50_us", "  function of the main module, p50", "µs", False),
     ("array_10mb_ms", "round trip of a 10 MB array", "ms", False),
+    ("argument_1gb_s", "a 1 GB array as an argument", "s", False),
+    ("result_1gb_s", "a 1 GB array as a result", "s", False),
     ("shared_per_s", "tasks that share a 100 MB array", "tasks/s", True),
     ("metg50_us", "METG(50 %)", "µs", False),
     ("metg95_us", "METG(95 %)", "µs", False),

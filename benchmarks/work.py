@@ -55,6 +55,18 @@ def echo(array: Any) -> Any:
     return array
 
 
+def total(array: Any) -> float:
+    """The sum of all elements."""
+    return float(array.sum())
+
+
+def ones(count: int) -> Any:
+    """A new array."""
+    import numpy as np
+
+    return np.ones(count)
+
+
 def last(array: Any) -> float:
     """Return the last element."""
     return float(array[-1])

@@ -3,6 +3,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdint.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
@@ -20,11 +23,40 @@ static int close_and_fail(int descriptor, int error) {
     return -1;
 }
 
+enum { SEALS = F_SEAL_WRITE | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL };
+
+bool cposix_descriptor_is_spare(int descriptor, int share) {
+    // A new descriptor has the lowest free number.
+    return (rlim_t)descriptor < limit_of(RLIMIT_NOFILE) / share;
+}
+
+bool cposix_segment_is_sealed(int descriptor) {
+    int seals = fcntl(descriptor, F_GET_SEALS);
+    return seals >= 0 && (seals & SEALS) == SEALS;
+}
+
+static void *close_descriptor(void *descriptor) {
+    close((int)(intptr_t)descriptor);
+    return NULL;
+}
+
+void cposix_close_aside(int descriptor) {
+    pthread_t thread;
+    sigset_t all, before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    if (pthread_create(&thread, NULL, close_descriptor, (void *)(intptr_t)descriptor) == 0) {
+        pthread_detach(thread);
+    } else {
+        close(descriptor);
+    }
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
 int cposix_segment_create(const void *bytes, size_t count, int descriptor_share) {
     int file = memfd_create("isthmus-value", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (file < 0) return -1;
-    // A new descriptor has the lowest free number.
-    if ((rlim_t)file >= limit_of(RLIMIT_NOFILE) / descriptor_share) return close_and_fail(file, EMFILE);
+    if (!cposix_descriptor_is_spare(file, descriptor_share)) return close_and_fail(file, EMFILE);
     // Writing beyond this limit would end the process with SIGXFSZ.
     if (count > limit_of(RLIMIT_FSIZE)) return close_and_fail(file, EFBIG);
     for (size_t done = 0; done < count;) {
@@ -32,8 +64,7 @@ int cposix_segment_create(const void *bytes, size_t count, int descriptor_share)
         if (written < 0 && errno != EINTR) return close_and_fail(file, errno);
         if (written > 0) done += (size_t)written;
     }
-    int seals = F_SEAL_WRITE | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL;
-    return fcntl(file, F_ADD_SEALS, seals) < 0 ? close_and_fail(file, errno) : file;
+    return fcntl(file, F_ADD_SEALS, SEALS) < 0 ? close_and_fail(file, errno) : file;
 }
 
 void *cposix_segment_map(int descriptor, size_t count) {

@@ -140,14 +140,19 @@ struct OutcomeOutput: ~Copyable {
         return .all
     }
 
-    /// Sends the pending data and the attachments of its last record, each preceded by its length, without
-    /// copying them.
+    /// Sends the pending data and the attachments of its last record, each preceded by its length. Large
+    /// ones are passed as segments.
     mutating func flush(
         _ socket: ExecutorSocket, attachments: [UnsafeRawBufferPointer], _ now: Instant
     ) throws(PosixError) -> Flushed {
         for index in unsafe attachments.indices {
             let attachment = unsafe attachments[index]
-            writer.uint64(UInt64(attachment.count))
+            let length = UInt64(attachment.count)
+            if length >= Limits.sharedResultBytesMin {
+                if case .endOfFile = try flush(socket, waiting: true, now) { return .endOfFile }
+                if socket.share(unsafe attachment.bytes, with: length | Record.segmentFlag) { continue }
+            }
+            writer.uint64(length)
             if case .endOfFile = try flush(socket, waiting: true, now) { return .endOfFile }
             var rest = unsafe attachment
             while unsafe !rest.isEmpty {

@@ -147,7 +147,7 @@ extension ExecutorChannel {
             unsafe sum + part.main.count + part.buffers.reduce(0) { $0 + $1.count }
         }
         guard total <= Limits.payloadBytesMax + Limits.outcomeTextBytesMax else {
-            finish(Self.tooLarge(total))
+            finish(Self.tooLarge(total, limit: Limits.payloadBytesMax))
             return
         }
         let now = MonotonicClock.now
@@ -184,8 +184,8 @@ extension ExecutorChannel {
 
     private func finishLarge(_ outcome: TaskOutcome, _ large: TaskOutcome.Part) {
         let total = outcome.parts.reduce(0) { $0 + $1.bytes.count }
-        guard total <= Limits.payloadBytesMax else {
-            finish(Self.tooLarge(total))
+        guard total <= Limits.neutralBytesMax else {
+            finish(Self.tooLarge(total, limit: Limits.neutralBytesMax))
             return
         }
         unsafe Self.withBorrowed(outcome.parts, after: []) { parts in
@@ -193,11 +193,11 @@ extension ExecutorChannel {
         }
     }
 
-    private static func tooLarge(_ count: Int) -> TaskOutcome {
+    private static func tooLarge(_ count: Int, limit: Int) -> TaskOutcome {
         TaskOutcome(
             .exception, .limitExceeded,
             detail: "the result has \(count) bytes, more than payload_bytes_max "
-                + "(\(Limits.payloadBytesMax) bytes): return less, or write it to a file and return its path")
+                + "(\(limit) bytes): return less, or write it to a file and return its path")
     }
 
     private static func withBorrowed<Result>(

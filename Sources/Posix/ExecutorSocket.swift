@@ -59,6 +59,19 @@ package struct ExecutorSocket: Sendable {
         try unsafe transferred("send", transmit(memory, waiting))
     }
 
+    /// Copies the bytes to a segment, and passes it with a number. If the system refuses, nothing is written
+    /// and the result is false.
+    package func share(_ bytes: RawSpan, with number: UInt64) -> Bool {
+        var number = number.littleEndian
+        do {
+            let file = try FileDescriptor.sealed(bytes)
+            let passed = file.rawValue
+            return file.restarting { unsafe cposix_send_descriptor(rawValue, &number, 8, passed) } > 0
+        } catch {
+            return false
+        }
+    }
+
     private func transmit(_ memory: UnsafeRawBufferPointer, _ waiting: Bool) -> Int {
         let flags = Int32(MSG_NOSIGNAL) | (waiting ? 0 : Int32(MSG_DONTWAIT))
         return unsafe send(rawValue, memory.baseAddress, memory.count, flags)

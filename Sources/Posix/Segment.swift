@@ -2,31 +2,104 @@
 // change it, and the system frees it when its last user has gone, however that user ended.
 
 internal import CPosix
+internal import Glibc
 internal import TaskModel
 
 /// Immutable bytes that can be passed to other processes of this machine without a copy.
-package final class Segment {
-    private let file: FileDescriptor
+package final class Segment: Sendable {
     package let mapping: SegmentMapping
+    /// Nil if the process has no descriptor to spare. It is released after the mapping, and so frees the
+    /// memory.
+    private let file: SegmentFile?
 
     /// Copies the bytes. Throws if the process is short of memory or descriptors.
-    package init(copying bytes: RawSpan) throws(PosixError) {
+    package convenience init(copying bytes: RawSpan) throws(PosixError) {
+        try self.init(try FileDescriptor.sealed(bytes))
+    }
+
+    init(_ descriptor: consuming FileDescriptor) throws(PosixError) {
+        mapping = try SegmentMapping(of: descriptor)
+        if cposix_descriptor_is_spare(descriptor.rawValue, Int32(Limits.segmentDescriptorShare)) {
+            file = SegmentFile(descriptor: descriptor.release(), count: mapping.count)
+        } else {
+            file = nil
+        }
+    }
+
+    /// Writes a header to a Unix socket, and passes the segment with it. So few bytes are never split.
+    ///
+    /// - Returns: nil if the caller has to send the content instead. The system limits how many descriptors
+    ///   of a user are in sockets at once.
+    package func send(with header: [UInt8], into socket: borrowing FileDescriptor) -> Transferred? {
+        guard let passed = file?.descriptor else { return nil }
+        let target = socket.rawValue
+        let count = socket.restarting { unsafe cposix_send_descriptor(target, header, header.count, passed) }
+        return try? socket.transferred("sendmsg", count)
+    }
+}
+
+private final class SegmentFile: Sendable {
+    let descriptor: Int32
+    private let count: Int
+
+    init(descriptor: Int32, count: Int) {
+        self.descriptor = descriptor
+        self.count = count
+    }
+
+    deinit {
+        if count >= Limits.segmentFreedAsideBytesMin {
+            cposix_close_aside(descriptor)
+        } else {
+            _ = close(descriptor)
+        }
+    }
+}
+
+/// Segments that have arrived over a socket, and whose headers have not been decoded yet.
+package struct ReceivedSegments {
+    /// A read brings at most one, and the end of the buffer may have cut off the header of the one before.
+    /// Further ones were not announced, and are dropped.
+    private static let countMax = 2
+
+    private var segments: [Segment?] = []
+
+    package init() {}
+
+    /// Like `FileDescriptor.read`. A segment ends the read, even if more bytes are waiting.
+    package mutating func read(
+        from socket: borrowing FileDescriptor, into buffer: inout [UInt8], at offset: Int = 0
+    ) throws(PosixError) -> Transferred {
+        precondition(offset < buffer.count, "no room to read into")
+        var passed = Int32(CPOSIX_NO_DESCRIPTOR)
+        let source = socket.rawValue
+        let count = unsafe buffer.withUnsafeMutableBytes { bytes in
+            unsafe cposix_receive_descriptor(
+                source, bytes.baseAddress! + offset, bytes.count - offset, Int32(MSG_DONTWAIT), &passed)
+        }
+        if passed != CPOSIX_NO_DESCRIPTOR {
+            let segment = passed >= 0 ? try? Segment(FileDescriptor(owning: passed)) : nil
+            if segments.count < Self.countMax { segments.append(segment) }
+        }
+        return count == 0 ? .endOfFile : try socket.transferred("recvmsg", count)
+    }
+
+    package var isEmpty: Bool { segments.isEmpty }
+
+    /// The oldest one; nil if it is not a segment of this size, or there was no memory or descriptor for it.
+    package mutating func take(count: Int) -> Segment? {
+        guard !isEmpty, let segment = segments.removeFirst() else { return nil }
+        return segment.mapping.count == count ? segment : nil
+    }
+}
+
+extension FileDescriptor {
+    /// The file of a new segment.
+    static func sealed(_ bytes: RawSpan) throws(PosixError) -> FileDescriptor {
         let created = unsafe bytes.withUnsafeBytes {
             unsafe cposix_segment_create($0.baseAddress, $0.count, Int32(Limits.segmentDescriptorShare))
         }
-        let file = FileDescriptor(owning: try checked("creating a segment", created))
-        mapping = try SegmentMapping(of: file)
-        self.file = file
-    }
-
-    /// Writes a number to a Unix socket, and passes the segment with it. So few bytes are never split.
-    package func send(
-        with number: UInt64, into socket: borrowing FileDescriptor
-    ) throws(PosixError) -> Transferred {
-        var number = number.littleEndian
-        let (target, passed) = (socket.rawValue, file.rawValue)
-        let count = socket.restarting { unsafe cposix_send_descriptor(target, &number, 8, passed) }
-        return try socket.transferred("sendmsg", count)
+        return FileDescriptor(owning: try checked("creating a segment", created))
     }
 }
 
@@ -37,6 +110,10 @@ package final class Segment {
     @unsafe package let memory: UnsafeMutableRawBufferPointer
 
     init(of file: borrowing FileDescriptor) throws(PosixError) {
+        // If its sender could shrink the file, reading it would end this process.
+        guard cposix_segment_is_sealed(file.rawValue) else {
+            throw PosixError("mapping a segment", code: EPERM)
+        }
         let count = try file.size()
         guard let start = unsafe cposix_segment_map(file.rawValue, count) else { throw PosixError("mmap") }
         unsafe memory = UnsafeMutableRawBufferPointer(start: start, count: count)

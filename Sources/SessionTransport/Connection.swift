@@ -67,7 +67,7 @@ final class Connection {
         try socket.set(.handshakeInterval, Int32(Limits.handshakeTimeout.nanoseconds / 1_000_000))
         try socket.set(.reconnectInterval, Int32(Limits.reconnectDelayMin.nanoseconds / 1_000_000))
         try socket.set(.reconnectIntervalMax, Int32(Limits.reconnectDelayMax.nanoseconds / 1_000_000))
-        try socket.setMessageBytesMax(Limits.payloadBytesMax)
+        try socket.setMessageBytesMax(Limits.messagePartBytesMax)
         guard case .tcp(let host, _) = address else { return }
         guard let keys else {
             throw TransportError("\(address) needs a key file: tcp is never spoken without keys")

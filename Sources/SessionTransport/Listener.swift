@@ -99,7 +99,7 @@ final class Listener {
         // Twice the number of frames that a session may have unacknowledged, and the pieces of their
         // attachments. Only a peer that never reads can reach it, and its session ends before that. Nothing
         // is lost, because sessions keep what they send.
-        let pieces = Limits.unacknowledgedBytesMax / Limits.pieceBytesMax
+        let pieces = (Limits.unacknowledgedBytesMax + Limits.messageBytesMax) / Limits.pieceBytesMax
         try socket.set(.sendHighWaterMark, Int32(Limits.unacknowledgedFramesMax * 2 + pieces))
         // Beyond this, the connection itself slows down its peer.
         try socket.set(.receiveHighWaterMark, Int32(Limits.receivedMessagesMax))
@@ -107,7 +107,7 @@ final class Listener {
         try socket.set(.heartbeatInterval, Int32(Limits.connectionHeartbeat.nanoseconds / 1_000_000))
         try socket.set(.heartbeatTimeout, Int32(Limits.connectionHeartbeat.nanoseconds / 1_000_000 * 3))
         try socket.set(.backlog, Int32(Limits.connectionBacklog))
-        try socket.setMessageBytesMax(Limits.payloadBytesMax)
+        try socket.setMessageBytesMax(Limits.messagePartBytesMax)
         if case .tcp(let host, _) = address { try socket.set(.ipv6, host.contains(":") ? 1 : 0) }
         try socket.set(.zapDomain, "isthmus")
         try socket.set(.curveServer, 1)

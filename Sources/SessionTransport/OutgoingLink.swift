@@ -112,7 +112,7 @@ package final class OutgoingLink {
         attach(frame.share(part: part))
     }
 
-    private func attach(_ part: MessagePart) {
+    package func attach(_ part: MessagePart) {
         precondition(recordStart != nil, "an attachment belongs to an open record")
         attachments.append(part)
         attachedBytes += part.message.count

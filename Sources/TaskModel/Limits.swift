@@ -2,9 +2,11 @@
 package enum Limits {
     // MARK: Frames and payloads
 
-    /// Maximum payload of one task, in bytes. It fits into the 32-bit lengths of libzmq and of the executor
-    /// socket, and eight such payloads fit into a worker's memory next to its executors.
-    package static let payloadBytesMax = 256 << 20
+    /// Maximum payload of one task, in bytes. The scheduler keeps each in memory, and so bounds what a peer
+    /// can make it allocate. Python processes have a lower limit, which depends on their machine.
+    package static let payloadBytesMax = 16 << 30
+    /// Maximum size of a value that Swift encodes. It is copied several times on its way.
+    package static let neutralBytesMax = 256 << 20
     /// Maximum size of an outcome without its value. Output, log, traceback and summary are each cut to 64
     /// Ki characters or bytes.
     package static let outcomeTextBytesMax = 2 << 20
@@ -26,13 +28,15 @@ package enum Limits {
     /// Received frames up to this size are copied. Otherwise a single small task that waits would keep
     /// libzmq's receive buffer of 8 KiB in memory.
     package static let frameBytesCopiedMax = 4 << 10
-    /// Maximum size of one message from a peer, with all parts: twice `sessionPayloadBytesMax`.
-    package static let messageBytesMax = 1 << 30
+    /// Maximum size of one message from a peer, with all parts: a full frame and the largest payload.
+    package static let messageBytesMax = payloadBytesMax + 1 << 30
     /// Over tcp, larger attachments are sent in pieces of this size. libzmq needs four times the size of a
     /// message to encrypt or decrypt it, and ends the process if there is no memory for that. This is small
     /// enough for a process that has hardly any memory left, and large enough that the cost of a message does
     /// not matter.
     package static let pieceBytesMax = 256 << 10
+    /// A larger message part closes its connection, unless it is an attachment on a Unix socket.
+    package static let messagePartBytesMax = 256 << 20
     /// Messages that libzmq receives before the loop has taken the first of them. Beyond this, the connection
     /// slows down its peer. With pieces of the largest size they take 16 MiB.
     package static let receivedMessagesMax = 64
@@ -75,6 +79,8 @@ package enum Limits {
     package static let forwardedBytesMax = 64 << 20
     /// Payload bytes of all unfinished tasks of one session. Beyond this, `submit` blocks.
     package static let sessionPayloadBytesMax = 512 << 20
+    /// One task counts with at most this much, so that a larger one fits and leaves room for others.
+    package static let countedPayloadBytesMax = sessionPayloadBytesMax / 2
     /// Maximum size of a key file, or of an allow-list, which has a line of about 60 bytes per key.
     package static let keyFileBytesMax = 1 << 20
     package static let sessionsMax = 4_096
@@ -307,15 +313,19 @@ package enum Limits {
     /// some hundred bytes again.
     package static let heldValueBytesMin = 4 << 10
     /// Total size of the values that one worker holds for future tasks. One half is for values that were
-    /// made there, the other for values that were sent there; each half has room for one value of maximum
-    /// size. Values that do not fit are sent with every task that needs them.
-    package static let heldValuesBytesMax = 2 * payloadBytesMax
+    /// made there, the other for values that were sent there. Values that do not fit are sent with every task
+    /// that needs them.
+    package static let heldValuesBytesMax = 512 << 20
     /// Parts of held values may move to shared memory from this size on. Mapping smaller ones saves little.
     package static let segmentBytesMin = 256 << 10
     /// A held value moves to shared memory when so many attempts have needed it. Filling a segment costs
     /// about as much as sending its bytes to an executor three times.
     package static let segmentUsesMin = 3
-    /// Segments take at most one in so many of a worker's descriptors. It needs the others for its executors.
+    /// Results from this size on are written to shared memory at once. They pass three sockets otherwise.
+    package static let sharedResultBytesMin = 1 << 20
+    /// Segments from this size on are freed by another thread, because it takes 0.2 ms per MB.
+    package static let segmentFreedAsideBytesMin = 16 << 20
+    /// Segments take at most one in so many of a process's descriptors. It needs the others for its peers.
     package static let segmentDescriptorShare = 4
     /// Workers that the scheduler records as holders of one value, at about 60 bytes each. This is far more
     /// than will run dependent tasks at the same time.

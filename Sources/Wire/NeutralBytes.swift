@@ -132,8 +132,8 @@ extension NeutralValue {
     package func encoded() throws(NeutralError) -> [UInt8] {
         var writer = ByteWriter()
         try writer.neutral(self)
-        guard writer.count <= Limits.payloadBytesMax else {
-            throw NeutralError("\(writer.count) bytes, a payload has at most \(Limits.payloadBytesMax)")
+        guard writer.count <= Limits.neutralBytesMax else {
+            throw NeutralError("\(writer.count) bytes, a payload has at most \(Limits.neutralBytesMax)")
         }
         return writer.take()
     }

@@ -88,7 +88,7 @@ extension WorkerLoop {
         }
         frame.withBytes(of: 0) { process.output.tail.raw($0.extracting(payload.record.whole)) }
         for attachment in 0..<payload.record.attachments {
-            process.output.attach(part: 1 + payload.record.firstAttachment + attachment, of: frame)
+            process.output.attach(frame.share(part: 1 + payload.record.firstAttachment + attachment))
         }
     }
 

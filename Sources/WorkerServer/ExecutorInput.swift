@@ -1,6 +1,7 @@
 import Posix
 import TaskModel
 import Wire
+import ZeroMQ
 
 /// A record that an executor sent. Its body is in the input buffer and valid until the next call of `next`.
 struct ExecutorRecord {
@@ -9,7 +10,7 @@ struct ExecutorRecord {
     let whole: Range<Int>
     /// Body alone.
     let body: Range<Int>
-    let attachments: [[UInt8]]
+    let attachments: [MessagePart]
 }
 
 /// Splits the bytes from an executor's socket into records. Large attachments are read directly into arrays
@@ -25,12 +26,13 @@ struct ExecutorInput: ~Copyable {
 
     /// A record whose attachments have not all arrived. Its header and body begin at `consumed`.
     private var open: RecordHeader?
-    private var attachments: [[UInt8]] = []
+    private var attachments: [MessagePart] = []
     /// The attachment that is being read, and how many of its bytes have arrived.
     private var current: [UInt8] = []
     private var currentCount = 0
     private var isReadingAttachment = false
     private var attachmentBytes = 0
+    private var segments = ReceivedSegments()
 
     init() {
         buffer = [UInt8](repeating: 0, count: Self.bufferBytes)
@@ -44,7 +46,7 @@ struct ExecutorInput: ~Copyable {
             return result
         }
         if filled == buffer.count { makeRoom() }
-        let result = try socket.read(into: &buffer, at: filled)
+        let result = try segments.read(from: socket, into: &buffer, at: filled)
         if case .bytes(let count) = result { filled += count }
         return result
     }
@@ -56,7 +58,7 @@ struct ExecutorInput: ~Copyable {
         try unsafe read(buffer.span.bytes.extracting(record.body))
     }
 
-    /// Whether the last read left space in the buffer, which means that nothing more is waiting.
+    /// Whether the last read left space in the buffer, so that probably nothing more is waiting.
     var hasRoom: Bool { isReadingAttachment ? currentCount < current.count : filled < buffer.count }
 
     /// Replaces the input by bytes that did not arrive over the socket. A record that was cut off by the end
@@ -113,26 +115,43 @@ struct ExecutorInput: ~Copyable {
         while attachments.count < header.attachments {
             if isReadingAttachment {
                 guard currentCount == current.count else { return nil }
-                attachments.append(current)
+                attachments.append(MessagePart(Message(sharing: current)))
                 current = []
                 isReadingAttachment = false
                 continue
             }
             guard filled - bodyEnd >= 8 else { return nil }
             var reader = unsafe ByteReader(buffer.span.bytes, at: bodyEnd)
-            let count = try reader.uint64("attachment length")
+            let length = try reader.uint64("attachment length")
+            let count = length & ~Record.segmentFlag
             guard count <= UInt64(Limits.payloadBytesMax),
                 attachmentBytes + Int(count) <= Self.attachedBytesMax
             else {
                 throw WireError("attachments of more than \(Self.attachedBytesMax) bytes")
             }
             attachmentBytes += Int(count)
-            beginAttachment(Int(count), after: bodyEnd)
+            if length == count {
+                try beginAttachment(Int(count), after: bodyEnd)
+            } else {
+                try takeSegment(Int(count), after: bodyEnd)
+            }
         }
         return record(header)
     }
 
-    private mutating func beginAttachment(_ count: Int, after bodyEnd: Int) {
+    private mutating func takeSegment(_ count: Int, after bodyEnd: Int) throws(WireError) {
+        guard let segment = segments.take(count: count) else {
+            throw WireError("a result of \(count) bytes, for which the worker has no memory or descriptor")
+        }
+        attachments.append(MessagePart(segment))
+        move((bodyEnd + 8)..<filled, to: bodyEnd)
+        filled -= 8
+    }
+
+    private mutating func beginAttachment(_ count: Int, after bodyEnd: Int) throws(WireError) {
+        guard LargeMemory.isAvailable(count) else {
+            throw WireError("a result of \(count) bytes, for which the worker has no memory")
+        }
         let start = bodyEnd + 8
         let present = min(count, filled - start)
         // Safe: all byte values are valid, and the array is only returned in a record once reads have filled

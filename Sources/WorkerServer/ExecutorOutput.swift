@@ -12,8 +12,7 @@ import ZeroMQ
 struct ExecutorOutput: ~Copyable {
     private enum Piece {
         case bytes([UInt8])
-        case part(ReceivedFrame, Int)
-        case held(HeldValue.Part)
+        case part(MessagePart)
         /// A whole attachment: its length, with which the segment is passed.
         case segment(Segment)
     }
@@ -29,32 +28,20 @@ struct ExecutorOutput: ~Copyable {
 
     var isEmpty: Bool { pieces.isEmpty && tail.count == 0 }
 
-    /// Appends a part of a frame as an attachment: its length, followed by its bytes.
-    mutating func attach(part: Int, of frame: ReceivedFrame) {
-        let count = frame.byteCount(of: part)
-        tail.uint64(UInt64(count))
-        if count <= Self.copiedBytesMax {
-            frame.withBytes(of: part) { tail.raw($0) }
-            return
-        }
-        seal()
-        pieces.append(.part(frame, part))
-    }
-
-    /// Appends a part of a held value as an attachment.
-    mutating func attach(_ part: HeldValue.Part) {
-        if case .segment(let segment) = part {
+    /// Appends an attachment: its length, followed by its bytes.
+    mutating func attach(_ part: MessagePart) {
+        if let segment = part.segment {
             seal()
             pieces.append(.segment(segment))
             return
         }
-        tail.uint64(UInt64(part.byteCount))
-        if part.byteCount <= Self.copiedBytesMax {
-            part.withBytes { tail.raw($0) }
+        tail.uint64(UInt64(part.message.count))
+        if part.message.count <= Self.copiedBytesMax {
+            part.message.withBytes { tail.raw($0) }
             return
         }
         seal()
-        pieces.append(.held(part))
+        pieces.append(.part(part))
     }
 
     /// Turns the tail into a piece, so that a piece of another kind can follow.
@@ -77,21 +64,15 @@ struct ExecutorOutput: ~Copyable {
             switch pieces[done] {
             case .bytes(let bytes):
                 guard try unsafe write(bytes.span.bytes, into: socket) else { return false }
-            case .part(let frame, let part):
-                let complete = try frame.withBytes(of: part) { (bytes) throws(PosixError) in
-                    try write(bytes, into: socket)
-                }
-                guard complete else { return false }
             case .segment(let segment):
-                let length = UInt64(segment.mapping.count) | Record.segmentFlag
-                guard let sent = try? segment.send(with: length, into: socket) else {
-                    // The system limits how many descriptors of a user are in sockets at once.
-                    pieces.replaceSubrange(done...done, with: Self.copy(of: segment))
+                let header = Self.length(of: segment, flags: Record.segmentFlag)
+                guard let sent = segment.send(with: header, into: socket) else {
+                    pieces[done...done] = [.bytes(Self.length(of: segment)), .part(MessagePart(segment))]
                     continue
                 }
                 if sent == .wouldBlock { return false }
-            case .held(let part):
-                let complete = try part.withBytes { (bytes) throws(PosixError) in
+            case .part(let part):
+                let complete = try part.message.withBytes { (bytes) throws(PosixError) in
                     try write(bytes, into: socket)
                 }
                 guard complete else { return false }
@@ -106,11 +87,10 @@ struct ExecutorOutput: ~Copyable {
         return true
     }
 
-    /// The bytes of a segment as an ordinary attachment.
-    private static func copy(of segment: Segment) -> [Piece] {
+    private static func length(of segment: Segment, flags: UInt64 = 0) -> [UInt8] {
         var length = ByteWriter(capacity: 8)
-        length.uint64(UInt64(segment.mapping.count))
-        return [.bytes(length.take()), .held(.segment(segment))]
+        length.uint64(UInt64(segment.mapping.count) | flags)
+        return length.take()
     }
 
     private mutating func flushTail(into socket: borrowing FileDescriptor) throws(PosixError) -> Bool {

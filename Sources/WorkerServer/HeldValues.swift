@@ -11,62 +11,38 @@ import ZeroMQ
 
 /// The bytes of a value, which may be shared with other objects.
 struct HeldValue {
-    enum Part {
-        /// Received from an executor.
-        case made([UInt8])
-        /// A part of a frame that the scheduler sent.
-        case sent(MessagePart)
-        /// Moved to shared memory.
-        case segment(Segment)
-
-        var byteCount: Int {
-            switch self {
-            case .made(let bytes): bytes.count
-            case .sent(let part): part.message.count
-            case .segment(let segment): segment.mapping.count
-            }
-        }
-
-        func withBytes<Result, Failure>(_ body: (RawSpan) throws(Failure) -> Result) throws(Failure) -> Result
-        {
-            switch self {
-            case .made(let bytes): return try unsafe body(bytes.span.bytes)
-            case .sent(let part): return try part.message.withBytes(body)
-            case .segment(let segment): return try segment.mapping.withBytes(body)
-            }
-        }
-
-        /// The same bytes in shared memory. If the system refuses, they are sent to each executor as before.
-        fileprivate func shared() -> Part {
-            guard byteCount >= Limits.segmentBytesMin,
-                let segment = try? withBytes({ (bytes) throws(PosixError) in try Segment(copying: bytes) })
-            else { return self }
-            return .segment(segment)
-        }
-    }
-
     let codec: Codec
     let buffers: Int
     /// Nil if the first attachment is the main part.
     let inline: [UInt8]?
-    private(set) var attachments: [Part]
+    private(set) var attachments: [MessagePart]
     let isMade: Bool
     let byteCount: Int
     private var uses = 0
 
-    init(codec: Codec, buffers: Int, inline: [UInt8]?, attachments: [Part], isMade: Bool) {
+    init(codec: Codec, buffers: Int, inline: [UInt8]?, attachments: [MessagePart], isMade: Bool) {
         self.codec = codec
         self.buffers = buffers
         self.inline = inline
         self.attachments = attachments
         self.isMade = isMade
-        byteCount = attachments.reduce(inline?.count ?? 0) { $0 + $1.byteCount }
+        byteCount = attachments.reduce(inline?.count ?? 0) { $0 + $1.message.count }
     }
 
     fileprivate mutating func use() -> HeldValue {
         uses += 1
         if uses == Limits.segmentUsesMin { attachments = attachments.map { $0.shared() } }
         return self
+    }
+}
+
+extension MessagePart {
+    /// The same bytes in shared memory. If the system refuses, they are sent to each executor as before.
+    fileprivate func shared() -> MessagePart {
+        guard segment == nil, message.count >= Limits.segmentBytesMin,
+            let copy = try? message.withBytes({ (bytes) throws(PosixError) in try Segment(copying: bytes) })
+        else { return self }
+        return MessagePart(copy)
     }
 }
 
@@ -135,14 +111,14 @@ extension WorkerLoop {
     ) -> Bool {
         let payload = value.payload
         let attachments = record.attachments[value.firstAttachment...].prefix(payload.attachments)
-        let bytes = attachments.reduce(payload.inlineCount) { $0 + $1.count }
+        let bytes = attachments.reduce(payload.inlineCount) { $0 + $1.message.count }
         guard bytes >= Limits.heldValueBytesMin, heldValues.hasRoom(forMade: bytes) else { return false }
         let inline = payload.form == .inline
         heldValues.keep(
             HeldValue(
                 codec: payload.codec, buffers: payload.buffers,
                 inline: inline ? process.input.withBody(record) { $0.copied(payload.inline) } : nil,
-                attachments: attachments.map { .made($0) }, isMade: true),
+                attachments: Array(attachments), isMade: true),
             of: head.attempt.task)
         return true
     }
@@ -159,7 +135,7 @@ extension WorkerLoop {
             throw WireError("a value with \(record.attachments) attachments of which it names others")
         }
         let attachments = (0..<record.attachments).map { index in
-            HeldValue.Part.sent(frame.share(part: 1 + record.firstAttachment + index))
+            frame.share(part: 1 + record.firstAttachment + index)
         }
         if frame.missingBytes(of: record) > 0 {
             heldValues.miss(sent.task, bytes: frame.missingBytes(of: record))
@@ -219,15 +195,10 @@ extension WorkerLoop {
 }
 
 extension ExecutorOutput {
-    private enum Attachment {
-        case ofFrame(Int)
-        case ofValue(HeldValue.Part)
-    }
-
     /// Writes an assignment, with references replaced by the bytes of the values, because executors do not
     /// support references.
     mutating func write(_ record: Record, of frame: ReceivedFrame, with values: [HeldValue]) {
-        var attachments: [Attachment] = []
+        var attachments: [MessagePart] = []
         let start = tail.beginRecord(record.type, flags: record.flags)
         frame.withBytes(of: 0) { bytes in
             do throws(WireError) {
@@ -243,7 +214,7 @@ extension ExecutorOutput {
                     } else {
                         tail.raw(bytes.extracting(payload.whole))
                         for part in 0..<payload.attachments {
-                            attachments.append(.ofFrame(1 + ofFrame + part))
+                            attachments.append(frame.share(part: 1 + ofFrame + part))
                         }
                         ofFrame += payload.attachments
                     }
@@ -253,17 +224,12 @@ extension ExecutorOutput {
             }
         }
         tail.endRecord(start, attachments: attachments.count)
-        for attachment in attachments {
-            switch attachment {
-            case .ofFrame(let part): attach(part: part, of: frame)
-            case .ofValue(let part): attach(part)
-            }
-        }
+        for attachment in attachments { attach(attachment) }
     }
 
     /// Writes the value inline while the record is small enough, as the scheduler does.
-    private mutating func write(_ value: HeldValue, _ attachments: inout [Attachment], bytesSoFar: Int) {
-        defer { for part in value.attachments { attachments.append(.ofValue(part)) } }
+    private mutating func write(_ value: HeldValue, _ attachments: inout [MessagePart], bytesSoFar: Int) {
+        defer { attachments += value.attachments }
         guard let inline = value.inline else {
             tail.payloadHeader(value.codec, .attached, buffers: value.buffers, count: 0)
             return
@@ -271,7 +237,7 @@ extension ExecutorOutput {
         let isFull = bytesSoFar + inline.count > Limits.frameBytesAcceptedMax / 2
         if isFull, attachments.count < Limits.attachmentsPerRecordMax {
             tail.payloadHeader(value.codec, .attached, buffers: value.buffers, count: 0)
-            attachments.append(.ofValue(.made(inline)))
+            attachments.append(MessagePart(Message(sharing: inline)))
         } else {
             tail.payloadHeader(value.codec, .inline, buffers: value.buffers, count: inline.count)
             tail.raw(inline)

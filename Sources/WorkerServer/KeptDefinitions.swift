@@ -25,7 +25,9 @@ struct KeptRecord {
     func write(to output: inout ExecutorOutput) {
         output.tail.raw(bytes)
         guard let frame else { return }
-        for attachment in 0..<attachments { output.attach(part: 1 + firstAttachment + attachment, of: frame) }
+        for attachment in 0..<attachments {
+            output.attach(frame.share(part: 1 + firstAttachment + attachment))
+        }
     }
 }
 

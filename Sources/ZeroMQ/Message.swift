@@ -1,4 +1,5 @@
 internal import CZeroMQ
+package import Posix
 
 /// Owns one message part.
 ///
@@ -59,6 +60,15 @@ internal import CZeroMQ
         let code = unsafe zmq_msg_init_data(
             pointer, zmq_msg_data(part.message.pointer) + range.lowerBound, range.count,
             { _, hint in unsafe Unmanaged<MessagePart>.fromOpaque(hint!).release() }, owner.toOpaque())
+        guard code == 0 else { preconditionFailure("libzmq: no memory") }
+    }
+
+    fileprivate init(sharing segment: Segment) {
+        unsafe pointer = .allocate(capacity: 1)
+        let owner = unsafe Unmanaged.passRetained(segment)
+        let code = unsafe zmq_msg_init_data(
+            pointer, segment.mapping.memory.baseAddress, segment.mapping.count,
+            { _, hint in unsafe Unmanaged<Segment>.fromOpaque(hint!).release() }, owner.toOpaque())
         guard code == 0 else { preconditionFailure("libzmq: no memory") }
     }
 
@@ -149,6 +159,13 @@ package final class MessagePart {
     package let message: Message
     /// The size of a received part for which there was no memory; otherwise 0. The message is then empty.
     package let missingBytes: Int
+    /// The shared memory that contains the message. A process of this machine can be given that instead.
+    package private(set) var segment: Segment?
+
+    package convenience init(_ segment: Segment) {
+        self.init(Message(sharing: segment))
+        self.segment = segment
+    }
 
     package init(_ message: consuming Message) {
         self.message = message

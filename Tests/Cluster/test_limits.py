@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import itertools
+import mmap
 import os
+import pickle
 import random
 import socket
 import sys
@@ -47,12 +49,12 @@ def test_map_over_an_endless_generator_is_lazy_and_bounded(cluster: Cluster) -> 
     assert resident_bytes(os.getpid()) - before < 100 * MEGABYTE
 
 
-def test_a_gigabyte_is_refused_at_submit_by_a_named_limit(cluster: Cluster) -> None:
+def test_an_argument_beyond_memory_is_refused_at_submit_by_a_named_limit(cluster: Cluster) -> None:
     cluster.scheduler()
     cluster.worker()
     client = cluster.client()
-    with pytest.raises(isthmus.LimitExceeded, match="payload_bytes_max"):
-        client.submit(tasks.double, bytes(1 << 30))
+    with pytest.raises(isthmus.LimitExceeded, match="ISTHMUS_PAYLOAD_BYTES_MAX raises it"):
+        client.submit(len, pickle.PickleBuffer(mmap.mmap(-1, 17 << 30, mmap.MAP_PRIVATE, mmap.PROT_READ)))
     assert client.submit(tasks.double, 1).result(60) == 2
 
 
@@ -76,7 +78,10 @@ def test_a_result_that_cannot_be_pickled_is_an_error_of_its_task(cluster: Cluste
 
 
 @pytest.mark.parametrize("kind", ["bytes", "bytearray", "text", "list"])
-def test_a_result_over_the_limit_is_an_error_of_its_task(cluster: Cluster, tmp_path: Path, kind: str) -> None:
+def test_a_result_over_the_limit_is_an_error_of_its_task(
+    cluster: Cluster, tmp_path: Path, kind: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("ISTHMUS_PAYLOAD_BYTES_MAX", str(256 * MEGABYTE))
     scheduler = cluster.scheduler()
     worker = cluster.worker()
     client = cluster.client()

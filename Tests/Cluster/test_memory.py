@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import cluster_tasks as tasks
+import numpy as np
 import pytest
 from test_security import free_port
 
@@ -146,3 +147,12 @@ with isthmus.Client({network.address!r}, keys={network.client_key!r}) as client:
         check=False,
     )
     assert done.returncode == 0, done.stderr
+
+
+def test_a_value_may_exceed_the_credit_of_its_session(network: Network) -> None:
+    network.scheduler()
+    network.worker()
+    client = network.client()
+    array = np.zeros(600 << 20, np.uint8)
+    array[-1] = 7
+    assert client.put(array).result(120)[-1] == 7

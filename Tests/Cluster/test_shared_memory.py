@@ -1,10 +1,12 @@
-"""A large value that many tasks need is in shared memory, and still behaves like a copy for each of them."""
+"""A large value is in shared memory, and still behaves like a copy for each of its users."""
 
 from __future__ import annotations
 
 import os
 import resource
 import socket
+import struct
+import subprocess
 import sys
 from pathlib import Path
 from typing import Any
@@ -15,6 +17,7 @@ import pytest
 from cluster_kit import Cluster, children_of, eventually, resident_bytes
 
 from isthmus import Client
+from isthmus._transport import zmtp
 
 COUNT = 1 << 18
 TOTAL = COUNT * (COUNT - 1) // 2
@@ -92,15 +95,21 @@ def test_nothing_grows_and_everything_is_freed(cluster: Cluster) -> None:
     eventually(lambda: not any(map(segments, processes)), "the segment is freed")
 
 
-@pytest.mark.parametrize(("limit", "most"), [(resource.RLIMIT_FSIZE, 1 << 20), (resource.RLIMIT_NOFILE, 40)])
-def test_values_are_copied_if_the_worker_is_limited(cluster: Cluster, limit: int, most: int) -> None:
+def test_values_are_copied_if_the_worker_has_few_descriptors(cluster: Cluster) -> None:
     cluster.scheduler()
     worker = cluster.worker()
     client = cluster.client()
-    values = [client.put(np.arange(COUNT)) for _ in range(12)]
-    assert values[0].exception(60) is None
-    resource.prlimit(worker.pid, limit, (most, most))
-    assert False in [use(client, value) for value in values]
+    assert use(client, np.arange(COUNT))
+    resource.prlimit(worker.pid, resource.RLIMIT_NOFILE, (40, 40))
+    assert not use(client, client.put(np.arange(COUNT)))
+
+
+def test_values_are_copied_if_the_size_of_files_is_limited(cluster: Cluster) -> None:
+    cluster.scheduler()
+    arguments = ("--connect", cluster.address, "--slots", "1", "--python", sys.executable)
+    cluster.start("worker", "worker", *arguments, prefix=("prlimit", f"--fsize={8 * COUNT - 1}"))
+    client = cluster.client()
+    assert not use(client, client.put(np.arange(COUNT)))
 
 
 def test_values_are_copied_if_too_many_descriptors_are_in_sockets(cluster: Cluster) -> None:
@@ -119,3 +128,65 @@ def test_values_are_copied_if_too_many_descriptors_are_in_sockets(cluster: Clust
         socket.send_fds(sender, [b"x"], [file.fileno()] * 250)
         assert not use(client, value)
     assert use(client, value)
+
+
+def test_arguments_and_results_pass_the_servers_untouched(cluster: Cluster) -> None:
+    servers = [cluster.scheduler().pid, cluster.worker().pid]
+    client = cluster.client()
+    array = np.arange(COUNT)
+    assert use(client, array, times=1)
+    before = sum(map(resident_bytes, servers))
+    large = np.ones(300 << 17)
+    future = client.submit(np.negative, large)
+    large[:] = 0
+    assert future.result(60).sum() == -len(large)
+    future.result()[:] = 7
+    assert client.submit(np.max, future).result(60) == -1
+    assert sum(map(resident_bytes, servers)) < before + (20 << 20)
+    del future
+    eventually(lambda: not any(map(segments, servers)), "the segments are freed")
+
+
+def test_a_scheduler_keeps_more_values_than_it_has_descriptors(cluster: Cluster) -> None:
+    resource.prlimit(cluster.scheduler().pid, resource.RLIMIT_NOFILE, (128, 128))
+    cluster.worker()
+    client = cluster.client()
+    before = len(os.listdir("/proc/self/fd"))
+    futures = [client.submit(np.negative, np.full(COUNT, number)) for number in range(150)]
+    assert [-future.result(60)[-1] for future in futures] == list(range(150))
+    eventually(lambda: len(os.listdir("/proc/self/fd")) < before + 5, "results take no descriptors")
+
+
+def test_a_client_without_descriptors_gets_copies(cluster: Cluster) -> None:
+    cluster.scheduler()
+    cluster.worker()
+    program = f"""
+import contextlib, os, resource, isthmus
+with isthmus.Client({cluster.address!r}) as client:
+    assert client.submit(bytes.upper, b"a").result(60) == b"A"
+    resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))
+    with contextlib.suppress(OSError):
+        while True:
+            os.dup(0)
+    assert client.submit(bytes.upper, b"a" * 2**21).result(60) == b"A" * 2**21
+"""
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=120)
+
+
+def test_files_that_are_no_segments_are_not_kept(cluster: Cluster) -> None:
+    scheduler = cluster.scheduler()
+    cluster.worker()
+    before = len(os.listdir(f"/proc/{scheduler.pid}/fd"))
+    head = struct.pack("!BQ", zmtp.SEGMENT | zmtp.LONG | zmtp.MORE, 4096)
+    with socket.socket(socket.AF_UNIX) as peer, open(os.memfd_create("isthmus-value"), "wb") as unsealed:
+        unsealed.truncate(4096)
+        peer.settimeout(60)
+        peer.connect(cluster.address.removeprefix("ipc://"))
+        peer.sendall(zmtp.GREETING + zmtp.ready(takes_segments=True) + zmtp.head(zmtp.MORE, 1) + b"x")
+        for _ in range(50):
+            socket.send_fds(peer, [head], [unsealed.fileno()] * 3)
+        peer.sendall(zmtp.command(b"PING", bytes(2)))
+        assert any(b"PONG" in data for data in iter(lambda: peer.recv(4096), b""))
+        assert segments(scheduler.pid) == 0
+        assert len(os.listdir(f"/proc/{scheduler.pid}/fd")) < before + 5
+    assert use(cluster.client(), np.arange(COUNT))

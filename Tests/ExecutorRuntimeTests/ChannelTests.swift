@@ -65,7 +65,7 @@ import Wire
         let worker = try WorkerEnd.greeted()
         worker.assign(1)
         _ = try worker.takeAttempt()
-        let large = (0..<(1 << 20)).map { UInt8(truncatingIfNeeded: $0 / 3) }
+        let large = (1..<Limits.sharedResultBytesMin).map { UInt8(truncatingIfNeeded: $0 / 3) }
         let channel = worker.channel
         let thread = try OSThread(name: "test-runner") {
             channel.finish(TaskOutcome(.value, parts: [.init(.value, .raw, large), .init(.log, .raw, [7])]))
@@ -79,7 +79,7 @@ import Wire
         let worker = try WorkerEnd.greeted()
         worker.assign(1)
         _ = try worker.takeAttempt()
-        let half = [UInt8](repeating: 0, count: Limits.payloadBytesMax / 2 + 1)
+        let half = [UInt8](repeating: 0, count: Limits.neutralBytesMax / 2 + 1)
         worker.channel.finish(
             TaskOutcome(.value, parts: [.init(.value, .raw, half), .init(.log, .raw, half)]))
         worker.channel.flush()

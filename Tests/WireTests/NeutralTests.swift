@@ -28,9 +28,9 @@ import Wire
         let bytes = try deepest.encoded()
         #expect(try withSpan(bytes) { try NeutralValue(decoding: $0) } == deepest)
         #expect(throws: NeutralError.self) { try NeutralValue.array([deepest]).encoded() }
-        let large = NeutralValue.bytes([UInt8](repeating: 0, count: Limits.payloadBytesMax))
+        let large = NeutralValue.bytes([UInt8](repeating: 0, count: Limits.neutralBytesMax))
         let error = #expect(throws: NeutralError.self) { try large.encoded() }
-        #expect(try #require(error).description.contains("\(Limits.payloadBytesMax)"))
+        #expect(try #require(error).description.contains("\(Limits.neutralBytesMax)"))
     }
 
     @Test func `The last of equal keys counts, and lists cannot be keys`() throws {

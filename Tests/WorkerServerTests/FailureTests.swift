@@ -101,10 +101,10 @@ import WorkerServer
     @Test func aValueOfTheLargestSizeWithOutput() async throws {
         let harness = try Harness(slots: 1)
         try await harness.joined()
-        harness.assign(1, "brim \(Limits.payloadBytesMax)")
+        harness.assign(1, "brim \(Limits.neutralBytesMax)")
         let outcome = try await harness.outcome(of: 1)
         #expect(outcome.head.status == .value)
-        #expect(outcome.parts[.value]?.count == Limits.payloadBytesMax)
+        #expect(outcome.parts[.value]?.count == Limits.neutralBytesMax)
     }
 
     /// Processes that tasks have started end with their executor.

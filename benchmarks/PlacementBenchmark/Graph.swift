@@ -25,7 +25,7 @@ struct Graph {
     mutating func add(_ kind: String, seconds: Double, bytes: Double, _ inputs: [Int] = []) -> Int {
         let number = kinds[kind] ?? UInt32(kinds.count)
         kinds[kind] = number
-        let largest = Double(Limits.payloadBytesMax)
+        let largest = Double(Limits.heldValuesBytesMax / 2)
         nodes.append(
             Node(
                 kind: number, duration: .microseconds(max(1, Int64(seconds * 1e6))),

@@ -155,6 +155,7 @@ class Executor:
         self.outcomes: dict[int, Outcome] = {}
         self.order: list[int] = []
         self.returned: list[int] = []
+        self._segments: list[bytes] = []
         fields = _field("wire", 1, struct.pack("<Q", wire)) + _field("worker", 1, struct.pack("<Q", 77))
         fields += _field("bridge", 4, str(bridge).encode()) + _field("memory_max", 1, struct.pack("<Q", 0))
         self.send(GREETING, struct.pack("<II", 4, 0) + fields)
@@ -272,7 +273,7 @@ class Executor:
         attachments = []
         for _ in range(count):
             (size,) = struct.unpack("<Q", self._take(8, timeout))
-            attachments.append(self._take(size, timeout))
+            attachments.append(self._segments.pop(0) if size >> 63 else self._take(size, timeout))
         return kind, body, attachments
 
     def _take(self, count: int, timeout: float) -> bytes:
@@ -284,7 +285,10 @@ class Executor:
                     f"nothing from the executor within {timeout} s; it wrote: {self.captured()}"
                 )
             try:
-                data = self.socket.recv(max(1 << 16, min(1 << 24, count - len(self.buffer))))
+                data, passed, _, _ = socket.recv_fds(self.socket, 1 << 16, 1)
+                for file in passed:
+                    self._segments.append(os.pread(file, os.fstat(file).st_size, 0))
+                    os.close(file)
             except ConnectionResetError:
                 data = b""
             if not data:

@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from isthmus_bridge._limits import INLINE_BYTES_MAX, PAYLOAD_BYTES_MAX
+from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.pickling import dump
 
 SQUARE: Any = np.arange(1_000_000.0).reshape(1000, 1000)
@@ -58,11 +58,13 @@ def test_repeated_data_is_sent_once(name: str) -> None:
     assert len(data) + sum(buffer.raw().nbytes for buffer in buffers) < INLINE_BYTES_MAX
 
 
-def test_an_array_above_the_size_limit_is_not_reduced() -> None:
+def test_an_array_above_the_size_limit_is_not_reduced(monkeypatch: pytest.MonkeyPatch) -> None:
+    limit = 1 << 20
+    monkeypatch.setattr("isthmus_bridge.arrays.PAYLOAD_BYTES_MAX", limit)
     # If the array were reduced, the sender would accept it, but it would be too large for other processes.
-    huge = np.broadcast_to(1.0, (PAYLOAD_BYTES_MAX // 8 + 1,))
+    huge = np.broadcast_to(1.0, (limit // 8 + 1,))
     data, buffers = dump(huge)
-    assert len(data) + sum(buffer.raw().nbytes for buffer in buffers) > PAYLOAD_BYTES_MAX
+    assert len(data) + sum(buffer.raw().nbytes for buffer in buffers) > limit
 
 
 class _Subclass(np.ndarray[Any, Any]):

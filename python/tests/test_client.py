@@ -285,9 +285,10 @@ def test_large_arguments_and_results(client: Client) -> None:
     doubled[0] = 1.0
 
 
-def test_submit_refuses_values_that_are_too_large(client: Client) -> None:
+def test_submit_refuses_values_that_are_too_large(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("isthmus._limits.PAYLOAD_BYTES_MAX", 100_000)
     with pytest.raises(isthmus.LimitExceeded, match=r"payload_bytes_max.*file.*same limit"):
-        client.submit(len, bytes(300 << 20))
+        client.submit(len, bytes(200_000))
     assert client.submit(len, b"1").result(WAIT) == 1
 
 
@@ -299,9 +300,12 @@ def test_map_names_the_element_that_is_too_large(client: Client, monkeypatch: py
         client.map(len, [bytes(60_000), bytes(60_001)], chunksize=2)
 
 
-def test_a_dependency_with_a_result_that_is_too_large_is_described_once(cluster: Client) -> None:
-    with pytest.raises(isthmus.DependencyFailed) as caught:
-        cluster.submit(len, cluster.submit(bytes, 300 << 20)).result(WAIT)
+def test_a_dependency_with_a_result_that_is_too_large_is_described_once(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setenv("ISTHMUS_PAYLOAD_BYTES_MAX", "100000")
+    with Client(slots=1) as cluster, pytest.raises(isthmus.DependencyFailed) as caught:
+        cluster.submit(len, cluster.submit(bytes, 200_000)).result(WAIT)
     assert str(caught.value).count("payload_bytes_max") == 1
     assert isinstance(caught.value.__cause__, isthmus.LimitExceeded)
     assert str(caught.value.__cause__).count("payload_bytes_max") == 1

@@ -1,11 +1,21 @@
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 
 /// A sealed file in memory with these bytes, closed on exec; -1 and errno otherwise. Fails with EMFILE if the
 /// process uses more than one in `descriptor_share` of the descriptors that it may have.
 int cposix_segment_create(const void *bytes, size_t count, int descriptor_share);
+
+/// Whether the process uses at most one in `share` of its descriptors, with this new one.
+bool cposix_descriptor_is_spare(int descriptor, int share);
+
+/// Whether nobody can change the content or the size of the file.
+bool cposix_segment_is_sealed(int descriptor);
+
+/// Closes a descriptor in another thread, if one can be started.
+void cposix_close_aside(int descriptor);
 
 /// Maps a file with copy on write; NULL and errno otherwise.
 void *cposix_segment_map(int descriptor, size_t count);

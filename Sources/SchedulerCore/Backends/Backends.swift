@@ -102,7 +102,7 @@ struct BackendRecord: BitwiseCopyable {
     /// Whether it has ever joined, or is expected to.
     var isKnown = false
     /// How long it may take to join for the first time; nil once it has.
-    var startTime: Interval?
+    var startGrace: Interval?
     /// The workers that accept tasks.
     var workers: UInt32 = 0
     /// The attempts that its workers hold. Without meaning for `native`, which may have had some before the

@@ -17,21 +17,21 @@ extension Scheduler {
 
     /// The engine that the requirement names should join within this time, unless it is already known.
     package mutating func expect(backend: UInt8, namedBy requirement: RequirementID, within time: Interval) {
-        if !backends[backend].isKnown { backends[backend].startTime = time }
+        if !backends[backend].isKnown { backends[backend].startGrace = time }
         backends.know(backend, namedBy: [demands.base(requirement)])
     }
 
     /// When tasks with this requirement stop waiting for their engine; nil if it is not away.
     func endOfWait(_ requirement: RequirementID) -> Instant? {
         guard let since = awaySince(requirement) else { return nil }
-        return since + (backends[backends.named(by: requirement)].startTime ?? Limits.fallbackDelay)
+        return since + (backends[backends.named(by: requirement)].startGrace ?? Limits.fallbackDelay)
     }
 
     /// Whether a new task is refused because its engine has no worker; nil if it asks for no such engine.
     @inline(never) func isRefusedByAbsence(_ requirement: RequirementID, now: Instant) -> Bool? {
         let backend = backends.named(by: requirement)
         guard backend != Backends.native, backends[backend].workers == 0 else { return nil }
-        guard backends[backend].startTime == nil, let since = awaySince(requirement) else { return false }
+        guard backends[backend].startGrace == nil, let since = awaySince(requirement) else { return false }
         return backends.profile(requirement).substitute == .none && now >= since + Limits.backendRejoinMax
     }
 

@@ -6,7 +6,7 @@ extension Scheduler {
     /// A worker of an engine has joined.
     mutating func join(_ worker: WorkerRow, _ backend: UInt8, _ bases: [RequirementID]) {
         backends.know(backend, namedBy: bases)
-        backends[backend].startTime = nil
+        backends[backend].startGrace = nil
         workers[worker].backend = backend
         if backends[backend].workers == 0 { backends[backend].circuit.startSlowly() }
         backends[backend].workers += 1

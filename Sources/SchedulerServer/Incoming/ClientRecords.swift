@@ -156,11 +156,12 @@ extension SchedulerLoop {
         switch admission {
         case .admitted(let task):
             functions[function].tasks += 1
-            client.payloadBytes += size
+            let counted = min(size, Limits.countedPayloadBytesMax)
+            client.payloadBytes += counted
             tasks.insert(
                 TaskEntry(
                     id: taskID(submission.sequence, client), client: client.handle,
-                    submission: StoredRecord(record, of: frame), submissionBytes: UInt32(size),
+                    submission: StoredRecord(record, of: frame), submissionBytes: UInt32(counted),
                     function: function, options: options),
                 at: task)
         case .duplicate:
@@ -209,7 +210,8 @@ extension SchedulerLoop {
                 message: "its arguments have \(size) bytes, at most \(Limits.payloadBytesMax) are taken "
                     + "(payloadBytesMax); pass a path or split the data")
         }
-        guard client.payloadBytes + size <= configuration.sessionBytes else {
+        guard client.payloadBytes + min(size, Limits.countedPayloadBytesMax) <= configuration.sessionBytes
+        else {
             throw SubmitRefusal(
                 reason: .limitExceeded,
                 message: "the arguments of unfinished tasks would exceed \(configuration.sessionBytes) bytes "

@@ -106,10 +106,11 @@ extension SchedulerLoop {
         guard let task = core.task(stored.task) else { return }
         let size = Self.byteCount(submission.arguments, of: record, in: frame)
         functions[stored.function].tasks += 1
-        client.payloadBytes += size
+        let counted = min(size, Limits.countedPayloadBytesMax)
+        client.payloadBytes += counted
         var entry = TaskEntry(
             id: stored.task, client: client.handle, submission: StoredRecord(record, of: frame),
-            submissionBytes: UInt32(size), function: stored.function, options: options)
+            submissionBytes: UInt32(counted), function: stored.function, options: options)
         entry.isAwaited = false
         tasks.insert(entry, at: task)
     }

@@ -26,7 +26,7 @@ struct StreamInput: ~Copyable {
         wasFull = false
         do {
             if stream.reader.missing >= Limits.socketDirectBytesMin { return try fill(stream) }
-            switch try stream.descriptor.read(into: &buffer) {
+            switch try stream.reader.segments.read(from: stream.descriptor, into: &buffer) {
             case .bytes(let count):
                 end = count
                 wasFull = count == buffer.count

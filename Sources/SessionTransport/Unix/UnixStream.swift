@@ -56,6 +56,10 @@ final class UnixStream {
         append(part, endsMessage: attachments.isEmpty)
         for (index, attachment) in attachments.enumerated() {
             let isLast = index + 1 == attachments.count
+            if attachment.segment != nil, reader.peerTakesSegments {
+                unsent.append(segment: attachment, endsMessage: isLast)
+                continue
+            }
             append(head: attachment.message.count, more: !isLast)
             unsent.append(attachment, endsMessage: isLast)
         }

@@ -9,6 +9,10 @@ enum Zmtp {
     static let more: UInt8 = 1
     static let long: UInt8 = 2
     static let command: UInt8 = 4
+    /// Our extension: a segment is passed with the header, and no bytes follow. It is only sent to a peer
+    /// whose READY has `segmentsProperty`.
+    static let segment: UInt8 = 8
+    static let segmentsProperty = "X-Segments"
 
     /// The socket type of a peer, and the type that it may talk to.
     enum Kind: String {
@@ -59,7 +63,8 @@ enum Zmtp {
     // MARK: Commands
 
     static func ready(_ kind: Kind) -> [UInt8] {
-        command("READY", property("Socket-Type", Array(kind.rawValue.utf8)) + property("Identity", []))
+        let type = property("Socket-Type", Array(kind.rawValue.utf8))
+        return command("READY", type + property("Identity", []) + property(segmentsProperty, []))
     }
 
     /// The answer to a PING. It repeats the context of the PING, which follows the time to live.
@@ -98,8 +103,8 @@ struct ZmtpCommand {
         body = Array(bytes[(1 + Int(count))...])
     }
 
-    /// The socket type in a READY command; nil if it contains none.
-    func socketType() throws(ZmtpFault) -> String? {
+    /// A property in a READY command; nil if it is not there.
+    func property(_ wanted: String) throws(ZmtpFault) -> String? {
         do {
             var reader = unsafe ByteReader(body.span.bytes)
             var found: String?
@@ -107,7 +112,7 @@ struct ZmtpCommand {
                 let name = try reader.string(Int(try reader.uint8("name")), "name of a property")
                 let count = Int(try reader.uint32("value").byteSwapped)
                 let value = try reader.range(count, "value of a property")
-                if name.lowercased() == "socket-type" {
+                if name.lowercased() == wanted.lowercased() {
                     found = String(decoding: body[value], as: UTF8.self)
                 }
             }

@@ -30,12 +30,16 @@ struct ZmtpReader: ~Copyable {
         case body
         /// The missing bytes of an attachment for which there is no memory. They are skipped.
         case excess(Int)
+        /// The header of a segment is complete.
+        case segment
     }
 
     private let kind: Zmtp.Kind
     private let messageBytesMax: Int
     private var phase = Phase.greeting(0)
     private var isReady = false
+    private(set) var peerTakesSegments = false
+    var segments = ReceivedSegments()
 
     private var flags: UInt8 = 0
     private var length: UInt64 = 0
@@ -96,6 +100,13 @@ struct ZmtpReader: ~Copyable {
                 guard filled == body.count else { return .hungry }
                 phase = .flags
                 if let step = try finish() { return step }
+            case .segment:
+                guard !segments.isEmpty else { throw ZmtpFault("the header of a segment without one") }
+                phase = .flags
+                keep(
+                    segments.take(count: Int(length)).map { MessagePart($0) }
+                        ?? MessagePart(missing: Int(length)))
+                if flags & Zmtp.more == 0 { return .message }
             case .excess(let left):
                 let count = min(left, end - offset)
                 offset += count
@@ -121,7 +132,9 @@ struct ZmtpReader: ~Copyable {
     }
 
     private mutating func begin(_ flags: UInt8) throws(ZmtpFault) {
-        guard flags <= Zmtp.command | Zmtp.long, flags & Zmtp.command == 0 || flags & Zmtp.more == 0 else {
+        let isStandard = flags <= Zmtp.command | Zmtp.long && flags != Zmtp.command | Zmtp.more
+        let isSegment = flags & ~Zmtp.more == Zmtp.segment | Zmtp.long && messageBytes > 0
+        guard isStandard || isSegment else {
             throw ZmtpFault("a ZMTP frame with the flags \(flags)")
         }
         guard isReady || flags & Zmtp.command != 0 else {
@@ -134,7 +147,9 @@ struct ZmtpReader: ~Copyable {
 
     private mutating func makeRoom() throws(ZmtpFault) {
         let isCommand = flags & Zmtp.command != 0
-        let most = isCommand ? Limits.commandBytesMax : Limits.payloadBytesMax
+        let isFrame = first == nil
+        let most =
+            isCommand ? Limits.commandBytesMax : isFrame ? Limits.messagePartBytesMax : Limits.payloadBytesMax
         guard length <= UInt64(most) else {
             throw ZmtpFault(
                 "a ZMTP \(isCommand ? "command" : "message part") of \(length) bytes, at most \(most)")
@@ -145,6 +160,10 @@ struct ZmtpReader: ~Copyable {
             guard messageBytes <= messageBytesMax else {
                 throw ZmtpFault("a message of more than \(messageBytesMax) bytes")
             }
+        }
+        if flags & Zmtp.segment != 0 {
+            phase = .segment
+            return
         }
         guard let room = Message(largeCount: count) else {
             // An attachment belongs to one task, and only that task fails. The connection, and with it all
@@ -187,10 +206,11 @@ struct ZmtpReader: ~Copyable {
         guard command.name == "READY" else {
             throw ZmtpFault("the ZMTP command \(command.name) where READY belongs")
         }
-        let type = try command.socketType()
+        let type = try command.property("Socket-Type")
         guard type == kind.partner.rawValue else {
             throw ZmtpFault("a ZMTP peer that is a \(type ?? "nobody"), not a \(kind.partner.rawValue)")
         }
+        peerTakesSegments = try command.property(Zmtp.segmentsProperty) != nil
         isReady = true
         return .ready
     }

@@ -6,9 +6,6 @@ Limits of the protocol have the same values as in `Limits.swift`.
 INLINE_BYTES_MAX = 64 << 10
 """Data of at least this size is sent outside the pickle and the record, without being copied."""
 
-PAYLOAD_BYTES_MAX = 256 << 20
-"""The maximum size of a task's arguments or result. Schedulers and workers are designed for this size."""
-
 ATTACHMENTS_MAX = 1_000
 """Out-of-band buffers of one pickle. The protocol allows 1,024 attachments for a whole record."""
 

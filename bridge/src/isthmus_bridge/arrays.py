@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from isthmus_bridge._limits import INLINE_BYTES_MAX, PAYLOAD_BYTES_MAX
+from isthmus_bridge._limits import INLINE_BYTES_MAX
+from isthmus_bridge.payload_limit import PAYLOAD_BYTES_MAX
 
 __all__ = ["dense", "spread"]
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import neutral, pickling
-from isthmus_bridge._limits import PAYLOAD_BYTES_MAX
 from isthmus_bridge.calls import NEUTRAL, PICKLE, RAW
 from isthmus_bridge.errors import Failure, describe
+from isthmus_bridge.payload_limit import ADVICE, PAYLOAD_BYTES_MAX
 
 if TYPE_CHECKING:
     from typing_extensions import Buffer
@@ -77,7 +77,7 @@ def _check(size: int, function: Any) -> None:
     if size > PAYLOAD_BYTES_MAX:
         raise TooLargeError(
             f"{_name(function)} returned {size} bytes, more than payload_bytes_max ({PAYLOAD_BYTES_MAX} "
-            f"bytes): return less, or write it to a file and return its path"
+            f"bytes): return less, or write it to a file and return its path. {ADVICE}"
         )
 
 

@@ -7,8 +7,18 @@ from __future__ import annotations
 
 from typing import Final
 
+from isthmus_bridge import payload_limit
+
+PAYLOAD_BYTES_MAX: Final = payload_limit.PAYLOAD_BYTES_MAX
+#: Arguments from this size on are copied to shared memory. They would pass three sockets otherwise.
+SEGMENT_BYTES_MIN: Final = 1 << 20
+#: Segments take at most one in so many of the program's descriptors.
+SEGMENT_DESCRIPTOR_SHARE: Final = 4
+
 # Frames and payloads. The scheduler has the same limits.
-PAYLOAD_BYTES_MAX: Final = 256 << 20
+ATTACHMENT_BYTES_MAX: Final = payload_limit.PROTOCOL_BYTES_MAX
+MESSAGE_PART_BYTES_MAX: Final = 256 << 20
+COUNTED_PAYLOAD_BYTES_MAX: Final = 256 << 20
 INLINE_BYTES_MAX: Final = 64 << 10
 FRAME_BYTES_ACCEPTED_MAX: Final = 16 << 20
 RECORDS_PER_FRAME_MAX: Final = 65_536

@@ -30,6 +30,7 @@ from ._pickling.packing import (
     registered,
     too_large,
 )
+from ._segments import snapshot
 from ._small_submit import BODY_BYTES, linked_submit, pack_submit
 from ._task import TaskFunction
 from .errors import LimitExceeded, pickling_error
@@ -66,6 +67,7 @@ class Submitter:
         "_outbox_lock",
         "_registered",
         "_running",
+        "_snapshot",
         "_table",
         "_values",
     )
@@ -76,6 +78,7 @@ class Submitter:
         self._outbox = engine.outbox
         self._outbox_lock = engine.ledger.outbox_lock
         self._table = engine.table
+        self._snapshot: Callable[[wire.Bytes], wire.Bytes] = snapshot if engine.is_local else bytes
         self._by_name = engine.outbox.by_name
         self._running = running_attempt()
         #: One `Listing` for each function of a graph, by the function's `id`, so that it is defined only
@@ -118,7 +121,7 @@ class Submitter:
                     data, buffers, dependencies = pack_futures(engine, args)
                 else:
                     value = (args, kwargs) if number else (function, args, kwargs)
-                    data, buffers, dependencies = pack(engine, value)
+                    data, buffers, dependencies = pack(engine, value, self._snapshot)
             except Exception as error:
                 return self._not_submitted(error, function, args, kwargs, options)
             count = len(data)
@@ -214,7 +217,7 @@ class Submitter:
         self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: int
     ) -> Future[Any]:
         """Submit a call together with its function. Another thread has found that the function changed."""
-        data, buffers, dependencies = pack(self._engine, (function, args, kwargs))
+        data, buffers, dependencies = pack(self._engine, (function, args, kwargs), self._snapshot)
         payload = wire.Payload(wire.PICKLE, data, buffers)
         return self.add(0, options, wire.KIND_PYTHON, payload, dependencies)
 
@@ -236,6 +239,7 @@ class Submitter:
         size = len(arguments.data) + sum(map(len, arguments.buffers)) + _HEAD + 8 * len(dependencies)
         if size > limits.PAYLOAD_BYTES_MAX:
             raise LimitExceeded(too_large(size), size)
+        size = min(size, limits.COUNTED_PAYLOAD_BYTES_MAX)
         if len(dependencies) > limits.DEPENDENCIES_PER_TASK_MAX:
             raise LimitExceeded(
                 f"{len(dependencies)} futures among the arguments of one task, more than "
@@ -246,7 +250,8 @@ class Submitter:
         try:
             if not ledger.has_credit(size):
                 self._engine.wait_for_credit(size, late)
-            payload, attachments = wire.payload(arguments.codec, arguments.data, arguments.buffers)
+            data = self._snapshot(arguments.data)
+            payload, attachments = wire.payload(arguments.codec, data, arguments.buffers)
             if "ps1" in _system:
                 ledger.cells.note(ledger.sequence)
             with self._outbox_lock:
@@ -290,7 +295,7 @@ class Submitter:
     ) -> Future[Any]:
         """Submit a call of a function that was defined with `define_value`."""
         try:
-            data, buffers, dependencies = pack(self._engine, (args, {}))
+            data, buffers, dependencies = pack(self._engine, (args, {}), self._snapshot)
         except LimitExceeded:
             raise
         except Exception as error:

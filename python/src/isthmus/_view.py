@@ -109,7 +109,7 @@ class View(Calls):
             x)`, then `await future`.
             """
             await _turn.pause()
-            if self._engine.ledger.has_credit(limits.PAYLOAD_BYTES_MAX):
+            if self._engine.ledger.has_credit(limits.COUNTED_PAYLOAD_BYTES_MAX):
                 return self.submit(fn, *args, **kwargs)
             return await asyncio.to_thread(self.submit, fn, *args, **kwargs)
 

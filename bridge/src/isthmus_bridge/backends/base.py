@@ -33,6 +33,10 @@ CLIENT_REQUEST = 12
 FUNCTION_NOT_LOADABLE = 13
 ARGUMENTS_NOT_LOADABLE = 16
 
+PART_BYTES_MAX = 256 << 20
+"""The maximum size of one array or pickle that passes through an engine. Redis accepts only 512 MiB."""
+TOO_LARGE = f'an engine takes at most {PART_BYTES_MAX} bytes in one piece: use backend="native"'
+
 
 class BackendError(Exception):
     """The engine cannot be used as requested. The message says what is wrong and what to do."""

@@ -341,6 +341,8 @@ class _Run:
             ran = time.perf_counter() - began
             del args, kwargs, values
             parts = results.value_parts(value, work.codec, call)
+            if any(memoryview(one).nbytes > base.PART_BYTES_MAX for one in (parts[0][2], *parts[0][3])):
+                raise results.TooLargeError(f"its result is too large; {base.TOO_LARGE}")
             return Result(base.VALUE, base.NO_REASON, "", parts + capture.end(), ran)
         except BaseException as error:
             result = _failed(error)

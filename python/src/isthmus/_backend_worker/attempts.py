@@ -194,6 +194,8 @@ class WorkerSession:
         problem = (0, "")
         if assignment.kind != wire.KIND_PYTHON:
             problem = base.UNSERVABLE, "this engine runs Python only"
+        elif any(len(one) > base.PART_BYTES_MAX for one in attachments):
+            problem = base.UNSERVABLE, f"an argument is too large; {base.TOO_LARGE}"
         elif any(isinstance(one, wire.Missing) for one in attachments):
             problem = _MEMORY_LIMIT, "there was no memory for its arguments in the process of this backend"
         else:

@@ -51,6 +51,8 @@ class Engine:
         reconnect_timeout: float | None = limits.RECONNECT_SECONDS,
     ) -> None:
         self.session_id = session_id
+        #: Whether the scheduler is on this machine, and can be given shared memory.
+        self.is_local = channel.address.startswith("ipc:")
         self.ledger = Ledger(self._call_back, session_id)
         self.link = Link(channel, session_id, hello, self.ledger, Outage(reconnect_timeout, self.later))
         self.released = self.ledger.released

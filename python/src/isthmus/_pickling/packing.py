@@ -21,6 +21,7 @@ import cloudpickle
 from isthmus_bridge import by_value
 from isthmus_bridge.dependencies import dependency
 from isthmus_bridge.graphs import Listing
+from isthmus_bridge.payload_limit import ADVICE
 from isthmus_bridge.pickling import MAIN
 
 from .. import _limits as limits
@@ -76,7 +77,7 @@ class Packed(NamedTuple):
     def is_same(self, client: PickleOwner, value: Any) -> bool:
         """Whether `value` would have the same pickle now. Large buffers are compared without copying them."""
         try:
-            now = pack(client, value, copies=False)
+            now = pack(client, value, memoryview)
         except Exception:
             return False
         return (
@@ -95,7 +96,7 @@ class _Pickling(threading.local):
     client: PickleOwner | None = None
     buffers: list[Any] | None = None
     dependencies: dict[int, int] | None = None
-    copies = True
+    keep: Callable[[memoryview], Any] = bytes
 
 
 #: Modules whose functions the user wants to send by value (`cloudpickle.register_pickle_by_value`).
@@ -108,14 +109,14 @@ _current = _Pickling()
 _dumps = pickle.dumps
 
 
-def pack(client: PickleOwner, value: Any, *, copies: bool = True) -> Packed:
+def pack(client: PickleOwner, value: Any, keep: Callable[[memoryview], Any] = bytes) -> Packed:
     """Pickle `value`. Futures of `client` inside it become references to their tasks.
 
-    If `copies` is false, the buffers still refer to the memory of the value.
+    `keep` is applied to each large buffer, which refers to the memory of the value.
     """
     current = _current
-    outer = current.client, current.buffers, current.dependencies, current.copies
-    current.client, current.copies = client, copies
+    outer = current.client, current.buffers, current.dependencies, current.keep
+    current.client, current.keep = client, keep
     current.buffers = current.dependencies = None
     try:
         try:
@@ -130,7 +131,7 @@ def pack(client: PickleOwner, value: Any, *, copies: bool = True) -> Packed:
         buffers, dependencies = current.buffers, current.dependencies
         return Packed(data, buffers or [], list(dependencies) if dependencies else [])
     finally:
-        current.client, current.buffers, current.dependencies, current.copies = outer
+        current.client, current.buffers, current.dependencies, current.keep = outer
 
 
 def pack_futures(client: PickleOwner, futures: tuple[Dependency, ...]) -> Packed:
@@ -187,7 +188,7 @@ def _take_buffer(buffer: pickle.PickleBuffer) -> bool:
         return True
     if view.nbytes > limits.PAYLOAD_BYTES_MAX:
         raise LimitExceeded(too_large(view.nbytes), view.nbytes)
-    buffers.append(bytes(view) if _current.copies else view)
+    buffers.append(_current.keep(view))
     return False
 
 
@@ -242,5 +243,6 @@ def too_large(size: int) -> str:
     return (
         f"the arguments take {size} bytes, more than payload_bytes_max ({limits.PAYLOAD_BYTES_MAX} bytes). "
         "Nothing was sent. Write the data to a file that the workers can read and pass its path, or pass it "
-        "in parts: the value of a task, and therefore of a future, has the same limit."
+        "in parts: the value of a task, and therefore of a future, has the same limit. "
+        f"{ADVICE}."
     )

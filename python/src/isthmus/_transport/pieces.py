@@ -85,8 +85,8 @@ class Assembly:
             self._complete[position], self._memory = self._memory, Missing()
 
     def _begin(self, number: int, position: int, size: int) -> None:
-        if size > limits.PAYLOAD_BYTES_MAX:
-            raise WireError(f"attachment of {size} bytes, at most {limits.PAYLOAD_BYTES_MAX}")
+        if size > limits.ATTACHMENT_BYTES_MAX:
+            raise WireError(f"attachment of {size} bytes, at most {limits.ATTACHMENT_BYTES_MAX}")
         # If the sender could not send everything, it begins again.
         if number != self._frame or any(position <= other for other in self._complete):
             self._complete = {}

@@ -80,7 +80,7 @@ class ZeroMQChannel:
         socket.set(zmq.SNDHWM, 0)
         socket.set(zmq.RCVHWM, 0)
         socket.set(zmq.LINGER, limits.LINGER_MILLISECONDS)
-        socket.set(zmq.MAXMSGSIZE, limits.PAYLOAD_BYTES_MAX + limits.FRAME_BYTES_ACCEPTED_MAX)
+        socket.set(zmq.MAXMSGSIZE, limits.MESSAGE_PART_BYTES_MAX + limits.FRAME_BYTES_ACCEPTED_MAX)
         socket.set(zmq.RECONNECT_IVL, 20)
         socket.set(zmq.RECONNECT_IVL_MAX, 1_000)
         socket.set(zmq.IPV6, 1)

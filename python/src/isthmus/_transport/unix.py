@@ -5,8 +5,6 @@ the thread that waits reads the socket itself, and a submit needs one system cal
 everything that a connecting peer needs (https://rfc.zeromq.org/spec/23): a greeting of 64 bytes, one READY
 command with the mechanism NULL, and then frames. Access to an `ipc` address is controlled only by the mode of
 its folder, so no encryption is needed. TCP connections use the module `tcp`.
-
-A frame is `u8 flags, u8 or u64 length (big-endian), bytes`.
 """
 
 from __future__ import annotations
@@ -16,20 +14,14 @@ import socket as sockets
 import struct
 from collections import deque
 from collections.abc import Sequence
+from itertools import islice, takewhile
 from typing import Final
 
 from .. import _limits as limits
+from .. import _segments as segments
 from .._wire import Bytes, Missing, WireError
+from . import zmtp
 from .memory import allocate
-
-_MORE: Final = 1
-_LONG: Final = 2
-_COMMAND: Final = 4
-
-_GREETING_BYTES: Final = 64
-_GREETING: Final = struct.pack("!B8xBBB20sB31x", 0xFF, 0x7F, 3, 0, b"NULL", 0)
-_long_head = struct.Struct("!BQ").pack
-_long_length = struct.Struct("!Q").unpack_from
 
 #: The maximum size of one read. Longer frames are read directly into separate memory.
 _BUFFER_BYTES: Final = 128 << 10
@@ -37,28 +29,19 @@ _BUFFER_BYTES: Final = 128 << 10
 _OWN_MEMORY_BYTES: Final = 32 << 10
 #: The number of buffers passed to one `sendmsg`; the kernel allows 1024.
 _BUFFERS_PER_SEND: Final = 512
-_FRAME_BYTES_MAX: Final = limits.PAYLOAD_BYTES_MAX + limits.FRAME_BYTES_ACCEPTED_MAX
-
-
-def _property(name: bytes, value: bytes) -> bytes:
-    return struct.pack("!B", len(name)) + name + struct.pack("!I", len(value)) + value
-
-
-def _command(name: bytes, body: bytes) -> bytes:
-    said = struct.pack("!B", len(name)) + name + body
-    return struct.pack("!BB", _COMMAND, len(said)) + said
-
-
-_READY: Final = _command(b"READY", _property(b"Socket-Type", b"DEALER") + _property(b"Identity", b""))
-
-
-def _head(flags: int, size: int) -> bytes:
-    return bytes((flags, size)) if size < 256 else _long_head(flags | _LONG, size)
-
-
+_DESCRIPTOR: Final = struct.Struct("i")
+_CONTROL_BYTES: Final = sockets.CMSG_LEN(_DESCRIPTOR.size)
+_CLOSE_ON_EXEC, _TRUNCATED = int(sockets.MSG_CMSG_CLOEXEC), int(sockets.MSG_CTRUNC)
 #: Messages below this size have a header of two bytes: flags and length.
 _SHORT: Final = 256
 _SHORT_HEADS: Final = [bytes((0, size)) for size in range(_SHORT)]
+
+
+class _SegmentHead(bytes):
+    """The header with which a segment is passed."""
+
+    content: memoryview
+    descriptor: int
 
 
 class UnixChannel:
@@ -81,11 +64,14 @@ class UnixChannel:
         self._socket: sockets.socket | None = None
         self._buffer = bytearray(_BUFFER_BYTES)
         self._view = memoryview(self._buffer)
+        self._takes_segments = True
         self._reset()
 
     def _reset(self) -> None:
         self.is_lost = self.has_unsent = False
-        self._greeted = self._ready = False
+        self._greeted = self._ready = self._peer_takes_segments = False
+        #: Segments whose headers have not been decoded. The buffer may have cut off one header.
+        self._segments: deque[memoryview | None] = deque(maxlen=2)
         #: False while the effects of a read or write are not recorded. After an interrupt there, the stream
         #: is unusable.
         self._whole = True
@@ -118,7 +104,7 @@ class UnixChannel:
             return
         self.trouble = ""
         self._ready = True
-        self._write([_GREETING, _READY])
+        self._write([zmtp.GREETING, zmtp.ready(takes_segments=self._takes_segments)])
         # Queue messages until the peer is ready, because libzmq would treat them as part of the handshake.
         self._ready = False
 
@@ -180,14 +166,26 @@ class UnixChannel:
             return
         if not attachments:
             if len(frame) >= _SHORT or self.has_unsent or not self._ready or not self._send_short(frame):
-                self._write([_head(0, len(frame)), frame])
+                self._write([zmtp.head(0, len(frame)), frame])
             return
-        parts: list[Bytes] = [_head(_MORE, len(frame)), frame]
+        parts: list[Bytes] = [zmtp.head(zmtp.MORE, len(frame)), frame]
         last = len(attachments) - 1
         for index, attachment in enumerate(attachments):
             view = memoryview(attachment).cast("B")
-            parts += (_head(_MORE if index < last else 0, len(view)), view)
-        self._write(parts)
+            flags, descriptor = zmtp.MORE if index < last else 0, segments.descriptor_of(view)
+            if descriptor is None or not self._peer_takes_segments:
+                parts += (zmtp.head(flags, len(view)), view)
+            else:
+                head = _SegmentHead(zmtp.head(flags | zmtp.SEGMENT, len(view)))
+                head.content, head.descriptor = view, descriptor
+                parts.append(head)
+        self._queue(parts)
+
+    def _queue(self, parts: list[Bytes]) -> None:
+        self._unsent += parts
+        if self._ready:
+            self.has_unsent = True
+            self.flush()
 
     def _send_short(self, frame: bytes) -> bool:
         """Send a short message when nothing is queued. Returns false if no part of it was sent."""
@@ -208,11 +206,8 @@ class UnixChannel:
         return sent > 0
 
     def _write(self, parts: list[Bytes]) -> None:
-        if self.has_unsent or not self._ready or len(parts) > _BUFFERS_PER_SEND:
-            self._unsent += parts
-            if self._ready:
-                self.has_unsent = True
-                self.flush()
+        if self._unsent or not self._ready:
+            self._queue(parts)
             return
         sent = self._try_to_send(parts)
         if sent != sum(map(len, parts)):
@@ -225,13 +220,35 @@ class UnixChannel:
         """Send waiting data, as far as the peer accepts it."""
         unsent = self._unsent
         while unsent and self._ready and not self.is_lost:
-            parts = [unsent[index] for index in range(min(len(unsent), _BUFFERS_PER_SEND))]
-            sent = self._try_to_send(parts)
+            if isinstance(unsent[0], _SegmentHead):
+                if not self._pass_segment(unsent[0]):
+                    return
+                continue
+            parts = takewhile(lambda part: type(part) is not _SegmentHead, islice(unsent, _BUFFERS_PER_SEND))
+            sent = self._try_to_send(list(parts))
             self._account(sent)
             self._whole = True
             if not sent:
                 return
         self.has_unsent = bool(unsent)
+
+    def _pass_segment(self, head: _SegmentHead) -> bool:
+        """Send the first of the unsent parts, which is never split. Returns false if the socket is full."""
+        socket = self._begin()
+        if socket is None:
+            return False
+        try:
+            sockets.send_fds(socket, [head], [head.descriptor])
+            self._unsent.popleft()
+        except BlockingIOError:
+            self._whole = True
+            return False
+        except OSError:
+            # The system limits how many descriptors of a user are in sockets at once.
+            self._unsent[0] = head.content
+            self._unsent.appendleft(zmtp.head(head[0] & zmtp.MORE, len(head.content)))
+        self._whole = True
+        return True
 
     def _try_to_send(self, parts: list[Bytes]) -> int:
         """The number of bytes sent. The caller passes it to `_account` and then sets `_whole`."""
@@ -279,7 +296,7 @@ class UnixChannel:
             return None
         self._whole = False
         try:
-            got = socket.recv_into(self._buffer)
+            got = self._receive(socket, self._view)
         except BlockingIOError:
             self._whole = True
             return None
@@ -316,7 +333,7 @@ class UnixChannel:
         if socket is None:
             return False
         try:
-            got = socket.recv_into(room)
+            got = self._receive(socket, room)
         except BlockingIOError:
             self._whole = True
             return False
@@ -334,12 +351,23 @@ class UnixChannel:
             return True
         return self._came(got, len(room))
 
+    def _receive(self, socket: sockets.socket, room: memoryview) -> int:
+        """Like `recv_into`, and maps a segment that comes with the bytes."""
+        got, control, flags, _ = socket.recvmsg_into((room,), _CONTROL_BYTES, _CLOSE_ON_EXEC)
+        if control:
+            self._segments.append(segments.view_of(*_DESCRIPTOR.unpack(control[0][2])))
+        elif flags & _TRUNCATED:
+            # The program has no descriptor left. The next connection gets the bytes instead.
+            self._takes_segments = False
+            return 0
+        return got
+
     def _came(self, got: int, room: int) -> bool:
         """Process bytes that were just read into the buffer. Returns whether there may be more."""
         if not got:
             self.is_lost = True
             return False
-        self._exhausted = got < room
+        self._exhausted = got < room and not self._segments
         try:
             self._take_apart(self._end + got)
         except WireError:
@@ -353,31 +381,37 @@ class UnixChannel:
     def _take_apart(self, end: int) -> None:
         """Process the complete frames in the buffer, and keep the beginning of the next one."""
         buffer, view = self._buffer, self._view
-        at = 0 if self._greeted else self._greeting(end)
+        at = 0
+        if not self._greeted and zmtp.is_greeting(bytes(view[: min(end, zmtp.GREETING_BYTES)])):
+            at, self._greeted = zmtp.GREETING_BYTES, True
         while self._greeted and end - at >= 2:
             flags = buffer[at]
             start = at + 2
-            if flags & _LONG:
+            if flags & zmtp.LONG:
                 start = at + 9
                 if start > end:
                     break
-                (size,) = _long_length(buffer, at + 1)
+                (size,) = zmtp.long_length(buffer, at + 1)
             else:
                 size = buffer[at + 1]
-            if flags > 6 or size > _FRAME_BYTES_MAX or (flags & _COMMAND and size > _BUFFER_BYTES // 2):
+            if flags | zmtp.MORE == zmtp.SEGMENT | zmtp.LONG | zmtp.MORE and self._segments and self._first:
+                segment, at = self._segments.popleft(), start
+                self._part(flags, segment if segment and len(segment) == size else Missing.of(size))
+                continue
+            most = limits.ATTACHMENT_BYTES_MAX if self._first else limits.MESSAGE_PART_BYTES_MAX
+            if flags > 6 or size > most or (flags & zmtp.COMMAND and size > _BUFFER_BYTES // 2):
                 raise WireError(f"a ZMTP frame with flags {flags:#x} and {size} bytes")
             following = start + size
             if following > end:
-                if size >= _OWN_MEMORY_BYTES and not flags & _COMMAND:
+                if size >= _OWN_MEMORY_BYTES and not flags & zmtp.COMMAND:
                     self._begin_long(flags, size, view[start:end])
                     at = end
                 break
-            if flags & _COMMAND:
+            if flags & zmtp.COMMAND:
                 self._commanded(bytes(view[start:following]))
-            elif self._first is None:
-                self._part(flags, bytes(view[start:following]))
             else:
-                self._part(flags, bytearray(view[start:following]))
+                part = view[start:following]
+                self._part(flags, part if self._first is None else bytearray(part))
             at = following
         if at and at < end:
             buffer[: end - at] = buffer[at:end]
@@ -407,23 +441,9 @@ class UnixChannel:
             attachments.append(data if isinstance(data, Missing) else memoryview(data))
         else:
             raise WireError(f"a message of more than message_parts_max ({limits.MESSAGE_PARTS_MAX}) parts")
-        if not flags & _MORE:
+        if not flags & zmtp.MORE:
             self._messages.append((self._first, attachments))
             self._first, self._attachments = None, []
-
-    def _greeting(self, end: int) -> int:
-        """The number of bytes in the buffer that belong to the peer's greeting; 0 until it is complete."""
-        said = bytes(self._view[: min(end, _GREETING_BYTES)])
-        # A peer that does not speak ZMTP may never send 64 bytes, so check each byte when it arrives.
-        if said[:1] != b"\xff" or (len(said) > 9 and not said[9] & 1) or (len(said) > 10 and said[10] < 3):
-            raise WireError(f"no greeting of ZMTP 3: it begins with {said[:16]!r}")
-        if len(said) < _GREETING_BYTES:
-            return 0
-        mechanism = said[12:32].rstrip(b"\0")
-        if mechanism != b"NULL":
-            raise WireError(f"a greeting that asks for the ZMTP mechanism {mechanism!r}, not NULL")
-        self._greeted = True
-        return _GREETING_BYTES
 
     def _commanded(self, said: bytes) -> None:
         """Process a ZMTP command. Unknown commands are ignored, as the specification requires."""
@@ -434,11 +454,11 @@ class UnixChannel:
         if not self._ready:
             if name != b"READY":
                 raise WireError(f"the ZMTP command {name!r} where READY belongs")
-            if _property(b"Socket-Type", b"ROUTER") not in body:
+            if zmtp.ROUTER not in body:
                 raise WireError(f"a ZMTP peer that is no ROUTER: {body!r}")
-            self._ready = True
+            self._ready, self._peer_takes_segments = True, zmtp.TAKES_SEGMENTS in body
             self.has_unsent = bool(self._unsent)
         elif name == b"PING":
             # The body starts with a time to live of two bytes; the rest must be sent back.
-            self._unsent.append(_command(b"PONG", body[2:18]))
+            self._unsent.append(zmtp.command(b"PONG", body[2:18]))
             self.has_unsent = True

@@ -1,0 +1,85 @@
+"""Shared memory for large values, which a Unix socket passes on without a copy.
+
+A segment is a sealed file without a name (memfd_create(2)). No process can change it, and the system frees it
+when its last user has gone, however that user ended.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import fcntl
+import mmap
+import os
+import resource
+from collections.abc import Callable
+from typing import Final
+
+from . import _limits as limits
+from ._wire import Bytes
+
+# Constants of Linux, which not every build of Python has.
+_ADD_SEALS, _GET_SEALS, _SEALS = 1033, 1034, 0b1111
+_FIXED, _NORESERVE = 0x10, 0x4000
+
+_mmap: Final = ctypes.CDLL(None, use_errno=True).mmap
+_mmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_long]
+_mmap.restype = ctypes.c_void_p
+
+
+class _Shared(mmap.mmap):
+    """The mapping of a segment that this process has made, and can pass on."""
+
+    descriptor = -1
+
+    def __del__(self, close: Callable[[int], None] = os.close) -> None:
+        if self.descriptor >= 0:
+            close(self.descriptor)
+
+
+def snapshot(data: Bytes) -> Bytes:
+    """A copy that never changes. It is in a segment if it is large, unless the system refuses."""
+    if len(data) < limits.SEGMENT_BYTES_MIN or not hasattr(os, "memfd_create"):
+        return bytes(data)
+    try:
+        return _create(memoryview(data))
+    except OSError:
+        return bytes(data)
+
+
+def _create(data: memoryview) -> memoryview:
+    pages = _Shared(-1, len(data), mmap.MAP_PRIVATE | _NORESERVE)
+    file = pages.descriptor = os.memfd_create("isthmus-value", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
+    # A new descriptor has the lowest free number.
+    if file >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] // limits.SEGMENT_DESCRIPTOR_SHARE:
+        raise OSError("the program needs the remaining descriptors")
+    while data:
+        data = data[os.write(file, data) :]
+    fcntl.fcntl(file, _ADD_SEALS, _SEALS)
+    return _map(file, pages).toreadonly()
+
+
+def descriptor_of(view: memoryview) -> int | None:
+    """The descriptor of a `snapshot` in a segment. It is valid while the view exists."""
+    pages = view.obj
+    return pages.descriptor if isinstance(pages, _Shared) and len(pages) == len(view) else None
+
+
+def view_of(descriptor: int) -> memoryview | None:
+    """Map a received segment with copy on write, and close the descriptor. None if that is impossible."""
+    try:
+        if fcntl.fcntl(descriptor, _GET_SEALS) & _SEALS != _SEALS:
+            return None
+        return _map(descriptor, mmap.mmap(-1, os.fstat(descriptor).st_size, mmap.MAP_PRIVATE | _NORESERVE))
+    except OSError:
+        return None
+    finally:
+        os.close(descriptor)
+
+
+def _map(descriptor: int, pages: mmap.mmap) -> memoryview:
+    """Replace the pages by those of a file. Python's own `mmap` would keep a descriptor for each value."""
+    start = ctypes.addressof(ctypes.c_char.from_buffer(pages))
+    flags = mmap.MAP_PRIVATE | _NORESERVE | _FIXED
+    if _mmap(start, len(pages), mmap.PROT_READ | mmap.PROT_WRITE, flags, descriptor, 0) != start:
+        raise OSError(ctypes.get_errno(), "a segment cannot be mapped")
+    return memoryview(pages)
