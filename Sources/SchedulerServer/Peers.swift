@@ -49,6 +49,8 @@ final class ClientPeer {
     var options = OptionTable()
     /// Maps the client's number of a function to the scheduler's.
     var functions: [UInt32: FunctionKey] = [:]
+    /// Forgotten functions that unfinished tasks still call. Workers know them by these numbers.
+    var forgottenFunctions: [UInt32: FunctionKey] = [:]
     /// The function of the last submission. Most tasks have the same function as the one before.
     var lastFunctionNumber: UInt32 = .max
     var lastFunction = FunctionKey(0)

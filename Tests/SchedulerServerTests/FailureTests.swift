@@ -128,6 +128,17 @@ import Wire
         try await cluster.stop()
     }
 
+    @Test func theNumberOfAForgottenFunctionIsTakenWhileATaskCallsIt() async throws {
+        let cluster = try await TestCluster()
+        let client = try TestClient(cluster).connected()
+        try client.define(1, name: "math:hypot")
+        client.submit(1, function: 1)
+        client.forgetFunction(1)
+        try client.define(1, name: "math:pow")
+        #expect(try client.peer.refused().message.contains("function 1 is defined already"))
+        try await cluster.stop()
+    }
+
     @Test func aGapInTheNumberingIsMalformed() async throws {
         let cluster = try await TestCluster()
         let client = try TestClient(cluster).connected()

@@ -41,10 +41,15 @@ extension SchedulerLoop {
         guard number != 0, number != ConversionFunction.number else {
             throw WireError("function \(number) is reserved")
         }
-        if let known = client.functions[number] {
+        if let known = client.functions[number] ?? client.forgottenFunctions[number] {
             // A client that returns to a restarted scheduler repeats its definitions.
-            if functions[known].definition?.isEqual(to: StoredRecord(record, of: frame)) == true { return }
-            throw WireError("function \(number) is defined already")
+            guard functions[known].definition?.isEqual(to: StoredRecord(record, of: frame)) == true else {
+                throw WireError("function \(number) is defined already")
+            }
+            client.functions[number] = known
+            client.forgottenFunctions[number] = nil
+            functions[known].isForgotten = false
+            return
         }
         guard client.functions.count < Limits.functionsPerSessionMax else {
             throw WireError(
@@ -72,7 +77,7 @@ extension SchedulerLoop {
         client.functions[number] = nil
         if client.lastFunctionNumber == number { client.lastFunctionNumber = .max }
         functions[key].isForgotten = true
-        if functions[key].tasks == 0 { dropFunction(key) }
+        if functions[key].tasks == 0 { dropFunction(key) } else { client.forgottenFunctions[number] = key }
     }
 
     /// Removes the reference of a task that will not be assigned again.
@@ -86,6 +91,7 @@ extension SchedulerLoop {
     mutating func dropFunction(_ key: FunctionKey) {
         let entry = functions[key]
         if entry.number != 0, let client = peers.client(entry.client), !client.isClosed {
+            client.forgottenFunctions[entry.number] = nil
             for worker in peers.allWorkers() where entry.knownBy.contains(worker.handle) {
                 worker.link.beginRecord(.forgetWorkerFunction)
                 worker.link.writer.uint64(client.about.session.rawValue)
