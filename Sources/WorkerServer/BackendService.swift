@@ -10,6 +10,9 @@ import TaskModel
 /// On a graceful shutdown, the process finishes the running tasks. If `run` is cancelled, the process is
 /// killed.
 package final class BackendService: Service {
+    /// How the process ends after an operator has drained it.
+    private static let dismissed = ExitStatus.code(75)
+
     private let address: String
     private let arguments: [String]
     private let logger: Logger
@@ -42,7 +45,7 @@ package final class BackendService: Service {
         return paths.last(where: isExecutable)
     }
 
-    /// Runs until a shutdown or cancellation. Call it only once.
+    /// Runs until a shutdown, a cancellation or a drain. Call it only once.
     ///
     /// - Throws: `WorkerError` if no process can be started at all, or if the first one gives up by itself,
     ///   for example because the address is wrong or a package is missing.
@@ -52,7 +55,7 @@ package final class BackendService: Service {
         while !Task.isCancelled, !Task.isShuttingDownGracefully {
             let started = MonotonicClock.now
             let status = try await serve()
-            if Task.isCancelled || Task.isShuttingDownGracefully { return }
+            if Task.isCancelled || Task.isShuttingDownGracefully || status == Self.dismissed { return }
             if isFirst, case .code(let code) = status, code != 0 {
                 throw WorkerError("The backend \(address) cannot be offered; its own message is above")
             }

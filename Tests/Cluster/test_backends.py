@@ -118,6 +118,9 @@ def test_a_cluster_reports_its_backends(cluster: Cluster) -> None:
     assert [(backend["workers"], backend["slots"]) for backend in listed] == [(1, 1), (1, 2)]
     assert client.options(affinity={"size": "large"}).submit(abs, -1).result(60) == 1
     assert "did you mean gpu?" in str(client.options(resources={"GPU": 1}).submit(abs, -1).exception(60))
+    cluster.expected_dead.add("engine")
+    cluster.verb("drain", next(node["id"] for node in cluster.nodes() if node["slots"] == 2))
+    assert cluster.processes["engine"].wait(60) == 0
 
 
 def test_the_error_of_a_task_says_why_its_engine_is_unavailable(cluster: Cluster) -> None:

@@ -13,7 +13,6 @@ from typing import Any
 
 import numpy as np
 import pandas as pd
-import pytest
 from cluster_kit import Cluster, children_of, eventually, resident_bytes
 
 from isthmus import Client

@@ -53,7 +53,7 @@ struct Up: AsyncParsableCommand {
                 .init(service: control),
                 // If the worker was drained by an operator, the scheduler keeps running for other workers.
                 .init(service: workerService, successTerminationBehavior: .ignore),
-            ] + backends.map { .init(service: $0) }
+            ] + backends.map { .init(service: $0, successTerminationBehavior: .ignore) }
         ) {
             let addresses = try await schedulerService.listening()
             try await workerService.joined()

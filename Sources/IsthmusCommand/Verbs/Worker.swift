@@ -71,7 +71,7 @@ struct Worker: AsyncParsableCommand {
     private func serve(_ backends: [BackendService], _ name: String) async throws {
         let line = try WorkerReadyLine(scheduler: connect, name: name, slots: 0).text()
         try await ServiceRunner(logger: Logger(label: "isthmus")).run(
-            backends.map { .init(service: $0, successTerminationBehavior: .gracefullyShutdownGroup) }
+            backends.map { .init(service: $0, successTerminationBehavior: .ignore) }
         ) { line }
     }
 

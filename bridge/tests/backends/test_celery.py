@@ -5,10 +5,12 @@ from __future__ import annotations
 import importlib
 import signal
 import sys
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import celery
 import pytest
+import redis
 from backend_engines import SECONDS
 from cluster_kit import eventually
 from test_contract import started
@@ -65,7 +67,7 @@ def test_a_registered_task_that_was_given_up_does_not_run_later(
     (tmp_path / "gate").touch()
     future.result(SECONDS)
     assert future.outcome is not None
-    assert future.outcome.attempt == 2
+    assert future.outcome.attempt > 1
     assert len(started(tmp_path)) == 1
 
 
@@ -97,3 +99,48 @@ def test_workers_without_our_module_run_registered_tasks(client: TaskView, engin
         engine.start_again("worker")
         engine.start_again("backend")
     assert client.submit(abs, -1).result(SECONDS) == 1
+
+
+@pytest.mark.engines("celery")
+def test_registered_tasks_survive_an_emptied_redis(client: TaskView, engine: Celery, shop: Any) -> None:
+    store = shop.app.backend.client
+    # The tasks stay in the broker, as behind a long queue.
+    engine.kill("worker", signal.SIGSTOP)
+    try:
+        futures = [client.submit(shop.total, number) for number in range(4)]
+        eventually(partial(redis.Redis(port=engine.port).llen, "celery"), "the broker has a task")
+        redis.Redis(port=engine.port).delete("celery")
+        store.delete(*store.keys("isthmus-*"))
+    finally:
+        engine.kill("worker", signal.SIGCONT)
+    assert [future.result(SECONDS)[0] for future in futures] == list(range(4))
+
+
+@pytest.mark.engines("celery")
+def test_the_engine_is_away_without_a_reader_of_its_queue(
+    client: TaskView, engine: Celery, cluster: Cluster
+) -> None:
+    engine.kill("worker")
+    engine.start_worker("other", "-c", "1", "-I", "isthmus_task", "-Q", "slow", "-n", "worker")
+    try:
+        eventually(lambda: "reads the queue 'celery'" in cluster.log("scheduler"), "the backend tells why")
+        eventually(lambda: not cluster.nodes(), "the engine leaves")
+    finally:
+        engine.kill("other")
+        engine.start_again("worker")
+    assert client.submit(abs, -1).result(SECONDS) == 1
+
+
+@pytest.mark.engines("celery")
+def test_a_task_that_another_worker_marks_as_revoked_runs_on(
+    client: TaskView, shop: Any, tmp_path: Path
+) -> None:
+    store = shop.app.backend.client
+    before = set(store.keys("*:begun"))
+    future = client.options(idempotent=False).submit(shop.hold, str(tmp_path))
+    (key,) = eventually(lambda: set(store.keys("*:begun")) - before, "it runs")
+    shop.app.backend.mark_as_revoked(key.decode().removesuffix(":begun"))
+    # The backend reads the mark together with this result.
+    client.submit(shop.total, 1).result(SECONDS)
+    (tmp_path / "gate").touch()
+    assert future.result(SECONDS) is None

@@ -31,6 +31,9 @@ from ._transport.addresses import channel_to, check_address
 from ._transport.keys import read_keys
 from .errors import ClusterError
 
+#: The exit code that tells the parent not to start this process again (`BackendService`).
+_DISMISSED = 75
+
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run until SIGTERM or SIGINT, which drains the worker. A second signal ends it immediately."""
@@ -55,7 +58,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except (BackendError, ClusterError) as error:
         print(f"isthmus.backend_worker: {error}", file=sys.stderr)
         return 1
-    return 0
+    return _DISMISSED if channel.is_dismissed and asked.embedded else 0
 
 
 def _change_python(address: str, arguments: Sequence[str]) -> str:

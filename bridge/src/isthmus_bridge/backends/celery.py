@@ -25,7 +25,7 @@ from celery.backends.redis import RedisBackend
 from celery.exceptions import NotRegistered
 
 from isthmus_bridge.backends import base
-from isthmus_bridge.backends.base import BackendError, Call, Options, Outcome
+from isthmus_bridge.backends.base import BackendError, Call, Health, Options, Outcome
 from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.celery_registered import RegisteredTasks
 from isthmus_bridge.backends.celery_task import KEPT_SECONDS
@@ -62,6 +62,7 @@ class CeleryBackend(GroupingBackend):
         super().__init__(f"Celery app {app.main}")
         self.app = app
         self.send_options: dict[str, Any] = {"retry": False, **({"queue": queue} if queue else {})}
+        self._needs_queue = bool(queue)
         self._looked = 0.0
         self._replies = f"{self._prefix}-replies"
         self._release = f"isthmus:release:{carried().digest}"
@@ -91,9 +92,24 @@ class CeleryBackend(GroupingBackend):
         self.store.set(self._release, pickle.dumps((boot_text(), tuple(carried())), 5), ex=30 * KEPT_SECONDS)
         if not self.workers.look():
             raise RuntimeError("none of its workers answers")
-        queue = self.send_options.get("queue")
-        if queue and not self.workers.reads(queue):
-            raise RuntimeError(f"none of its workers reads the queue {queue!r}")
+        # The broker may have restarted without its messages.
+        self.workers.note_loss()
+
+    def check_own_queue(self) -> None:
+        """The engine is unusable while nobody reads its queue, unless the app has no use for that queue."""
+        problem = self.queue_problem(TASK, self.send_options)
+        self._needs_queue |= not problem and self.workers.knows_queues
+        self._usable = Health(False, problem) if problem and self._needs_queue else Health(True)
+
+    def queue_problem(self, task: str, how: dict[str, Any], args: Any = (), kwargs: Any = None) -> str:
+        """Why a message would wait for ever; empty if a worker reads its queue, or if that is not known."""
+        route = self.app.amqp.router.route(dict(how), task, args, kwargs)
+        if "exchange" in route or "routing_key" in route or self.workers.may_read(route["queue"].name):
+            return ""
+        return (
+            f"no worker of {self._title} reads the queue {route['queue'].name!r}: start one with -Q, or use "
+            f"one of {', '.join(self.workers.queues)}"
+        )
 
     def slots(self) -> int:
         """See `Backend`."""
@@ -106,12 +122,8 @@ class CeleryBackend(GroupingBackend):
 
     def check_options(self, options: Options) -> None:
         """See `Backend`."""
-        asked = options.engine()
-        if "queue" in asked and not self.workers.reads(asked["queue"]):
-            raise BackendError(
-                f"no worker of {self._title} reads the queue {asked['queue']!r}: start one with -Q, or use "
-                f"one of {', '.join(self.workers.queues)}"
-            )
+        if not isinstance(options.engine().get("queue", ""), str):
+            raise BackendError("backend_options: the queue is a string")
 
     def request(self, action: Callable[..., object], *args: Any) -> None:
         """Run an action that may wait for the broker or Redis. Actions run in order, in another thread."""
@@ -125,8 +137,10 @@ class CeleryBackend(GroupingBackend):
                 self.lost(f"{type(error).__name__}: {error}")
 
     def send(self, group: Group) -> None:
-        if self.workers.has_task is False:
+        words = self.queue_problem(TASK, self.send_options | group.options.engine())
+        if self.workers.lack_task:
             words = f"{self._title} can only run its registered tasks: {_LOAD_TASK}"
+        if words:
             self.failed(group.name, base.UNSERVABLE, words, may_have_run=False)
         else:
             self.request(self._send, group)
@@ -210,7 +224,7 @@ class CeleryBackend(GroupingBackend):
     def state(self, name: str) -> tuple[bool, str]:
         """Whether this group or task has not started, and who has claimed it."""
         if name in self.registered.calls:
-            return True, ""
+            return bool(self.store.exists(f"{name}:state")), ""
         claim, waits = self.store.pipeline().get(f"{name}:claim").exists(f"{name}:call").execute()
         return bool(waits), (claim or b"").decode()
 

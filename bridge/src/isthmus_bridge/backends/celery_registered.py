@@ -1,6 +1,12 @@
 """Calls whose function is a registered task of a Celery app.
 
 Each is one message with the app's own serializer, and its value comes through the app's result backend.
+
+Celery's state REVOKED proves nothing: any worker sets it, also while another one runs the task. So each task
+has a state of ours in Redis. Whoever replaces `SENT` first decides whether the task may start:
+
+    SENT ──worker──▶ TAKEN ──backend──▶ REVOKED ──worker, unless the task runs──▶ DROPPED
+      └──────────────backend──────────────▲
 """
 
 from __future__ import annotations
@@ -19,7 +25,7 @@ from redis import RedisError
 from isthmus_bridge import neutral, results
 from isthmus_bridge.backends import base
 from isthmus_bridge.backends.base import Call, CallId, Outcome
-from isthmus_bridge.backends.celery_task import KEPT_SECONDS
+from isthmus_bridge.backends.celery_task import DROPPED, REVOKED, SENT, exchange_state
 from isthmus_bridge.calls import NEUTRAL, PICKLE, load_arguments
 
 if TYPE_CHECKING:
@@ -80,6 +86,10 @@ class RegisteredTasks:
         if (timeout := call.options.timeout) is not None:
             how |= {"soft_time_limit": timeout, "time_limit": timeout + call.options.grace}
         try:
+            if problem := self._backend.queue_problem(name, how, args, kwargs):
+                self._end(key, Outcome(call.id, base.REFUSED, base.UNSERVABLE, problem))
+                return
+            exchange_state(self._backend.store, key, SENT)
             self._app.send_task(name, tuple(args), kwargs, task_id=key, **how)
         except (OperationalError, RedisError, OSError, RuntimeError) as error:
             # Celery raises `RuntimeError` if it cannot reconnect to its result backend.
@@ -103,15 +113,20 @@ class RegisteredTasks:
     def give_up(self, key: str, detail: str) -> None:
         """No worker has this task. Its message may still be in the broker, so it is revoked."""
         if (call := self.calls.get(key)) is not None:
-            self._revoke([key], terminate=False)
-            self._end(key, Outcome(call.id, base.LOST, base.WORKER_LOST, detail, is_given_back=True))
+            lost = Outcome(call.id, base.LOST, base.WORKER_LOST, detail, is_given_back=True)
+            self._end(key, lost._replace(may_have_run=not self._withdraw(key)))
+            self._app.control.revoke(key)
+
+    def _withdraw(self, key: str) -> bool:
+        """Keep workers from taking a task. Returns whether it is certain that none has it."""
+        return (
+            exchange_state(self._backend.store, key, REVOKED) == SENT and self._backend.workers.all_have_task
+        )
 
     def _revoke(self, keys: list[str], terminate: bool) -> None:
-        # Celery tells only the present workers. Later ones find these marks; see `celery_task`.
-        pipe = self._backend.store.pipeline()
         for key in keys:
-            pipe.set(f"{key}:revoked", "", ex=KEPT_SECONDS)
-        pipe.execute()
+            if (call := self.calls.get(key)) is not None and self._withdraw(key):
+                self._end(key, Outcome(call.id, base.CANCELLED, base.CLIENT_REQUEST))
         self._app.control.revoke(keys, terminate=terminate, signal="SIGTERM")
 
     def look(self) -> None:
@@ -119,22 +134,28 @@ class RegisteredTasks:
         store, backend, calls = self._backend.store, self._app.backend, self.calls.copy()
         if not calls:
             return
-        places = [place for key in calls for place in (backend.get_key_for_task(key), f"{key}:begun")]
-        found = store.mget(places)
+        places = {key: (backend.get_key_for_task(key), f"{key}:begun", f"{key}:state") for key in calls}
+        found = store.mget([place for own in places.values() for place in own])
         used: list[Any] = []
-        for (key, call), data, begun in zip(calls.items(), found[::2], found[1::2], strict=True):
+        for key, data, begun, state in zip(calls, found[::3], found[1::3], found[2::3], strict=True):
             meta = {"status": "PENDING"} if data is None else backend.decode_result(data)
-            # Celery marks a task as revoked even if it runs on. Its result then replaces the mark.
-            may_run_on = meta["status"] == "REVOKED" and key not in self._terminated
-            if may_run_on and not self._backend.workers.has_task:
-                self.give_up(key, "it was revoked, and its worker does not tell whether it had started")
-            elif meta["status"] in backend.READY_STATES and not (may_run_on and begun is not None):
-                self._end(key, _outcome(call, meta))
-                used += backend.get_key_for_task(key), f"{key}:begun"
+            if meta["status"] == "REVOKED":
+                self._judge_revoked(key, calls[key], is_dropped=state == DROPPED, has_begun=begun is not None)
+            elif meta["status"] in backend.READY_STATES:
+                self._end(key, _outcome(calls[key], meta))
+                used += places[key]
             elif begun is not None:
                 self.begun(key)
         if used:
             store.delete(*used)
+
+    def _judge_revoked(self, key: str, call: Call, *, is_dropped: bool, has_begun: bool) -> None:
+        if key in self._terminated or (is_dropped and not has_begun):
+            self._end(key, Outcome(call.id, base.CANCELLED, base.CLIENT_REQUEST))
+        elif has_begun and not is_dropped:
+            self.begun(key)
+        elif is_dropped or not self._backend.workers.all_have_task:
+            self.give_up(key, "it was revoked, and may have started")
 
     def begun(self, key: str) -> None:
         """A task is running."""
@@ -184,8 +205,10 @@ def _task_name(codec: int, data: bytes) -> str | None:
 
 def _outcome(call: Call, meta: Any) -> Outcome:
     status, value = meta["status"], meta["result"]
-    if status == "REVOKED":
-        return Outcome(call.id, base.CANCELLED, base.CLIENT_REQUEST)
+    traceback = str(meta.get("traceback") or "")
+    if isinstance(value, RedisError) and (not traceback or "celery/backends/" in traceback):
+        words = f"its result could not be stored: {value}"
+        return Outcome(call.id, base.LOST, base.WORKER_LOST, words, is_given_back=True)
     if isinstance(value, (SoftTimeLimitExceeded, TimeLimitExceeded)):
         return Outcome(call.id, base.TIMED_OUT, base.EXECUTION_TIMEOUT)
     if isinstance(value, WorkerLostError):
@@ -201,7 +224,7 @@ def _outcome(call: Call, meta: Any) -> Outcome:
             )
     raised = value if isinstance(value, BaseException) else RuntimeError(str(value))
     parts = results.exception_parts(raised)
-    text = str(meta.get("traceback") or "").encode("utf-8", "backslashreplace")
+    text = traceback.encode("utf-8", "backslashreplace")
     return Outcome(
         call.id,
         base.EXCEPTION,

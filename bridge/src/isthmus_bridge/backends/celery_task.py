@@ -14,13 +14,16 @@ import time
 from typing import Any
 
 from celery import shared_task
-from celery.signals import task_prerun, task_received
+from celery.signals import task_prerun, task_received, task_revoked
 from celery.worker import state
 
 KEPT_SECONDS = 86_400
 """How long unused data stays in Redis."""
 PATIENCE_SECONDS = 120
 """How long a worker tries to deliver its results."""
+
+SENT, TAKEN, REVOKED, DROPPED = b"sent", b"taken", b"revoked", b"dropped"
+"""The states of a registered task; see `celery_registered`."""
 
 spaces: dict[bytes, dict[str, Any]] = {}
 """The loaded code of isthmus, by release."""
@@ -86,6 +89,12 @@ def ask(store: Any, name: str) -> Any:
     return Order(*map(frozenset, pickle.loads(told))) if told else Order()
 
 
+def exchange_state(store: Any, task_id: str, new: bytes) -> Any:
+    """Replace the state of a registered task atomically, and return the old one."""
+    key = f"{task_id}:state"
+    return store.pipeline().get(key).set(key, new, ex=KEPT_SECONDS).execute()[0]
+
+
 def is_registered(task: Any, task_id: Any) -> bool:
     """Whether this is a task of the app itself that Isthmus has sent."""
     return task.name != "isthmus.run" and str(task_id).startswith("isthmus-")
@@ -94,8 +103,17 @@ def is_registered(task: Any, task_id: Any) -> bool:
 @task_received.connect  # type: ignore[untyped-decorator]
 def drop_if_revoked(request: Any, **_: Any) -> None:
     """Honour a revocation from the time when no worker was alive, which Celery itself forgets."""
-    if is_registered(request.task, request.id) and request.app.backend.client.exists(f"{request.id}:revoked"):
+    if not is_registered(request.task, request.id):
+        return
+    if exchange_state(request.app.backend.client, request.id, TAKEN) in (REVOKED, DROPPED):
         state.revoked.add(request.id)
+
+
+@task_revoked.connect  # type: ignore[untyped-decorator]
+def report_drop(sender: Any, request: Any, **_: Any) -> None:
+    """Tell the backend that this worker had a registered task, and does not run it."""
+    if is_registered(sender, request.id):
+        exchange_state(sender.app.backend.client, request.id, DROPPED)
 
 
 @task_prerun.connect  # type: ignore[untyped-decorator]

@@ -51,8 +51,9 @@ class Watch:
         """When the workers were last asked."""
         self.slots = 0
         self._slots: dict[str, int] = {}
-        self.has_task: bool | None = None
-        """Whether any worker has loaded `celery_task`; None until one has answered."""
+        self._has_task: dict[str, bool] = {}
+        """Whether each worker has loaded `celery_task`, if it has answered that."""
+        self.all_have_task = self.lack_task = self.knows_queues = self._had_plain_worker = False
         self.queues: list[str] = []
         """The queues that the workers read."""
         self._readers: dict[str, Any] = {}
@@ -63,9 +64,13 @@ class Watch:
         """A group or task was sent."""
         self._sent[name] = time.monotonic()
 
-    def reads(self, queue: object) -> bool:
+    def note_loss(self) -> None:
+        """Messages that were sent before now may be gone."""
+        self._last_loss = time.monotonic()
+
+    def may_read(self, queue: str) -> bool:
         """Whether a worker reads this queue. If none does, they are asked again, because one may begin to."""
-        if queue in self.queues:
+        if queue in self.queues or not self.knows_queues:
             return True
         self._readers = {}
         return False
@@ -74,12 +79,11 @@ class Watch:
         """Ask the workers for their state. Returns false if none answers."""
         inspect = self._backend.app.control.inspect(timeout=ANSWER_SECONDS)
         stats = inspect.stats() or {}
-        if stats and not self.has_task and (registered := inspect.registered()):
-            self.has_task = any("isthmus.run" in name for names in registered.values() for name in names)
         now = self.looked = time.monotonic()
         for worker, told in stats.items():
             if self._processes.get(worker, told.get("pid")) != told.get("pid"):
                 # Another worker has taken its name.
+                self._has_task.pop(worker, None)
                 self._last_loss = now
             self._processes[worker] = told.get("pid")
             self._heard[worker] = now
@@ -87,7 +91,9 @@ class Watch:
             self._children[worker] = frozenset(told.get("pool", {}).get("processes", ()))
         for worker in [worker for worker, heard in self._heard.items() if now > heard + SILENT_SECONDS]:
             del self._heard[worker], self._processes[worker], self._children[worker], self._slots[worker]
+            self._has_task.pop(worker, None)
             self._last_loss = now
+        self._look_for_task(inspect)
         if stats and self._readers != self._processes:
             answers = inspect.active_queues() or {}
             queues = {one["name"] for own in answers.values() for one in own}
@@ -96,8 +102,21 @@ class Watch:
             else:
                 queues.update(self.queues)
             self.queues = sorted(queues)
+            self.knows_queues |= self._readers == self._processes
+            self._backend.check_own_queue()
         self.slots = sum(self._slots.values())
         return bool(stats)
+
+    def _look_for_task(self, inspect: Any) -> None:
+        if self._processes.keys() - self._has_task.keys():
+            self.all_have_task = False
+            for worker, names in (inspect.registered() or {}).items():
+                self._has_task[worker] = any("isthmus.run" in name for name in names)
+        if answers := {self._has_task.get(worker) for worker in self._processes}:
+            # A worker that was lost may have taken tasks without telling.
+            self._had_plain_worker |= False in answers
+            self.all_have_task = answers == {True} and not self._had_plain_worker
+            self.lack_task = answers == {False}
 
     def _serve(self) -> None:
         backend = self._backend
@@ -106,8 +125,6 @@ class Watch:
                 continue
             try:
                 self._round()
-                if not self._heard:
-                    backend.lost("none of its workers answers")
             except Exception as error:
                 if not backend._closed.is_set():
                     backend.lost(f"{type(error).__name__}: {error}")
@@ -120,6 +137,9 @@ class Watch:
         # Read the claims first, so that the list of processes includes all that have claimed something.
         claims = backend.claims(list(self._sent))
         self.look()
+        if not self._heard:
+            # Before their calls are given up, which would come back at once.
+            backend.lost("none of its workers answers")
         self._give_up_dead(claims)
         now = time.monotonic()
         old = [
@@ -167,7 +187,7 @@ class Watch:
             if self._sent.get(name, float("inf")) > self._last_loss:
                 return
             # It is still in the queue, or was taken by a worker that died before starting it.
-            words = "the worker that had it was lost"
+            words = "the worker or broker that had it was lost"
             may_have_run = not backend.claim(name)
         else:
             words = "the app's broker or store has lost it"

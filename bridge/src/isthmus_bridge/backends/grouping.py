@@ -409,10 +409,9 @@ class GroupingBackend(Backend):
             words = "It exceeded its time limit and did not stop, so it was killed or abandoned."
             self._ready.append(Outcome(name, base.TIMED_OUT, base.EXECUTION_TIMEOUT, words))
             return
+        status = base.REFUSED if why.reason == base.UNSERVABLE else base.LOST
         self._ready.append(
-            Outcome(
-                name, base.LOST, why.reason, why.detail, is_given_back=True, may_have_run=why.may_have_run
-            )
+            Outcome(name, status, why.reason, why.detail, is_given_back=True, may_have_run=why.may_have_run)
         )
 
     def _learn(self, call: Call, seconds: float) -> None:

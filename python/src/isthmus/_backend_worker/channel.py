@@ -12,7 +12,6 @@ import secrets
 import select
 import time
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
 from typing import Final
 
 from isthmus_bridge.backends import base
@@ -53,6 +52,8 @@ class SchedulerChannel:
         """While the engine is unavailable: the time at which its calls are given up."""
         self._leave_at = math.inf
         """After `drain`: the time at which the worker leaves even with unfinished calls."""
+        self.is_dismissed = False
+        """Whether an operator has drained the worker."""
 
     def drain(self, seconds: float) -> None:
         """Return unstarted calls, let the others finish within this time, then stop."""
@@ -94,7 +95,7 @@ class SchedulerChannel:
         if health.is_final:
             raise base.BackendError(health.detail)
         if health.detail and health.detail != self._health.detail:
-            _logger.warning("%s", health.detail)
+            _logger.warning("the backend %s is unavailable: %s", self._about["backend"], health.detail)
             self._explain_absence(health.detail)
         if health.is_ready and not self._health.is_ready:
             _logger.info("the engine is available, with %d slots", slots)
@@ -149,8 +150,11 @@ class SchedulerChannel:
         _logger.info("joining with %d slots", self._slots)
         self._end_notice()
         self._offered = self._offer
-        drain = partial(self.drain, limits.DRAIN_SECONDS)
-        self._sessions.append(WorkerSession(self._connect(self._offer), self._work.append, drain))
+        self._sessions.append(WorkerSession(self._connect(self._offer), self._work.append, self._dismiss))
+
+    def _dismiss(self) -> None:
+        self.is_dismissed = True
+        self.drain(limits.DRAIN_SECONDS)
 
     def _explain_absence(self, why: str) -> None:
         self._end_notice()
