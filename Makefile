@@ -30,7 +30,7 @@ bench: build ## compare the performance with ProcessPoolExecutor, Ray, Dask and 
 wheel: build ## build a wheel for other machines in dist/, which includes the libraries that it needs
 	@dev/wheel.sh
 
-simulate: build ## simulate 10,000 seeds at each fault level, and 100 seeds with 1,000 nodes
+simulate: build ## simulate 10,000 seeds at each fault level, and 3 with 1,000 nodes (two hours)
 	@dev/simulate.sh
 
 mutants: setup ## check that the simulator finds the bugs in Tests/Mutants

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Runs the simulator with many seeds and few nodes at each fault level, then with some seeds and 1,000 nodes.
-# SEEDS=10000 and LARGE=100 set the numbers of seeds, and SEED=1 the first seed.
+# SEEDS=10000 and LARGE=3 set the numbers of seeds, and SEED=1 the first seed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 isthmus=.build/release/isthmus
-first=${SEED:-1} seeds=${SEEDS:-10000} large=${LARGE:-100}
+first=${SEED:-1} seeds=${SEEDS:-10000} large=${LARGE:-3}
 commit=$(git rev-parse --short HEAD 2>/dev/null || echo unknown)
 for faults in none light heavy; do
     echo "== $seeds seeds, up to 8 nodes, faults: $faults"

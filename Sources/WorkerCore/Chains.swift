@@ -31,7 +31,9 @@ extension WorkerStateMachine {
         case .running(let number, _), .sent(let number):
             let executor = slots[Int(number)].executor
             attempts.unlink(index, from: &followers)
-            guard attempts[leader].kind == attempts[index].kind, let executor,
+            // Its leader is leaving, so it would wait behind a blocked attempt that may need it.
+            let isLeftBehind = slots[Int(number)].isAside && attempts[leader].request != .none
+            guard !isLeftBehind, attempts[leader].kind == attempts[index].kind, let executor,
                 executors[executor.int].isReady, suits(executor, index)
             else {
                 returnUnstarted(index, into: &actions)

@@ -45,6 +45,11 @@ import Testing
         #expect(result.violation == nil, Comment(rawValue: result.report(commit: "this one")))
     }
 
+    @Test func noFollowerIsLeftBehindABlockedAttempt() {
+        let result = Simulator.run(SimulationOptions(seed: 1_056, nodes: 8, faults: .light))
+        #expect(result.violation == nil, Comment(rawValue: result.report(commit: "this one")))
+    }
+
     @Test func guaranteesHoldWithAHundredNodes() {
         let result = Simulator.run(SimulationOptions(seed: 1, nodes: 100, faults: .heavy))
         #expect(result.violation == nil, Comment(rawValue: result.report(commit: "this one")))
