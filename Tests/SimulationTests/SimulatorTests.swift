@@ -45,8 +45,9 @@ import Testing
         #expect(result.violation == nil, Comment(rawValue: result.report(commit: "this one")))
     }
 
-    @Test func noFollowerIsLeftBehindABlockedAttempt() {
-        let result = Simulator.run(SimulationOptions(seed: 1_056, nodes: 8, faults: .light))
+    @Test(arguments: [UInt64(111), 1_056, 1_764, 1_881])
+    func guaranteesHoldForSeedsThatFailedWithLightFaults(_ seed: UInt64) {
+        let result = Simulator.run(SimulationOptions(seed: seed, nodes: 8, faults: .light))
         #expect(result.violation == nil, Comment(rawValue: result.report(commit: "this one")))
     }
 

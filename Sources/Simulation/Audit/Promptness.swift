@@ -16,6 +16,10 @@ extension Auditor {
         guard let calm = world.faultFreeSince, let connected = world.worker(node)?.connectedSince else {
             return nil
         }
+        // A worker may notice a cut only when its lease ends.
+        guard let connection = world.connection(of: node), world.network.isOpen(connection) else {
+            return nil
+        }
         if world.options.faults == .none { return calm }
         return max(calm + world.faults.delayMax, connected) + world.setting.policy.heartbeat * 2
     }

@@ -40,6 +40,8 @@ final class Network {
         world.queue.plan(.connectionLost(connection: connection), at: world.now + .microseconds(200))
     }
 
+    func isOpen(_ connection: Int) -> Bool { connections[connection].isOpen }
+
     func close(_ connection: Int) { connections[connection].isOpen = false }
 
     // MARK: Faults

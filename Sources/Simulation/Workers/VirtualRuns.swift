@@ -54,6 +54,12 @@ extension VirtualExecutor {
         if let run = seats[seat] { world.auditor.steppedAside(run.assignment, on: worker.index) }
     }
 
+    /// A follower was sent while the answer of its leader was on its way, so the additional slot goes on.
+    func stayAside(_ follower: Assignment) {
+        guard let leader = follower.leader, let seat = written[follower.attempt] else { return }
+        if aside.insert(seat).inserted { asideRuns[seat] = (world.now, [leader]) }
+    }
+
     // MARK: Beginning
 
     func runNext() {

@@ -441,6 +441,7 @@ final class WorkerNode: Node {
                 "worker \(index): sends it to executor \(executor.int)"
             }
             executors[executor.int].write(.run(sent.assignment, seat: Int(seat.number)))
+            if core.isAside(handle) { executors[executor.int].stayAside(sent.assignment) }
         case .retract(let handle, let executor):
             // The outcome may have arrived after this decision of the core, in the same turn.
             guard let attempt = core.id(of: handle) else { break }
