@@ -83,6 +83,7 @@ final class LocalFrame: @unchecked Sendable {
         own.share(frame)
         self.frame = consume own
         self.attachments = attachments.map { attachment in
+            if let segment = attachment.segment { return MessagePart(segment) }
             var own = Message()
             own.share(attachment.message)
             return MessagePart(own)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import resource
 import socket
 import struct
@@ -189,3 +190,11 @@ def test_files_that_are_no_segments_are_not_kept(cluster: Cluster) -> None:
         assert segments(scheduler.pid) == 0
         assert len(os.listdir(f"/proc/{scheduler.pid}/fd")) < before + 5
     assert use(cluster.client(), np.arange(COUNT))
+
+
+def test_an_embedded_cluster_shares_arguments_and_results() -> None:
+    with Client(slots=1) as client:
+        assert use(client, np.arange(COUNT), times=1)
+        result = client.submit(np.arange, COUNT).result(60)
+    assert re.search(f"{result.ctypes.data:x}-.*isthmus-value", Path("/proc/self/maps").read_text())
+    assert result.sum() == TOTAL

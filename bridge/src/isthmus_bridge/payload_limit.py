@@ -18,11 +18,13 @@ _MEMORY_SHARE = 0.4
 def _memory() -> int:
     """The memory of the machine, or of the container if that is less."""
     machine = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    try:
-        with open("/sys/fs/cgroup/memory.max", "rb") as file:
-            return min(machine, int(file.read()))
-    except (OSError, ValueError):
-        return machine
+    for name in ("memory.max", "memory/memory.limit_in_bytes"):
+        try:
+            with open(f"/sys/fs/cgroup/{name}", "rb") as file:
+                return min(machine, int(file.read()))
+        except (OSError, ValueError):
+            continue
+    return machine
 
 
 def _limit() -> int:
