@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdint.h>
@@ -10,6 +11,7 @@
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 static rlim_t limit_of(int resource) {
@@ -31,6 +33,9 @@ bool cposix_descriptor_is_spare(int descriptor, int share) {
 }
 
 bool cposix_segment_is_sealed(int descriptor) {
+    // A file of huge pages can be sealed too, but reading it raises SIGBUS if the system has none.
+    struct statfs system;
+    if (fstatfs(descriptor, &system) < 0 || system.f_type != TMPFS_MAGIC) return false;
     int seals = fcntl(descriptor, F_GET_SEALS);
     return seals >= 0 && (seals & SEALS) == SEALS;
 }

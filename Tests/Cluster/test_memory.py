@@ -107,7 +107,7 @@ def test_a_worker_without_memory_for_a_dependency_fails_that_task_only(network: 
     assert maker.poll() is None
 
 
-def test_a_scheduler_without_memory_for_an_argument_refuses_that_task_only(network: Network) -> None:
+def test_a_scheduler_without_memory_for_a_value_fails_that_task_only(network: Network) -> None:
     scheduler = network.scheduler()
     network.worker()
     client = network.client()
@@ -115,6 +115,8 @@ def test_a_scheduler_without_memory_for_an_argument_refuses_that_task_only(netwo
     leave_room(scheduler.pid)
     with pytest.raises(isthmus.LimitExceeded, match="no memory for 18"):
         client.submit(len, bytes(LARGE)).result(60)
+    with pytest.raises(isthmus.LimitExceeded, match="bytes of its result"):
+        client.submit(np.zeros, LARGE, np.uint8).result(60)
     assert client.submit(len, b"1234").result(60) == 4
 
 

@@ -135,6 +135,8 @@ def test_arguments_and_results_pass_the_servers_untouched(cluster: Cluster) -> N
     client = cluster.client()
     array = np.arange(COUNT)
     assert use(client, array, times=1)
+    # This call is sent together with the definition of its function.
+    assert client.submit(len, array).result(60) == COUNT
     before = sum(map(resident_bytes, servers))
     large = np.ones(300 << 17)
     future = client.submit(np.negative, large)

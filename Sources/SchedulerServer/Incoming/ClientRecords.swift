@@ -5,6 +5,7 @@ import SessionTransport
 import StateStore
 import TaskModel
 import Wire
+import ZeroMQ
 
 extension SchedulerLoop {
     mutating func take(
@@ -16,7 +17,10 @@ extension SchedulerLoop {
         var body = Self.body(record, bytes)
         switch type {
         case .defineFunction, .forgetFunction, .defineOptions, .setup:
-            try takeDefinition(record, type, bytes, of: frame, from: client)
+            guard frame.missingBytes(of: record) == 0 else {
+                throw WireError("a definition for which the scheduler has no memory or descriptor")
+            }
+            try takeDefinition(record, type, bytes, of: frame.keepingOnly(record), from: client)
         case .submit:
             let submission = try Submission(decoding: &body, flags: record.flags)
             try Self.expectEnd(body, record, attachments: submission.arguments.attachments)
@@ -129,7 +133,7 @@ extension SchedulerLoop {
                     reason: .limitExceeded,
                     message:
                         "the scheduler has no memory for \(missing) bytes of its arguments; start it with "
-                        + "more (ulimit -v, a cgroup), or send less")
+                        + "more (ulimit -v, ulimit -n, a cgroup), or send less")
             }
             asked = try usable(options, size: size, of: client)
             let base = try self.requirement(function, codec: arguments.codec)
@@ -315,5 +319,17 @@ struct SubmitRefusal: Error, Hashable, Sendable {
                 "it depends on task \(TaskID(session: task.session, sequence: sequence)), which was never "
                 + "accepted or was released; keep the future until what depends on it is submitted"
         }
+    }
+}
+
+extension ReceivedFrame {
+    /// The frame without the attachments of other records. A definition outlives the arguments beside it.
+    fileprivate func keepingOnly(_ record: Record) -> ReceivedFrame {
+        if attachmentCount == record.attachments { return self }
+        let before = [MessagePart](repeating: MessagePart(Message()), count: record.firstAttachment)
+        let own = (0..<record.attachments).map { share(part: 1 + record.firstAttachment + $0) }
+        var bytes = Message()
+        bytes.share(share(part: 0).message)
+        return ReceivedFrame(header: header, frame: bytes, attachments: before + own)
     }
 }

@@ -6,6 +6,7 @@ import SchedulerCore
 import SessionTransport
 import TaskModel
 import Wire
+import ZeroMQ
 
 extension SchedulerLoop {
     mutating func take(
@@ -59,6 +60,9 @@ extension SchedulerLoop {
     ) throws(WireError) -> (task: TaskID, isKnown: Bool) {
         var body = Self.body(record, bytes)
         let head = try OutcomeHead(decoding: &body)
+        if record.attachments > 0, frame.missingBytes(of: record) > 0 {
+            return try fail(head, lacking: frame.missingBytes(of: record), frame.header, by: worker)
+        }
         var attachments = 0
         var codec = Codec.raw
         var valueBytes = 0
@@ -110,6 +114,31 @@ extension SchedulerLoop {
             break
         }
         return (head.attempt.task, true)
+    }
+
+    /// Replaces an outcome whose attachments were dropped by a failure. Its value would be wrong.
+    private mutating func fail(
+        _ received: OutcomeHead, lacking count: Int, _ header: FrameHeader, by worker: WorkerHandle?
+    ) throws(WireError) -> (task: TaskID, isKnown: Bool) {
+        let detail =
+            "the scheduler has no memory or descriptor for \(count) bytes of its result; start it with more "
+            + "(ulimit -v, ulimit -n), or return less"
+        var head = OutcomeHead(
+            attempt: received.attempt, status: .exception, reason: .limitExceeded, parts: 0,
+            worker: received.worker)
+        head.detailCount = detail.utf8.count
+        var writer = ByteWriter()
+        writer.frameHeader(header)
+        let start = writer.beginRecord(.workerFinished)
+        writer.outcomeHead(head)
+        writer.text(detail)
+        writer.endRecord(start)
+        let frame = ReceivedFrame(header: header, frame: Message(copying: writer.bytes), attachments: [])
+        return try frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
+            var reader = ByteReader(bytes, at: FrameHeader.bytes)
+            let record = try reader.record(attachmentsBefore: 0)
+            return try finish(record, bytes, of: frame, by: worker, isHeld: false)
+        }
     }
 
     private mutating func noteFailure(_ head: OutcomeHead, _ bytes: RawSpan) {

@@ -11,7 +11,7 @@ import fcntl
 import mmap
 import os
 import resource
-from collections.abc import Callable
+import select
 from typing import Final
 
 from . import _limits as limits
@@ -29,11 +29,8 @@ _mmap.restype = ctypes.c_void_p
 class _Shared(mmap.mmap):
     """The mapping of a segment that this process has made, and can pass on."""
 
-    descriptor = -1
-
-    def __del__(self, close: Callable[[int], None] = os.close) -> None:
-        if self.descriptor >= 0:
-            close(self.descriptor)
+    #: Only closes the descriptor when it is freed. A `__del__` would swallow a Ctrl-C, and a file would warn.
+    owner: select.epoll
 
 
 def snapshot(data: Bytes) -> Bytes:
@@ -48,7 +45,8 @@ def snapshot(data: Bytes) -> Bytes:
 
 def _create(data: memoryview) -> memoryview:
     pages = _Shared(-1, len(data), mmap.MAP_PRIVATE | _NORESERVE)
-    file = pages.descriptor = os.memfd_create("isthmus-value", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
+    file = os.memfd_create("isthmus-value", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
+    pages.owner = select.epoll.fromfd(file)
     # A new descriptor has the lowest free number.
     if file >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] // limits.SEGMENT_DESCRIPTOR_SHARE:
         raise OSError("the program needs the remaining descriptors")
@@ -61,7 +59,7 @@ def _create(data: memoryview) -> memoryview:
 def descriptor_of(view: memoryview) -> int | None:
     """The descriptor of a `snapshot` in a segment. It is valid while the view exists."""
     pages = view.obj
-    return pages.descriptor if isinstance(pages, _Shared) and len(pages) == len(view) else None
+    return pages.owner.fileno() if isinstance(pages, _Shared) and len(pages) == len(view) else None
 
 
 def view_of(descriptor: int) -> memoryview | None:
