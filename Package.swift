@@ -193,7 +193,7 @@ let package = Package(
             ]),
         tests("IsthmusTests", ["Isthmus", "TestFunctions", "TestSupport"]),
         .executableTarget(
-            name: "TestFunctions", dependencies: ["Isthmus"], path: "Tests/TestFunctions",
+            name: "TestFunctions", dependencies: ["Isthmus", "TestSupport"], path: "Tests/TestFunctions",
             swiftSettings: settings),
         tests("ExecutorRuntimeTests", ["ExecutorRuntime", "Wire", "TaskModel", "Posix", "TestSupport"]),
         tests("PythonHostTests", ["PythonHost", "ExecutorRuntime", "Posix"]),

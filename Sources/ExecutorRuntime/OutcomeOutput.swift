@@ -141,15 +141,21 @@ struct OutcomeOutput: ~Copyable {
     }
 
     /// Sends the pending data and the attachments of its last record, each preceded by its length. Large
-    /// ones are passed as segments.
+    /// ones are passed as segments. `sealed` is a segment that may already contain one of them.
     mutating func flush(
-        _ socket: ExecutorSocket, attachments: [UnsafeRawBufferPointer], _ now: Instant
+        _ socket: ExecutorSocket, attachments: [UnsafeRawBufferPointer], sealed: Segment?, _ now: Instant
     ) throws(PosixError) -> Flushed {
         for index in unsafe attachments.indices {
             let attachment = unsafe attachments[index]
             let length = UInt64(attachment.count)
             if length >= Limits.sharedResultBytesMin {
                 if case .endOfFile = try flush(socket, waiting: true, now) { return .endOfFile }
+                if let sealed,
+                    unsafe attachment.baseAddress == UnsafeRawPointer(sealed.mapping.memory.baseAddress),
+                    socket.pass(sealed, with: length | Record.segmentFlag)
+                {
+                    continue
+                }
                 if socket.share(unsafe attachment.bytes, with: length | Record.segmentFlag) { continue }
             }
             writer.uint64(length)

@@ -1,4 +1,4 @@
-internal import Posix
+package import Posix
 internal import Synchronization
 package import TaskModel
 internal import Wire
@@ -94,11 +94,19 @@ extension ExecutorChannel {
     /// Finishes the attempt that `next` returned, and adds what was written to descriptors 1 and 2. The
     /// runner must call it before the next `next`. It may block while the worker does not read.
     package func finish(_ outcome: TaskOutcome) {
-        if let large = outcome.parts.first(where: { $0.bytes.count >= Limits.inlineBytesMax }) {
-            finishLarge(outcome, large)
+        if outcome.parts.contains(where: { $0.bytes.count >= Limits.inlineBytesMax }) {
+            finishLarge(outcome)
             return
         }
         if append(outcome) { flush() }
+    }
+
+    /// Finishes the attempt with a value that is in a segment.
+    package func finish(_ codec: Codec, value segment: Segment) {
+        let part = unsafe BorrowedPart(
+            .value, codec, UnsafeRawBufferPointer(segment.mapping.memory), buffers: [])
+        unsafe finish(.value, .none, detail: "", parts: [part], sealed: segment)
+        withExtendedLifetime(segment) {}
     }
 
     /// Finishes the attempt without blocking. Returns true if `flush` is due, which may block.
@@ -141,7 +149,8 @@ extension ExecutorChannel {
     /// Finishes the attempt with parts of any size. Large ones are sent before the method returns, without
     /// being copied.
     @unsafe package func finish(
-        _ status: OutcomeStatus, _ reason: OutcomeReason, detail: String, parts: [BorrowedPart]
+        _ status: OutcomeStatus, _ reason: OutcomeReason, detail: String, parts: [BorrowedPart],
+        sealed: Segment? = nil
     ) {
         let total = unsafe parts.reduce(0) { sum, part in
             unsafe sum + part.main.count + part.buffers.reduce(0) { $0 + $1.count }
@@ -166,7 +175,8 @@ extension ExecutorChannel {
             unsafe Self.withBorrowed(captured, after: parts) { all in
                 let attachments = unsafe output.outcome(head, detail: detail, parts: all, now)
                 isDue = isDue || output.isDue(now)
-                return unsafe (try? output.flush(socket, attachments: attachments, now)) ?? .endOfFile
+                let flushed = unsafe try? output.flush(socket, attachments: attachments, sealed: sealed, now)
+                return flushed ?? .endOfFile
             }
         }
         if case .endOfFile = flushed { abandoned() }
@@ -182,12 +192,7 @@ extension ExecutorChannel {
         if case .endOfFile = flushed { abandoned() }
     }
 
-    private func finishLarge(_ outcome: TaskOutcome, _ large: TaskOutcome.Part) {
-        let total = outcome.parts.reduce(0) { $0 + $1.bytes.count }
-        guard total <= Limits.neutralBytesMax else {
-            finish(Self.tooLarge(total, limit: Limits.neutralBytesMax))
-            return
-        }
+    private func finishLarge(_ outcome: TaskOutcome) {
         unsafe Self.withBorrowed(outcome.parts, after: []) { parts in
             unsafe finish(outcome.status, outcome.reason, detail: outcome.detail, parts: parts)
         }

@@ -7,6 +7,8 @@ struct CallDecoder {
     private let record: ReceivedRecord
     private let payload: ReceivedPayload
     private let dependencies: [ReceivedPayload]
+    /// The owner of each attachment that was read. A dependency may occur several times in the arguments.
+    private var owners: [ObjectIdentifier: ReceivedBytes] = [:]
 
     init(_ attempt: ReceivedAttempt) {
         record = attempt.record
@@ -20,7 +22,7 @@ struct CallDecoder {
         dependencies = []
     }
 
-    func arguments() throws(NeutralError) -> [NeutralValue] {
+    mutating func arguments() throws(NeutralError) -> [NeutralValue] {
         let call = try value(payload, "the arguments")
         switch call {
         case .array(let elements):
@@ -42,21 +44,24 @@ struct CallDecoder {
         }
     }
 
-    private func value(_ payload: ReceivedPayload, _ what: String) throws(NeutralError) -> NeutralValue {
+    private mutating func buffer(_ payload: ReceivedPayload) -> NeutralBuffer {
+        guard let attachment = record.attached(payload) else { return .array(record.bytes(of: payload)) }
+        let owner = owners[ObjectIdentifier(attachment)] ?? ReceivedBytes(attachment)
+        owners[ObjectIdentifier(attachment)] = owner
+        return owner.whole
+    }
+
+    private mutating func value(
+        _ payload: ReceivedPayload, _ what: String
+    ) throws(NeutralError) -> NeutralValue {
         switch payload.codec {
-        case .neutral:
-            if let attachment = record.attached(payload) {
-                return try attachment.withBytes { bytes in
-                    Result { () throws(NeutralError) in try NeutralValue(decoding: bytes) }
-                }.get()
-            }
-            return try NeutralValue(decoding: record.bytes(of: payload))
-        case .raw: return .bytes(record.bytes(of: payload))
+        case .neutral: return try NeutralValue(viewing: buffer(payload))
+        case .raw: return .bytes(buffer(payload))
         case .pickle: throw NeutralError("\(what) are pickled, which Swift does not read")
         }
     }
 
-    private func resolved(_ value: NeutralValue) throws(NeutralError) -> NeutralValue {
+    private mutating func resolved(_ value: NeutralValue) throws(NeutralError) -> NeutralValue {
         switch value {
         case .dependency(let index):
             guard index < dependencies.count else {

@@ -9,7 +9,7 @@ struct EncodedCall: Sendable {
         case node(GraphNode)
     }
 
-    let bytes: [UInt8]
+    let encoding: NeutralEncoding
     let dependencies: [Dependency]
 
     /// The ids of the tasks that this call depends on. Throws for nodes, which only `compute` can submit.
@@ -73,10 +73,9 @@ extension EncodedCall {
                     + "\(Limits.dependenciesPerTaskMax) are allowed: gather them in several steps")
         }
         do {
-            bytes = try call.encoded()
+            encoding = try NeutralEncoding(call)
         } catch {
-            throw .limit(
-                "the arguments are too large: \(error); let a task read them from where they are")
+            throw .limit("the arguments cannot be sent: \(error)")
         }
         self.dependencies = dependencies.owners.map { owner in
             switch owner {

@@ -8,7 +8,9 @@ enum CallColumn: Sendable {
     init(_ column: NeutralValue) throws(NeutralError) {
         switch column {
         case .array(let elements): self = .values(elements)
-        case .bytes(let bytes): self = .packed(try PackedColumn(decoding: unsafe bytes.span.bytes))
+        case .bytes(let buffer):
+            self = .packed(
+                try buffer.withBytes { bytes throws(NeutralError) in try PackedColumn(decoding: bytes) })
         case .null, .bool, .int, .unsigned, .float, .string, .map, .ndArray, .uuid, .decimal, .instant,
             .dependency:
             throw NeutralError("a column of a chunk is \(column.kind)")

@@ -187,7 +187,7 @@ public final class Client: Sendable {
         // released.
         let call = try encoder.finish(keywords: keywords)
         let handle = try await lease.session.submit(
-            function, options, call.bytes, dependencies: try call.tasks(), lease: lease)
+            function, options, call.encoding, dependencies: try call.tasks(), lease: lease)
         return RemoteTask(handle: handle)
     }
 

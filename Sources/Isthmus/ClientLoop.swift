@@ -235,7 +235,7 @@ extension ClientLoop {
             link.writer.submissionHead(
                 sequence: task.sequence, function: task.function, options: task.options, kind: task.kind,
                 parent: task.parent, dependencies: task.dependencies)
-            link.appendPayload(.neutral, task.arguments)
+            task.arguments.append(to: link)
             lastWritten = task.sequence
         case .setup(let function, let arguments):
             link.beginRecord(.setup)
@@ -343,11 +343,11 @@ extension ClientLoop {
             guard end <= record.firstAttachment + record.attachments else {
                 throw WireError("an outcome lacks attachments")
             }
-            let content =
+            let content: NeutralBuffer =
                 switch part.payload.form {
-                case .nothing, .reference: [UInt8]()
-                case .inline: bytes.copied(part.payload.inline)
-                case .attached: frame.withBytes(of: attachment + 1) { $0.copied(0..<$0.byteCount) }
+                case .nothing, .reference: .array([])
+                case .inline: .array(bytes.copied(part.payload.inline))
+                case .attached: ReceivedBytes(frame.share(part: attachment + 1)).whole
                 }
             attachment = end
             parts.append(ReceivedOutcome.Part(kind: part.kind, codec: part.payload.codec, bytes: content))

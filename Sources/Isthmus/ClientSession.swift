@@ -64,8 +64,11 @@ final class ClientSession: Sendable {
 
     /// Prints the output of tasks; nil if that was not requested.
     private let forwarder: OutputForwarder?
+    /// Whether the scheduler is on this machine, and can be given shared memory.
+    private let isLocal: Bool
 
-    init(_ initializer: TaskInitializer?, _ forwarder: OutputForwarder?) throws(IsthmusError) {
+    init(_ initializer: TaskInitializer?, _ forwarder: OutputForwarder?, isLocal: Bool) throws(IsthmusError) {
+        self.isLocal = isLocal
         self.forwarder = forwarder
         state = Mutex(State(id: SessionID(randomUInt64())))
         do {
@@ -82,13 +85,15 @@ final class ClientSession: Sendable {
 
     /// Submits a task. Suspends first if there is no credit for it.
     nonisolated(nonsending) func submit(
-        _ function: TaskFunction, _ options: TaskOptions, _ arguments: [UInt8], dependencies: [TaskID],
-        lease: SessionLease
+        _ function: TaskFunction, _ options: TaskOptions, _ arguments: NeutralEncoding,
+        dependencies: [TaskID], lease: SessionLease
     ) async throws -> TaskHandle {
         if let problem = options.problem { throw IsthmusError.invalidOptions(problem) }
         let definition = try function.definition()
-        if try !takeCredit(arguments.count) { try await waitForCredit(arguments.count) }
-        let entry = try post(function, options, definition, arguments, dependencies)
+        let counted = min(arguments.count, Limits.countedPayloadBytesMax)
+        if try !takeCredit(counted) { try await waitForCredit(counted) }
+        let payload = OutgoingPayload(arguments, isLocal: isLocal)
+        let entry = try post(function, options, definition, payload, counted: counted, dependencies)
         return TaskHandle(entry: entry, session: self, lease: lease)
     }
 
@@ -130,8 +135,8 @@ final class ClientSession: Sendable {
 
     /// Numbers the task and appends it to the outbox. The caller must have taken credit for it.
     private func post(
-        _ function: TaskFunction, _ options: TaskOptions, _ definition: [UInt8], _ arguments: [UInt8],
-        _ dependencies: [TaskID]
+        _ function: TaskFunction, _ options: TaskOptions, _ definition: [UInt8], _ arguments: OutgoingPayload,
+        counted: Int, _ dependencies: [TaskID]
     ) throws(IsthmusError) -> TaskEntry {
         let (entry, mustWake) = try state.withLock { state throws(IsthmusError) -> (TaskEntry, Bool) in
             do throws(IsthmusError) {
@@ -146,7 +151,7 @@ final class ClientSession: Sendable {
                 state.next += 1
                 let entry = TaskEntry(
                     id: TaskID(session: state.id, sequence: sequence), function: function, options: options)
-                state.entries[sequence] = Unfinished(entry: entry, bytes: arguments.count)
+                state.entries[sequence] = Unfinished(entry: entry, bytes: counted)
                 state.outbox.append(
                     .submit(
                         Submitted(
@@ -156,7 +161,7 @@ final class ClientSession: Sendable {
                             arguments: arguments)))
                 return (entry, state.mustWake())
             } catch {
-                state.credit.giveBack(arguments.count)
+                state.credit.giveBack(counted)
                 throw error
             }
         }
@@ -248,7 +253,7 @@ extension ClientSession.State {
     /// Must be called before any task is submitted, because the initializer has to run first.
     fileprivate mutating func setUp(_ initializer: TaskInitializer) throws(IsthmusError) {
         let number = try number(of: initializer.function, try initializer.function.definition())
-        outbox.append(.setup(function: number, arguments: initializer.arguments.bytes))
+        outbox.append(.setup(function: number, arguments: initializer.arguments.encoding.joined()))
     }
 
     /// No task is unfinished, and no requested value is outstanding.

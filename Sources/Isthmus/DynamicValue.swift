@@ -188,7 +188,7 @@ extension DynamicValue: NeutralRepresentable, NeutralInitializable {
         case .unsigned(let number): self = .unsigned(number)
         case .float(let number): self = .double(number)
         case .string(let text): self = .string(text)
-        case .bytes(let bytes): self = .bytes(bytes)
+        case .bytes(let bytes): self = .bytes(bytes.array)
         case .array(let elements): self = .array(try elements.map { try DynamicValue($0) })
         case .map(let pairs):
             self = .dictionary(

@@ -6,23 +6,25 @@ package import Wire
 
 extension Data: NeutralScalar, NeutralRepresentable, NeutralInitializable {
     package static func read(_ value: NeutralValue) throws(NeutralError) -> Data {
-        if case .bytes(let bytes) = value { return Data(bytes) }
+        if case .bytes(let bytes) = value { return bytes.data }
         return try value.decoded(as: Data.self)
     }
-    package var neutral: NeutralValue { .bytes([UInt8](self)) }
+    package var neutral: NeutralValue { .bytes(NeutralBuffer(self)) }
 
     package static func unpacked(_ column: PackedColumn) -> [Data]? {
         [UInt8].unpacked(column).map { $0.map { Data($0) } }
     }
     package static func packed(_ elements: [Data]) -> PackedColumn { .bytes(elements.map { [UInt8]($0) }) }
 
-    package func neutralValue(_ dependencies: NeutralDependencies) -> NeutralValue { .bytes([UInt8](self)) }
+    package func neutralValue(_ dependencies: NeutralDependencies) -> NeutralValue {
+        .bytes(NeutralBuffer(self))
+    }
 
     package init(_ value: NeutralValue) throws {
         guard case .bytes(let bytes) = value else {
             throw NeutralError("\(value.kind) where bytes are expected")
         }
-        self.init(bytes)
+        self = bytes.data
     }
 }
 

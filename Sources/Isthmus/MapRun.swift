@@ -133,10 +133,10 @@ final class MapRun {
         }
         let call = try EncodedCall(arguments, dependencies)
         let task = try await lease.session.submit(
-            function, options, call.bytes, dependencies: try call.tasks(), lease: lease)
+            function, options, call.encoding, dependencies: try call.tasks(), lease: lease)
         // The caller will read every value, so request it even if it is large.
         lease.session.want(task.entry.id)
-        return Chunk(task: task, rows: rows, dependencies: dependencies, bytes: call.bytes.count)
+        return Chunk(task: task, rows: rows, dependencies: dependencies, bytes: call.encoding.count)
     }
 
     // MARK: Receiving

@@ -6,7 +6,9 @@ extension NDArray: CustomStringConvertible {
 
     /// Type, shape and the first values: `NDArray(<f8, [2, 3]: 1.0, 2.0, 3.0, 4.0, 5.0, 6.0)`.
     public var description: String {
-        guard let first = firstElements else { return "NDArray(\(dtype), \(shape), \(bytes.count) bytes)" }
+        guard let first = firstElements else {
+            return "NDArray(\(dtype), \(shape), \(array.buffer.count) bytes)"
+        }
         let more = first.count < array.elementCount ? ["..."] : []
         return "NDArray(\(dtype), \(shape)\(first.isEmpty ? "" : ": ")"
             + (first + more).joined(separator: ", ") + ")"
@@ -16,8 +18,8 @@ extension NDArray: CustomStringConvertible {
     private var firstElements: [String]? {
         guard let size = array.elementBytes else { return nil }
         let count = min(array.elementCount, Self.shownMax)
-        guard
-            let some = try? NDArray(dtype: dtype, shape: [count], bytes: Array(bytes.prefix(count * size))),
+        let bytes = array.buffer.withBytes { $0.copied(0..<(count * size)) }
+        guard let some = try? NDArray(dtype: dtype, shape: [count], bytes: bytes),
             case .array(let values)? = try? some.array.nested()
         else { return nil }
         return values.map { value in

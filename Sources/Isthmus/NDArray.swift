@@ -1,3 +1,4 @@
+public import FoundationEssentials
 package import Wire
 
 /// An n-dimensional array of numbers, which is a NumPy array in Python. Its bytes are sent without
@@ -6,6 +7,9 @@ package import Wire
 ///     let array = try NDArray([1.0, 2.0, 3.0, 4.0], shape: [2, 2])
 ///     let inverse = try await client.submit(.python("numpy.linalg:inv"), array, as: NDArray.self).value
 ///     let numbers: [Double] = try inverse.elements()
+///
+/// A received array of 1 MiB or more stays in the memory in which it arrived, and keeps all of that memory.
+/// `view` and `data` read it there; `elements` and `bytes` copy it.
 public struct NDArray: Codable, Hashable, Sendable {
     let array: NeutralArray
 
@@ -14,7 +18,10 @@ public struct NDArray: Codable, Hashable, Sendable {
     /// The length of each dimension.
     public var shape: [Int] { array.shape }
     /// The elements in C order.
-    public var bytes: [UInt8] { array.bytes }
+    public var bytes: [UInt8] { array.buffer.array }
+    /// The elements in C order. Unlike `bytes`, this does not copy a large array that was received. The
+    /// memory is not aligned for the elements.
+    public var data: Data { array.buffer.data }
 
     init(_ array: NeutralArray) { self.array = array }
 
@@ -43,6 +50,17 @@ public struct NDArray: Codable, Hashable, Sendable {
         }
     }
 
+    /// Makes an array without copying its bytes.
+    ///
+    /// - Throws: `NDArrayError` if the number of bytes does not match dtype and shape.
+    public init(dtype: String, shape: [Int], data: Data) throws(NDArrayError) {
+        do {
+            array = try NeutralArray(dtype: dtype, shape: shape, buffer: NeutralBuffer(data))
+        } catch {
+            throw NDArrayError(error)
+        }
+    }
+
     /// The elements in C order, without conversion.
     ///
     /// - Throws: `NDArrayError` if the dtype is not that of `Element`.
@@ -63,7 +81,7 @@ public struct NDArray: Codable, Hashable, Sendable {
         return elements
     }
 
-    private func otherType(_ type: Any.Type) -> NDArrayError {
+    func otherType(_ type: Any.Type) -> NDArrayError {
         NDArrayError(
             NeutralError("an array of dtype \(dtype) holds no \(type): convert it with astype in Python"))
     }

@@ -22,7 +22,7 @@ struct Submitted: Sendable {
     let kind: ExecutorKind
     let parent: TaskID?
     let dependencies: [UInt64]
-    let arguments: [UInt8]
+    let arguments: OutgoingPayload
 }
 
 /// Limits a client's unfinished tasks and their bytes to what the scheduler accepts. Callers that wait for

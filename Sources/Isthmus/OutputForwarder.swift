@@ -22,8 +22,8 @@ final class OutputForwarder: Sendable {
     func arrived(_ outcome: ReceivedOutcome, of entry: TaskEntry) {
         let texts = outcome.parts.compactMap { part -> Text? in
             switch part.kind {
-            case .standardOutput: Text(stream: .output, bytes: part.bytes)
-            case .standardError: Text(stream: .error, bytes: part.bytes)
+            case .standardOutput: Text(stream: .output, bytes: part.bytes.array)
+            case .standardError: Text(stream: .error, bytes: part.bytes.array)
             case .value, .traceback, .exceptionSummary, .log: nil
             }
         }

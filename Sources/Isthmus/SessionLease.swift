@@ -36,7 +36,8 @@ final class SessionLease: Sendable {
         reconnectTimeout: Interval?, forwardOutput: Bool
     ) throws(IsthmusError) {
         let forwarder = forwardOutput ? OutputForwarder() : nil
-        let session = try ClientSession(initializer, forwarder)
+        let isLocal = if case .ipc = configuration.address { true } else { false }
+        let session = try ClientSession(initializer, forwarder, isLocal: isLocal)
         let finished = finished
         self.session = session
         do {

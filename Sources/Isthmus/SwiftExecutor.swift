@@ -40,6 +40,12 @@ final class SwiftExecutor: Sendable {
         var devices: [String] = []
     }
 
+    private enum Ending {
+        case outcome(ExecutorRuntime.TaskOutcome)
+        /// A large value.
+        case shared(Segment)
+    }
+
     private let registry: TaskRegistry
     private let channel: ExecutorChannel
     private let state = Mutex(State())
@@ -66,7 +72,10 @@ final class SwiftExecutor: Sendable {
                 let key = FunctionKey(session: function.session, function: function.function)
                 known.definitions[key] = definition(of: function)
             case .attempt(let attempt):
-                channel.finish(outcome(of: attempt, known))
+                switch ending(of: attempt, known) {
+                case .outcome(let outcome): channel.finish(outcome)
+                case .shared(let segment): channel.finish(.neutral, value: segment)
+                }
             case .setup(let setup):
                 let key = FunctionKey(session: setup.session, function: setup.function)
                 // Initializers without a definition here are Python functions.
@@ -97,10 +106,10 @@ final class SwiftExecutor: Sendable {
         return value["name"]?.string.map { Definition(name: $0, isChunked: value["chunks"] == .bool(true)) }
     }
 
-    private func outcome(of attempt: ReceivedAttempt, _ known: Known) -> ExecutorRuntime.TaskOutcome {
+    private func ending(of attempt: ReceivedAttempt, _ known: Known) -> Ending {
         let session = attempt.attempt.task.session
         if let problem = known.broken[session] {
-            return ExecutorRuntime.TaskOutcome(.lost, .initializerFailed, detail: problem)
+            return .outcome(.init(.lost, .initializerFailed, detail: problem))
         }
         let key = FunctionKey(session: session, function: attempt.assignment.function)
         let definition = known.definitions[key]
@@ -119,7 +128,8 @@ final class SwiftExecutor: Sendable {
         }
         let arguments: [NeutralValue]
         do {
-            arguments = try CallDecoder(attempt).arguments()
+            var decoder = CallDecoder(attempt)
+            arguments = try decoder.arguments()
         } catch {
             return Self.failure(
                 "ArgumentsNotDecodable", .argumentsNotLoadable, "\(definition.name): \(error)")
@@ -131,7 +141,7 @@ final class SwiftExecutor: Sendable {
                 return try await body.call(arguments)
             }, arguments, context)
         BufferedOutput.flush()
-        return Self.outcome(result, stopped: channel.takeStop())
+        return Self.ending(result, stopped: channel.takeStop())
     }
 
     /// Runs an initializer. If it fails, returns the error text for the tasks of its session.
@@ -142,7 +152,8 @@ final class SwiftExecutor: Sendable {
         }
         let arguments: [NeutralValue]
         do {
-            arguments = try CallDecoder(setup).arguments()
+            var decoder = CallDecoder(setup)
+            arguments = try decoder.arguments()
         } catch {
             return opening + "\(error)"
         }
@@ -204,19 +215,20 @@ private final class ResultBox: Sendable {
 // MARK: Results as outcomes
 
 extension SwiftExecutor {
-    private static func outcome(
-        _ result: Result<NeutralValue, any Error>, stopped: StopReason?
-    ) -> ExecutorRuntime.TaskOutcome {
+    private static func ending(_ result: Result<NeutralValue, any Error>, stopped: StopReason?) -> Ending {
         switch result {
         case .success(let value):
             do {
-                return ExecutorRuntime.TaskOutcome(
-                    .value, parts: [.init(.value, .neutral, try value.encoded())])
+                switch OutgoingPayload(try NeutralEncoding(value), isLocal: true) {
+                case .bytes(let bytes):
+                    return .outcome(.init(.value, parts: [.init(.value, .neutral, bytes)]))
+                case .segment(let segment): return .shared(segment)
+                }
             } catch {
                 return failure("ResultTooLarge", .notSerializable, "the result cannot be sent: \(error)")
             }
         case .failure(let error):
-            if let stopped { return stopped.outcome }
+            if let stopped { return .outcome(stopped.outcome) }
             switch error {
             case CallFailure.argumentsNotDecodable(let text):
                 return failure("ArgumentsNotDecodable", .argumentsNotLoadable, text)
@@ -228,9 +240,7 @@ extension SwiftExecutor {
         }
     }
 
-    private static func failure(_ type: String, _ reason: OutcomeReason, _ message: String)
-        -> ExecutorRuntime.TaskOutcome
-    {
+    private static func failure(_ type: String, _ reason: OutcomeReason, _ message: String) -> Ending {
         let summary = NeutralValue.map([
             NeutralPair(.string("class"), .string(type)), NeutralPair(.string("message"), .string(message)),
         ])
@@ -239,7 +249,6 @@ extension SwiftExecutor {
             (try? summary.encoded()).map {
                 [ExecutorRuntime.TaskOutcome.Part(.exceptionSummary, .neutral, $0)]
             } ?? []
-        return ExecutorRuntime.TaskOutcome(
-            .exception, reason, detail: reason == .none ? "" : message, parts: parts)
+        return .outcome(.init(.exception, reason, detail: reason == .none ? "" : message, parts: parts))
     }
 }

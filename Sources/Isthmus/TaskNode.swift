@@ -123,6 +123,6 @@ struct GraphSubmission: ~Copyable {
         var options = node.options ?? options
         options.isQuiet = !isWanted
         return try await lease.session.submit(
-            node.function, options, node.call.bytes, dependencies: tasks, lease: lease)
+            node.function, options, node.call.encoding, dependencies: tasks, lease: lease)
     }
 }

@@ -67,7 +67,7 @@ struct ReceivedOutcome: Sendable {
     struct Part: Sendable {
         let kind: OutcomePart
         let codec: Codec
-        let bytes: [UInt8]
+        let bytes: NeutralBuffer
     }
 
     let head: OutcomeHead
@@ -80,7 +80,7 @@ struct ReceivedOutcome: Sendable {
     let isLeft: Bool
 
     func text(_ kind: OutcomePart) -> String {
-        parts.first { $0.kind == kind }.map { String(decoding: $0.bytes, as: UTF8.self) } ?? ""
+        parts.first { $0.kind == kind }.map { String(decoding: $0.bytes.array, as: UTF8.self) } ?? ""
     }
 
     var output: TaskOutput {
@@ -192,7 +192,7 @@ struct ReceivedOutcome: Sendable {
         guard let part = parts.first(where: { $0.kind == .exceptionSummary }), part.codec == .neutral else {
             return nil
         }
-        return try? NeutralValue(decoding: part.bytes)
+        return try? NeutralValue(viewing: part.bytes)
     }
 
     private func exception(_ failure: TaskFailure, isSwift: Bool) -> IsthmusError {
@@ -246,7 +246,7 @@ struct ReceivedOutcome: Sendable {
         case .raw: return .bytes(part.bytes)
         case .neutral:
             do throws(NeutralError) {
-                return try NeutralValue(decoding: part.bytes)
+                return try NeutralValue(viewing: part.bytes)
             } catch {
                 throw unreadable("The value is damaged: \(error)", nil, entry)
             }

@@ -72,6 +72,17 @@ package struct ExecutorSocket: Sendable {
         }
     }
 
+    /// Like `share`, for bytes that are in a segment already.
+    package func pass(_ segment: Segment, with number: UInt64) -> Bool {
+        guard let passed = segment.descriptor else { return false }
+        var number = number.littleEndian
+        defer { withExtendedLifetime(segment) {} }
+        while unsafe cposix_send_descriptor(rawValue, &number, 8, passed) < 0 {
+            if errno != EINTR { return false }
+        }
+        return true
+    }
+
     private func transmit(_ memory: UnsafeRawBufferPointer, _ waiting: Bool) -> Int {
         let flags = Int32(MSG_NOSIGNAL) | (waiting ? 0 : Int32(MSG_DONTWAIT))
         return unsafe send(rawValue, memory.baseAddress, memory.count, flags)

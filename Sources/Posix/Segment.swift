@@ -26,6 +26,8 @@ package final class Segment: Sendable {
         }
     }
 
+    var descriptor: Int32? { file?.descriptor }
+
     /// Writes a header to a Unix socket, and passes the segment with it. So few bytes are never split.
     ///
     /// - Returns: nil if the caller has to send the content instead. The system limits how many descriptors

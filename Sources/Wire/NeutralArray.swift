@@ -3,19 +3,23 @@
 package struct NeutralArray: Hashable, Sendable {
     package let dtype: String
     package let shape: [Int]
-    package let bytes: [UInt8]
+    package let buffer: NeutralBuffer
 
     /// Throws if the number of bytes does not match dtype and shape. Arrays of Python objects have no
     /// bytes, so they are rejected.
-    package init(dtype: String, shape: [Int], bytes: [UInt8]) throws(NeutralError) {
+    package init(dtype: String, shape: [Int], buffer: NeutralBuffer) throws(NeutralError) {
         let expected = try Self.byteCount(dtype: dtype, shape: shape)
-        guard expected == bytes.count else {
+        guard expected == buffer.count else {
             throw NeutralError(
-                "\(bytes.count) bytes for dtype \(dtype) and shape \(shape), which need \(expected)")
+                "\(buffer.count) bytes for dtype \(dtype) and shape \(shape), which need \(expected)")
         }
         self.dtype = dtype
         self.shape = shape
-        self.bytes = bytes
+        self.buffer = buffer
+    }
+
+    package init(dtype: String, shape: [Int], bytes: [UInt8]) throws(NeutralError) {
+        try self.init(dtype: dtype, shape: shape, buffer: .array(bytes))
     }
 
     package static let dimensionsMax = 64
@@ -24,7 +28,7 @@ package struct NeutralArray: Hashable, Sendable {
     package var elementBytes: Int? { (try? ArrayElementType(dtype))?.bytes }
 
     /// The number of elements over all dimensions.
-    package var elementCount: Int { elementBytes.map { bytes.count / $0 } ?? 0 }
+    package var elementCount: Int { elementBytes.map { buffer.count / $0 } ?? 0 }
 
     /// The number of bytes of an array with this dtype and shape.
     package static func byteCount(dtype: String, shape: [Int]) throws(NeutralError) -> Int {
@@ -165,7 +169,7 @@ extension NeutralArray {
             element.bigEndian ? number.byteSwapped : number
         }
         return switch (element.kind, element.bytes) {
-        case ("b", 1): bytes.map { .bool($0 != 0) }
+        case ("b", 1): buffer.array.map { .bool($0 != 0) }
         case ("i", 1): load(Int8.self).map { .init($0) }
         case ("i", 2): load(Int16.self).map { .init(swapped($0)) }
         case ("i", 4): load(Int32.self).map { .init(swapped($0)) }
@@ -187,13 +191,15 @@ extension NeutralArray {
     }
 
     private func load<T: BitwiseCopyable>(_ type: T.Type) -> [T] {
-        let count = bytes.count / MemoryLayout<T>.stride
+        let count = buffer.count / MemoryLayout<T>.stride
         // Safe: callers pass number types, for which every bit pattern is valid, and only whole elements
         // are copied.
-        return unsafe [T](unsafeUninitializedCapacity: count) { buffer, initialized in
-            unsafe bytes.withUnsafeBytes { source in
-                unsafe UnsafeMutableRawBufferPointer(buffer).copyMemory(
-                    from: UnsafeRawBufferPointer(rebasing: source[..<(count * MemoryLayout<T>.stride)]))
+        return unsafe [T](unsafeUninitializedCapacity: count) { elements, initialized in
+            let target = UnsafeMutableRawBufferPointer(elements)
+            buffer.withBytes { bytes in
+                unsafe bytes.extracting(0..<(count * MemoryLayout<T>.stride)).withUnsafeBytes {
+                    unsafe target.copyMemory(from: $0)
+                }
             }
             initialized = count
         }

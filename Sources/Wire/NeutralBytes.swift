@@ -4,7 +4,10 @@ import TaskModel
 // is big-endian.
 
 extension ByteWriter {
-    package mutating func neutral(_ value: NeutralValue, depth: Int = 0) throws(NeutralError) {
+    /// Large buffers are left out and added to `large`.
+    mutating func neutral(
+        _ value: NeutralValue, depth: Int, _ large: inout [NeutralEncoding.Insertion]
+    ) throws(NeutralError) {
         switch value {
         case .null: uint8(0xc0)
         case .bool(let flag): uint8(flag ? 0xc3 : 0xc2)
@@ -12,24 +15,26 @@ extension ByteWriter {
         case .unsigned(let number): marked(0xcf, number)
         case .float(let number): marked(0xcb, number.bitPattern)
         case .string(let text):
+            try checkNeutralSize(text.utf8.count, "a string")
             neutralLength(text.utf8.count, fix: (0xa0, 32), 0xd9, 0xda, 0xdb)
             self.text(text)
         case .bytes(let bytes):
+            try checkNeutralSize(bytes.count, "a byte string")
             neutralLength(bytes.count, fix: nil, 0xc4, 0xc5, 0xc6)
-            raw(bytes)
+            neutralBuffer(bytes, &large)
         case .array(let elements):
             try checkNeutralDepth(depth)
             neutralLength(elements.count, fix: (0x90, 16), nil, 0xdc, 0xdd)
-            for element in elements { try neutral(element, depth: depth + 1) }
+            for element in elements { try neutral(element, depth: depth + 1, &large) }
         case .map(let pairs):
             try checkNeutralDepth(depth)
             neutralLength(pairs.count, fix: (0x80, 16), nil, 0xde, 0xdf)
             for pair in pairs {
                 try checkNeutralKey(pair.key)
-                try neutral(pair.key, depth: depth + 1)
-                try neutral(pair.value, depth: depth + 1)
+                try neutral(pair.key, depth: depth + 1, &large)
+                try neutral(pair.value, depth: depth + 1, &large)
             }
-        case .ndArray(let array): neutralArray(array)
+        case .ndArray(let array): try neutralArray(array, &large)
         case .uuid(let number):
             uint8(0xd8)
             uint8(NeutralExtension.uuid)
@@ -68,15 +73,26 @@ extension ByteWriter {
         }
     }
 
-    private mutating func neutralArray(_ array: NeutralArray) {
+    private mutating func neutralArray(
+        _ array: NeutralArray, _ large: inout [NeutralEncoding.Insertion]
+    ) throws(NeutralError) {
         let headBytes = 2 + array.dtype.utf8.count + 8 * array.shape.count
-        neutralLength(headBytes + array.bytes.count, fix: nil, 0xc7, 0xc8, 0xc9)
+        try checkNeutralSize(headBytes + array.buffer.count, "an array")
+        neutralLength(headBytes + array.buffer.count, fix: nil, 0xc7, 0xc8, 0xc9)
         uint8(NeutralExtension.array)
         uint8(UInt8(array.dtype.utf8.count))
         text(array.dtype)
         uint8(UInt8(array.shape.count))
         for dimension in array.shape { uint64(UInt64(dimension)) }
-        raw(array.bytes)
+        neutralBuffer(array.buffer, &large)
+    }
+
+    private mutating func neutralBuffer(_ buffer: NeutralBuffer, _ large: inout [NeutralEncoding.Insertion]) {
+        if buffer.count >= Limits.inlineBytesMax {
+            large.append((count, buffer))
+        } else {
+            buffer.withBytes { raw($0) }
+        }
     }
 
     /// Writes a length in its shortest form: inside the marker (`fix`: the marker and the first length that
@@ -115,6 +131,14 @@ private func checkNeutralDepth(_ depth: Int) throws(NeutralError) {
     }
 }
 
+private func checkNeutralSize(_ count: Int, _ what: StaticString) throws(NeutralError) {
+    guard count <= Limits.neutralBytesMax else {
+        throw NeutralError(
+            "\(what) of \(count) bytes, more than neutralBytesMax (\(Limits.neutralBytesMax) bytes): "
+                + "split it into a list of smaller ones")
+    }
+}
+
 private func checkNeutralKey(_ key: NeutralValue) throws(NeutralError) {
     switch key {
     case .null, .bool, .int, .unsigned, .float, .string, .bytes: break
@@ -128,14 +152,12 @@ private func checkNeutralKey(_ key: NeutralValue) throws(NeutralError) {
 private func roomForElements(_ count: Int, _ depth: Int) -> Int { min(count, 4_096 >> depth) }
 
 extension NeutralValue {
-    /// Encodes the value. Throws if it is nested too deeply or exceeds the maximum size of a payload.
-    package func encoded() throws(NeutralError) -> [UInt8] {
-        var writer = ByteWriter()
-        try writer.neutral(self)
-        guard writer.count <= Limits.neutralBytesMax else {
-            throw NeutralError("\(writer.count) bytes, a payload has at most \(Limits.neutralBytesMax)")
+    /// Decodes exactly one value, which must use up all bytes. If the buffer is a view, so are the large
+    /// byte strings and arrays in the value.
+    package init(viewing buffer: NeutralBuffer) throws(NeutralError) {
+        self = try buffer.withBytes { bytes throws(NeutralError) in
+            try NeutralValue(decoding: bytes, of: buffer)
         }
-        return writer.take()
     }
 
     /// Decodes exactly one value, which must use up all bytes.
@@ -145,10 +167,12 @@ extension NeutralValue {
     }
 
     /// Decodes exactly one value, which must use up all bytes.
-    package init(decoding bytes: RawSpan) throws(NeutralError) {
+    package init(decoding bytes: RawSpan) throws(NeutralError) { try self.init(decoding: bytes, of: nil) }
+
+    private init(decoding bytes: RawSpan, of source: NeutralBuffer?) throws(NeutralError) {
         var reader = ByteReader(bytes)
         do {
-            self = try reader.neutral(depth: 0)
+            self = try reader.neutral(depth: 0, source)
         } catch let error as WireError {
             throw NeutralError(error.description)
         } catch let error as NeutralError {
@@ -161,23 +185,24 @@ extension NeutralValue {
 }
 
 extension ByteReader {
+    /// - Parameter source: the buffer that is being read, if the value may refer to it.
     @_lifetime(self: copy self)
-    fileprivate mutating func neutral(depth: Int) throws -> NeutralValue {
+    fileprivate mutating func neutral(depth: Int, _ source: NeutralBuffer?) throws -> NeutralValue {
         let marker = try uint8("neutral value")
         switch marker {
         case 0x00...0x7f: return .int(Int64(marker))
-        case 0x80...0x8f: return try neutralMap(Int(marker & 0x0f), depth)
-        case 0x90...0x9f: return try neutralList(Int(marker & 0x0f), depth)
+        case 0x80...0x8f: return try neutralMap(Int(marker & 0x0f), depth, source)
+        case 0x90...0x9f: return try neutralList(Int(marker & 0x0f), depth, source)
         case 0xa0...0xbf: return .string(try string(Int(marker & 0x1f), "string"))
         case 0xc0: return .null
         case 0xc2: return .bool(false)
         case 0xc3: return .bool(true)
         case 0xc4: return .bytes(try blob(Int(try uint8("length"))))
         case 0xc5: return .bytes(try blob(Int(try bigEndian(UInt16.self))))
-        case 0xc6: return .bytes(try blob(Int(try bigEndian(UInt32.self))))
+        case 0xc6: return .bytes(try buffer(Int(try bigEndian(UInt32.self)), source))
         case 0xc7: return try neutralExtension(Int(try uint8("length")))
         case 0xc8: return try neutralExtension(Int(try bigEndian(UInt16.self)))
-        case 0xc9: return try neutralExtension(Int(try bigEndian(UInt32.self)))
+        case 0xc9: return try neutralExtension(Int(try bigEndian(UInt32.self)), source)
         case 0xca: return .float(Double(Float(bitPattern: try bigEndian(UInt32.self))))
         case 0xcb: return .float(Double(bitPattern: try bigEndian(UInt64.self)))
         case 0xcc: return .int(Int64(try uint8("integer")))
@@ -192,42 +217,48 @@ extension ByteReader {
         case 0xd9: return .string(try string(Int(try uint8("length")), "string"))
         case 0xda: return .string(try string(Int(try bigEndian(UInt16.self)), "string"))
         case 0xdb: return .string(try string(Int(try bigEndian(UInt32.self)), "string"))
-        case 0xdc: return try neutralList(Int(try bigEndian(UInt16.self)), depth)
-        case 0xdd: return try neutralList(Int(try bigEndian(UInt32.self)), depth)
-        case 0xde: return try neutralMap(Int(try bigEndian(UInt16.self)), depth)
-        case 0xdf: return try neutralMap(Int(try bigEndian(UInt32.self)), depth)
+        case 0xdc: return try neutralList(Int(try bigEndian(UInt16.self)), depth, source)
+        case 0xdd: return try neutralList(Int(try bigEndian(UInt32.self)), depth, source)
+        case 0xde: return try neutralMap(Int(try bigEndian(UInt16.self)), depth, source)
+        case 0xdf: return try neutralMap(Int(try bigEndian(UInt32.self)), depth, source)
         case 0xe0...0xff: return .int(Int64(Int8(bitPattern: marker)))
         default: throw NeutralError("byte 0xc1 at \(offset - 1) begins no value")
         }
     }
 
     @_lifetime(self: copy self)
-    private mutating func neutralList(_ count: Int, _ depth: Int) throws -> NeutralValue {
+    private mutating func neutralList(
+        _ count: Int, _ depth: Int, _ source: NeutralBuffer?
+    ) throws -> NeutralValue {
         try checkNeutralDepth(depth)
         // Each element takes at least one byte, so a false count cannot reserve memory.
         guard count <= remaining else { throw NeutralError("\(count) elements in \(remaining) bytes") }
         var elements: [NeutralValue] = []
         elements.reserveCapacity(roomForElements(count, depth))
-        for _ in 0..<count { elements.append(try neutral(depth: depth + 1)) }
+        for _ in 0..<count { elements.append(try neutral(depth: depth + 1, source)) }
         return .array(elements)
     }
 
     @_lifetime(self: copy self)
-    private mutating func neutralMap(_ count: Int, _ depth: Int) throws -> NeutralValue {
+    private mutating func neutralMap(
+        _ count: Int, _ depth: Int, _ source: NeutralBuffer?
+    ) throws -> NeutralValue {
         try checkNeutralDepth(depth)
         guard count <= remaining / 2 else { throw NeutralError("\(count) entries in \(remaining) bytes") }
         var pairs: [NeutralPair] = []
         pairs.reserveCapacity(roomForElements(count, depth))
         for _ in 0..<count {
-            let key = try neutral(depth: depth + 1)
+            let key = try neutral(depth: depth + 1, source)
             try checkNeutralKey(key)
-            pairs.append(NeutralPair(key, try neutral(depth: depth + 1)))
+            pairs.append(NeutralPair(key, try neutral(depth: depth + 1, source)))
         }
         return .map(pairs)
     }
 
     @_lifetime(self: copy self)
-    private mutating func neutralExtension(_ count: Int) throws -> NeutralValue {
+    private mutating func neutralExtension(
+        _ count: Int, _ source: NeutralBuffer? = nil
+    ) throws -> NeutralValue {
         let type = try uint8("extension type")
         switch type {
         case NeutralExtension.dependency:
@@ -247,7 +278,8 @@ extension ByteReader {
             guard offset <= end, remaining >= end - offset else {
                 throw NeutralError("an array whose extension of \(count) bytes does not hold it")
             }
-            return .ndArray(try NeutralArray(dtype: dtype, shape: shape, bytes: try blob(end - offset)))
+            let elements = try buffer(end - offset, source)
+            return .ndArray(try NeutralArray(dtype: dtype, shape: shape, buffer: elements))
         case NeutralExtension.uuid:
             guard count == 16 else { throw NeutralError("a UUID of \(count) bytes instead of 16") }
             return .uuid(try blob(16).reduce(0) { $0 << 8 | UInt128($1) })
@@ -265,6 +297,12 @@ extension ByteReader {
         default:
             throw NeutralError("MessagePack extension \(Int8(bitPattern: type)) has no neutral meaning")
         }
+    }
+
+    @_lifetime(self: copy self)
+    private mutating func buffer(_ count: Int, _ source: NeutralBuffer?) throws(WireError) -> NeutralBuffer {
+        let range = try range(count, "bytes")
+        return source?.largeView(range) ?? .array(bytes.copied(range))
     }
 
     @_lifetime(self: copy self)

@@ -61,7 +61,7 @@ struct NeutralReader: Decoder, SingleValueDecodingContainer {
         case .array(let elements):
             return NeutralListReader(elements: elements, codingPath: codingPath)
         case .bytes(let bytes):
-            return NeutralListReader(elements: bytes.map { .init($0) }, codingPath: codingPath)
+            return NeutralListReader(elements: bytes.array.map { .init($0) }, codingPath: codingPath)
         case .ndArray(let array):
             let nested: NeutralValue
             do {
@@ -170,7 +170,7 @@ extension NeutralReader {
         if type == Int.self { return try decode(Int.self) as? T }
         if type == Double.self { return try decode(Double.self) as? T }
         if type == Bool.self { return try decode(Bool.self) as? T }
-        if type == [UInt8].self, case .bytes(let bytes) = value { return bytes as? T }
+        if type == [UInt8].self, case .bytes(let bytes) = value { return bytes.array as? T }
         if case .ndArray(let array) = value, array.shape.count == 1 {
             if type == [Double].self { return array.elements(as: Double.self) as? T }
             if type == [Float].self { return array.elements(as: Float.self) as? T }

@@ -120,7 +120,7 @@ extension UInt8: NeutralScalar {
     package var neutral: NeutralValue { .int(Int64(self)) }
     package static func neutral(_ elements: [UInt8]) -> NeutralValue { .bytes(elements) }
     package static func elements(_ value: NeutralValue) throws(NeutralError) -> [UInt8] {
-        if case .bytes(let bytes) = value { return bytes }
+        if case .bytes(let bytes) = value { return bytes.array }
         return try value.decoded(as: [UInt8].self)
     }
 }

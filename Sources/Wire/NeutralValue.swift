@@ -9,7 +9,7 @@ package enum NeutralValue: Hashable, Sendable {
     case unsigned(UInt64)
     case float(Double)
     case string(String)
-    case bytes([UInt8])
+    case bytes(NeutralBuffer)
     case array([NeutralValue])
     /// The entries in wire order, because a Python dictionary keeps its order. Keys are scalars, strings or
     /// bytes. If a key occurs twice, the last entry counts.
@@ -21,6 +21,8 @@ package enum NeutralValue: Hashable, Sendable {
     case instant(NeutralInstant)
     /// A placeholder for the value of the n-th task that the submitted task depends on.
     case dependency(UInt32)
+
+    package static func bytes(_ bytes: [UInt8]) -> NeutralValue { .bytes(NeutralBuffer.array(bytes)) }
 
     package init(_ number: some FixedWidthInteger) {
         if let signed = Int64(exactly: number) {

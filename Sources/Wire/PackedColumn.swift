@@ -31,6 +31,9 @@ package enum PackedColumn: Hashable, Sendable {
     /// Maximum nesting depth of lists, optionals and maps.
     private static let depthMax = 8
 
+    /// Large byte strings are not packed, so that their receiver does not have to copy them.
+    static func isPacked(blobBytes: Int) -> Bool { blobBytes < Limits.neutralViewBytesMin }
+
     package var count: Int {
         switch self {
         case .integers(let numbers): numbers.count
@@ -72,6 +75,7 @@ extension PackedColumn {
             writer.uint8(Kind.texts.rawValue)
             return writer.joined(texts)
         case .bytes(let blobs):
+            guard blobs.allSatisfy({ Self.isPacked(blobBytes: $0.count) }) else { return false }
             writer.uint8(Kind.bytes.rawValue)
             writer.lengths(blobs.map(\.count))
             for blob in blobs { writer.raw(blob) }

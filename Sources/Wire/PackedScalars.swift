@@ -66,7 +66,12 @@ extension PackedColumn {
         case .bool: column = all { if case .bool(let flag) = $0 { flag } else { nil } }.map { .bools($0) }
         case .string:
             column = all { if case .string(let text) = $0 { text } else { nil } }.map { .texts($0) }
-        case .bytes: column = all { if case .bytes(let blob) = $0 { blob } else { nil } }.map { .bytes($0) }
+        case .bytes:
+            let blobs = all { value -> [UInt8]? in
+                guard case .bytes(let blob) = value, Self.isPacked(blobBytes: blob.count) else { return nil }
+                return blob.array
+            }
+            column = blobs.map { .bytes($0) }
         case .array:
             let lists = all { if case .array(let list) = $0 { list } else { nil } }
             column = lists.flatMap { lists in

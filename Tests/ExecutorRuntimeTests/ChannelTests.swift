@@ -79,9 +79,9 @@ import Wire
         let worker = try WorkerEnd.greeted()
         worker.assign(1)
         _ = try worker.takeAttempt()
-        let half = [UInt8](repeating: 0, count: Limits.neutralBytesMax / 2 + 1)
-        worker.channel.finish(
-            TaskOutcome(.value, parts: [.init(.value, .raw, half), .init(.log, .raw, half)]))
+        // The parts share their memory.
+        let part = TaskOutcome.Part(.log, .raw, [UInt8](repeating: 0, count: Limits.payloadBytesMax / 100))
+        worker.channel.finish(TaskOutcome(.value, parts: Array(repeating: part, count: 101)))
         worker.channel.flush()
         let outcome = try worker.outcome()
         #expect(outcome.head.status == .exception)

@@ -1,6 +1,7 @@
 import Foundation
 import Isthmus
 import Synchronization
+import TestSupport
 
 // Functions for the tests of the Swift client. There is one for each kind of behaviour.
 
@@ -52,6 +53,15 @@ registry.register("sum") { (array: NDArray) throws -> Double in
     try array.elements(as: Double.self).reduce(0, +)
 }
 registry.register("bytes") { (count: Int) in [UInt8](repeating: 7, count: count) }
+registry.register("sameData") { (data: Data) in data }
+registry.register("countBytes") { (parts: [Data]) in parts.reduce(0) { $0 + $1.count } }
+/// Whether both arguments are views, and whether a write to the first leaves the second unchanged.
+registry.register("scribble") { (first: Data, second: Data) throws -> [Bool] in
+    var first = first
+    let areViews = try first.isInSegment && second.isInSegment
+    first[0] = 255
+    return [areViews, first[0] == 255 && second[0] == 0]
+}
 registry.register("odd") { (number: Int) throws -> Int in
     if number % 2 == 0 { throw Oops(description: "\(number) is even") }
     return number

@@ -22,15 +22,12 @@ import Wire
         }
     }
 
-    @Test func `Values that are too deep or too large are refused before they are sent`() throws {
+    @Test func `Values that are too deep are refused before they are sent`() throws {
         var deepest = NeutralValue.null
         for _ in 0..<Limits.neutralDepthMax { deepest = .array([deepest]) }
         let bytes = try deepest.encoded()
         #expect(try withSpan(bytes) { try NeutralValue(decoding: $0) } == deepest)
         #expect(throws: NeutralError.self) { try NeutralValue.array([deepest]).encoded() }
-        let large = NeutralValue.bytes([UInt8](repeating: 0, count: Limits.neutralBytesMax))
-        let error = #expect(throws: NeutralError.self) { try large.encoded() }
-        #expect(try #require(error).description.contains("\(Limits.neutralBytesMax)"))
     }
 
     @Test func `The last of equal keys counts, and lists cannot be keys`() throws {

@@ -101,10 +101,10 @@ import WorkerServer
     @Test func aValueOfTheLargestSizeWithOutput() async throws {
         let harness = try Harness(slots: 1)
         try await harness.joined()
-        harness.assign(1, "brim \(Limits.neutralBytesMax)")
+        harness.assign(1, "brim \(Limits.messagePartBytesMax)")
         let outcome = try await harness.outcome(of: 1)
         #expect(outcome.head.status == .value)
-        #expect(outcome.parts[.value]?.count == Limits.neutralBytesMax)
+        #expect(outcome.parts[.value]?.count == Limits.messagePartBytesMax)
     }
 
     /// Processes that tasks have started end with their executor.

@@ -8,6 +8,11 @@
 /// process uses more than one in `descriptor_share` of the descriptors that it may have.
 int cposix_segment_create(const void *bytes, size_t count, int descriptor_share);
 
+/// The steps of `cposix_segment_create`, for content that is in several pieces. Each fails with -1 and errno.
+int cposix_segment_open(size_t count, int descriptor_share);
+int cposix_segment_append(int file, const void *bytes, size_t count);
+int cposix_segment_seal(int file);
+
 /// Whether the process uses at most one in `share` of its descriptors, with this new one.
 bool cposix_descriptor_is_spare(int descriptor, int share);
 

@@ -1,0 +1,51 @@
+public import FoundationEssentials
+import Wire
+
+extension NDArray {
+    /// The elements of an array in C order, read where they are.
+    ///
+    /// A received buffer is not aligned for its elements, so this is a collection and not a `Span`.
+    public struct View<Element: BitwiseCopyable>: RandomAccessCollection, Sendable {
+        @usableFromInline let data: Data
+
+        /// Always 0.
+        @inlinable public var startIndex: Int { 0 }
+        /// The number of elements.
+        @inlinable public var endIndex: Int { data.count / MemoryLayout<Element>.stride }
+
+        /// The element at a position. Traps if there is none.
+        @inlinable public subscript(position: Int) -> Element {
+            precondition(position >= 0 && position < endIndex, "the index is out of range")
+            let offset = position * MemoryLayout<Element>.stride
+            // Safe: the bounds were checked, and every bit pattern is a valid number.
+            return unsafe data.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
+                unsafe bytes.loadUnaligned(fromByteOffset: offset, as: Element.self)
+            }
+        }
+    }
+
+    /// The elements in C order. Unlike `elements`, this does not copy a large array that was received.
+    ///
+    /// - Throws: `NDArrayError` if the dtype is not that of `Element`, or is big-endian.
+    public func view<Element: FixedWidthInteger & BitwiseCopyable>(
+        as type: Element.Type = Element.self
+    ) throws(NDArrayError) -> View<Element> {
+        try view(kind: Element.isSigned ? "i" : "u")
+    }
+
+    /// The elements in C order. Unlike `elements`, this does not copy a large array that was received.
+    ///
+    /// - Throws: `NDArrayError` if the dtype is not that of `Element`, or is big-endian.
+    public func view<Element: BinaryFloatingPoint & BitwiseCopyable>(
+        as type: Element.Type = Element.self
+    ) throws(NDArrayError) -> View<Element> {
+        try view(kind: "f")
+    }
+
+    private func view<Element>(kind: Character) throws(NDArrayError) -> View<Element> {
+        guard let element = try? ArrayElementType(dtype), element.kind == kind, !element.bigEndian,
+            element.bytes == MemoryLayout<Element>.stride
+        else { throw otherType(Element.self) }
+        return View(data: data)
+    }
+}

@@ -1,0 +1,68 @@
+import Foundation
+import Isthmus
+import TestSupport
+import Testing
+
+/// Large `Data` and `NDArray` values are views of shared memory, and behave like any other value.
+@Suite(.timeLimit(.minutes(2))) struct ViewTests {
+    private static let data = Data((0..<(2 << 20)).map { UInt8($0 % 251) })
+
+    @Test func `A large result is a view, and nobody else sees a write to it`() async throws {
+        let client = try await SharedCluster.client
+        var task: RemoteTask<Data>? = try await client.submit(.swift("sameData"), Self.data)
+        var first = try #require(try await task?.value)
+        #expect(try first.isInSegment && first == Self.data && first.startIndex == 0)
+        first[5] = 255
+        var second = try #require(try await task?.value)
+        #expect(second == Self.data && first[5] == 255)
+        task = nil
+        let copy = second
+        second[6] = 255
+        second.append(1)
+        #expect(copy == Self.data && second[6] == 255 && second.count == Self.data.count + 1)
+    }
+
+    @Test func `Large arguments are views, and nobody else sees a write to them`() async throws {
+        let client = try await SharedCluster.client
+        let scribble = TaskFunction.swift("scribble")
+        #expect(
+            try await client.submit(scribble, Self.data, Self.data, as: [Bool].self).value == [true, true])
+        let shared = try await client.submit(.swift("sameData"), Self.data, as: Data.self)
+        for _ in 0..<3 {
+            #expect(try await client.submit(scribble, shared, shared, as: [Bool].self).value == [true, true])
+        }
+        #expect(try await shared.value == Self.data)
+    }
+
+    @Test func `The elements of a received array are read where they are`() async throws {
+        let client = try await SharedCluster.client
+        let count = 1 << 18
+        let task = try await client.submit(.python("numpy:arange"), Double(count), as: NDArray.self)
+        let array = try await task.value
+        #expect(try array.data.isInSegment)
+        #expect(try array.view(as: Double.self).elementsEqual((0..<count).map(Double.init)))
+        #expect(throws: NDArrayError.self) { try array.view(as: Int64.self) }
+        var data = array.data
+        data[15] = 0
+        #expect(try array.view(as: Double.self)[1] == 1)
+        let changed = try NDArray(dtype: array.dtype, shape: array.shape, data: data)
+        #expect(try await client.submit(.swift("echo"), changed, as: NDArray.self).value == changed)
+    }
+
+    @Test func `Slices and large elements of a map arrive unchanged`() async throws {
+        let client = try await SharedCluster.client
+        let inputs = [Self.data[3...], Data(), Self.data[7..<9]] + (1...6).map { Data([$0]) }
+        var outputs: [Data] = []
+        for try await data in client.map(.swift("sameData"), over: inputs, as: Data.self, chunkSize: 9) {
+            outputs.append(data)
+        }
+        #expect(outputs == inputs && outputs.allSatisfy { $0.startIndex == 0 })
+    }
+
+    @Test func `A value may be larger than the credit of its client`() async throws {
+        let client = try await Client(connecting: try await SharedCluster.client.address)
+        let parts = Array(repeating: Self.data, count: 260)
+        #expect(try await client.submit(.swift("countBytes"), parts, as: Int.self).value == 520 << 20)
+        await client.close()
+    }
+}
