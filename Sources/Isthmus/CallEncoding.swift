@@ -55,6 +55,17 @@ struct CallEncoder {
         return try EncodedCall(call, dependencies)
     }
 
+    /// Encodes the value of `put`. Nil if it contains tasks, whose values only an executor can insert.
+    func value(_ value: some Encodable) throws(IsthmusError) -> NeutralEncoding? {
+        let neutral = try encode(value, "the value of put")
+        guard dependencies.tasks.isEmpty else { return nil }
+        do {
+            return try NeutralEncoding(neutral)
+        } catch {
+            throw .limit("the value of put cannot be sent: \(error)")
+        }
+    }
+
     private func encode(_ argument: some Encodable, _ place: String) throws(IsthmusError) -> NeutralValue {
         do {
             return try NeutralValue(encoding: argument, dependencies: dependencies)

@@ -194,12 +194,31 @@ public final class Client: Sendable {
     /// Sends a value to the cluster once. The result stands for it in the arguments of any number of calls,
     /// and the value is freed when the result and these calls are gone.
     ///
-    /// It is a Python task that returns the value, so it briefly needs a slot. Throws what `submit` throws.
+    /// It needs no slot, unless the value contains tasks: then a Python task makes it. Throws what `submit`
+    /// throws.
     nonisolated(nonsending) public func put<Value: Codable & Sendable>(
         _ value: Value
     ) async throws -> RemoteTask<Value> {
-        try await submit(.python("isthmus_bridge.calls:convert"), value)
+        try await put(value, options: TaskOptions())
     }
+
+    nonisolated(nonsending) func put<Value: Codable & Sendable>(
+        _ value: Value, options: TaskOptions
+    ) async throws -> RemoteTask<Value> {
+        let identity = TaskFunction.python("isthmus_bridge.calls:convert")
+        guard let encoding = try CallEncoder(identity).value(value), options.result == .neutral else {
+            return try await submit(identity, value, options: options)
+        }
+        let handle = try await lease.session.submit(
+            identity, options, encoding, dependencies: [], isValue: true, lease: lease)
+        return RemoteTask(handle: handle)
+    }
+
+    /// The state of the stores that keep large values: one for each worker, and the scheduler's own.
+    ///
+    /// - Throws: `IsthmusError.sessionLost` or `closed`; `CancellationError` if the Swift task is cancelled
+    ///   while it waits for the scheduler's answer.
+    public func memory() async throws -> [StoreMemory] { try await lease.session.memory() }
 
     /// Calls a function once per element, many calls at a time, and returns the values in the order of the
     /// elements. With several sequences there is one call per row, until the shortest sequence ends.

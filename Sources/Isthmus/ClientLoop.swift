@@ -207,7 +207,7 @@ extension ClientLoop {
         while nextRequest < requests.count, !connector.link.isBlocked {
             switch requests[nextRequest] {
             case .release(let first): writeReleases(from: first)
-            case .defineFunction, .defineOptions, .submit, .cancel, .setup, .want, .blocked:
+            case .defineFunction, .defineOptions, .submit, .cancel, .setup, .want, .blocked, .memory:
                 write(requests[nextRequest])
                 nextRequest += 1
             }
@@ -231,7 +231,8 @@ extension ClientLoop {
             link.writer.uint32(UInt32(fields.count))
             link.writer.fields(fields)
         case .submit(let task):
-            link.beginRecord(.submit, flags: task.parent == nil ? 0 : Submission.hasParent)
+            let parentFlag = task.parent == nil ? 0 : Submission.hasParent
+            link.beginRecord(.submit, flags: parentFlag | (task.isValue ? Submission.isValue : 0))
             link.writer.submissionHead(
                 sequence: task.sequence, function: task.function, options: task.options, kind: task.kind,
                 parent: task.parent, dependencies: task.dependencies)
@@ -248,6 +249,9 @@ extension ClientLoop {
         case .want(let sequence):
             link.beginRecord(.want)
             link.writer.uint64(sequence)
+        case .memory(let request):
+            link.beginRecord(.memory)
+            link.writer.uint64(request)
         case .blocked(let attempt, let goesOn):
             link.beginRecord(.blocked, flags: goesOn ? Record.goesOn : 0)
             link.writer.uint32(1)
@@ -319,13 +323,15 @@ extension ClientLoop {
         }
     }
 
-    /// Records how far unfinished tasks have got. If the scheduler is lost, their errors report it.
+    /// Handles a record that is not an outcome. Most say how far unfinished tasks have got: if the scheduler
+    /// is lost, their errors report it.
     private func note(_ record: Record, _ bytes: RawSpan) throws(WireError) {
         var body = ByteReader(body: record, of: bytes)
         if record.type == .accepted { session.accepted(try body.uint64("accepted")) }
         if record.type == .backends {
             for backend in try body.backendNames() { backends[backend.number] = backend.name }
         }
+        if record.type == .memoryReport { try session.reported(&body, of: bytes) }
         if record.type == .started { session.started(try body.attempts().map(\.task.sequence)) }
     }
 
@@ -345,7 +351,7 @@ extension ClientLoop {
             }
             let content: NeutralBuffer =
                 switch part.payload.form {
-                case .nothing, .reference: .array([])
+                case .nothing, .reference, .stored: .array([])
                 case .inline: .array(bytes.copied(part.payload.inline))
                 case .attached: ReceivedBytes(frame.share(part: attachment + 1)).whole
                 }

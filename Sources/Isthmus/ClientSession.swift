@@ -7,7 +7,8 @@ import Wire
 /// the loop. The loop takes all requests at once, and completes the tasks whose outcomes arrive.
 ///
 /// The outbox needs no limit of its own: every submission in it has taken credit, which is bounded, and
-/// each task is wanted, cancelled and released at most once.
+/// each task is wanted, cancelled and released at most once. A request for the state of the stores suspends
+/// its caller.
 final class ClientSession: Sendable {
     enum Phase {
         case opening
@@ -29,6 +30,7 @@ final class ClientSession: Sendable {
         var credit = Credit()
         var entries: [UInt64: Unfinished] = [:]
         var left = UnfetchedValues()
+        var memoryRequests = MemoryRequests()
         var functions: [TaskFunction: UInt32] = [:]
         var options: [TaskOptions: UInt32] = [:]
         /// How many tasks of this session each attempt awaits, for the attempts that run in this process.
@@ -84,16 +86,19 @@ final class ClientSession: Sendable {
     var id: SessionID { state.withLock { $0.id } }
 
     /// Submits a task. Suspends first if there is no credit for it.
+    ///
+    /// - Parameter isValue: whether `arguments` is the value of the task instead.
     nonisolated(nonsending) func submit(
         _ function: TaskFunction, _ options: TaskOptions, _ arguments: NeutralEncoding,
-        dependencies: [TaskID], lease: SessionLease
+        dependencies: [TaskID], isValue: Bool = false, lease: SessionLease
     ) async throws -> TaskHandle {
         if let problem = options.problem { throw IsthmusError.invalidOptions(problem) }
         let definition = try function.definition()
         let counted = min(arguments.count, Limits.countedPayloadBytesMax)
         if try !takeCredit(counted) { try await waitForCredit(counted) }
         let payload = OutgoingPayload(arguments, isLocal: isLocal)
-        let entry = try post(function, options, definition, payload, counted: counted, dependencies)
+        let entry = try post(
+            function, options, definition, payload, counted: counted, dependencies, isValue: isValue)
         return TaskHandle(entry: entry, session: self, lease: lease)
     }
 
@@ -136,7 +141,7 @@ final class ClientSession: Sendable {
     /// Numbers the task and appends it to the outbox. The caller must have taken credit for it.
     private func post(
         _ function: TaskFunction, _ options: TaskOptions, _ definition: [UInt8], _ arguments: OutgoingPayload,
-        counted: Int, _ dependencies: [TaskID]
+        counted: Int, _ dependencies: [TaskID], isValue: Bool
     ) throws(IsthmusError) -> TaskEntry {
         let (entry, mustWake) = try state.withLock { state throws(IsthmusError) -> (TaskEntry, Bool) in
             do throws(IsthmusError) {
@@ -158,7 +163,7 @@ final class ClientSession: Sendable {
                             sequence: sequence, function: functionNumber, options: optionsNumber,
                             kind: function.kind, parent: TaskContext.current?.attemptID.task,
                             dependencies: dependencies.map(\.sequence),
-                            arguments: arguments)))
+                            arguments: arguments, isValue: isValue)))
                 return (entry, state.mustWake())
             } catch {
                 state.credit.giveBack(counted)
@@ -386,6 +391,7 @@ extension ClientSession {
             state.phase = .over(error)
             state.outbox = []
             state.credit.fail(error)
+            state.memoryRequests.fail(error)
             return (state.takeEntries(of), state.takeLeft("\(error)"), state.takeDrained())
         }
         for (entry, error) in lost { entry.finish(.failed(error)) }

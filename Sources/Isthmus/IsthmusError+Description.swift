@@ -13,6 +13,7 @@ extension IsthmusError: CustomStringConvertible {
         case .cancelled(let task): task.told("was cancelled")
         case .lost(let task): task.told("was lost")
         case .workerLost(let task): task.told("was lost with its worker")
+        case .valueLost(let task): task.told("failed because a large value was lost")
         case .initializerFailed(let task): task.told("did not run")
         case .dependencyFailed(let task, let cause):
             task.told("did not run, because a task that it needs failed") + cause.tracebackBelow

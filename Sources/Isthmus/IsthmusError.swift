@@ -23,6 +23,9 @@ public enum IsthmusError: Error, Sendable, Hashable {
     case lost(TaskFailure)
     /// Like `lost`: the worker that ran the task was lost.
     case workerLost(TaskFailure)
+    /// A large value was lost with the workers that held it, and cannot be computed again. It is the error
+    /// of the tasks that need the value, and of awaiting it. The detail names the task that made it.
+    case valueLost(TaskFailure)
     /// The client's initializer raised or threw in an executor, so every task of the client fails there.
     case initializerFailed(TaskFailure)
     /// A task whose value is an argument of this task has no value. `cause` is the error of the task that
@@ -58,7 +61,7 @@ public enum IsthmusError: Error, Sendable, Hashable {
         switch self {
         case .sessionLost(_, let mayHaveRun): mayHaveRun
         case .python, .swift, .executorCrashed, .memoryLimit, .timedOut, .deadlineExceeded, .cancelled, .lost,
-            .workerLost, .resultNotDecodable, .sessionRefused, .closed:
+            .workerLost, .valueLost, .resultNotDecodable, .sessionRefused, .closed:
             true
         case .refused(let failure): failure.attempt > 0
         case .initializerFailed, .dependencyFailed, .limit, .argumentNotEncodable, .invalidFunction,

@@ -7,7 +7,11 @@ extension TaskOptions {
     var problem: String? {
         Self.problem("timeout", timeout) ?? Self.problem("grace", grace) ?? Self.problem("deadline", deadline)
             ?? retries.problem ?? Self.problem("priority", priority, Self.priorities) ?? resources.problem
-            ?? placement.problem
+            ?? placement.problem ?? replicasProblem
+    }
+
+    private var replicasProblem: String? {
+        replicas.flatMap { Self.problem("replicas", $0, 1...Limits.replicasMax) }
     }
 
     /// Larger priorities go first. A few levels are enough to express that.

@@ -10,6 +10,8 @@ enum ClientRequest: Sendable {
     case release(UInt64)
     /// Asks for the value of a task, however large it is.
     case want(UInt64)
+    /// Asks for the state of all stores. The answer repeats the number.
+    case memory(UInt64)
     case setup(function: UInt32, arguments: [UInt8])
     /// The task that uses this client starts to wait for other tasks, or continues.
     case blocked(AttemptID, goesOn: Bool)
@@ -23,6 +25,8 @@ struct Submitted: Sendable {
     let parent: TaskID?
     let dependencies: [UInt64]
     let arguments: OutgoingPayload
+    /// Whether `arguments` is the value of the task, so that nothing has to run.
+    let isValue: Bool
 }
 
 /// Limits a client's unfinished tasks and their bytes to what the scheduler accepts. Callers that wait for

@@ -30,6 +30,9 @@ public struct TaskOptions: Hashable, Sendable {
     public var result: ResultCodec
     /// Which kinds of Python functions are accepted.
     public var mode: Mode
+    /// From 1 to 8: how many stores hold a copy of a value of more than 1 MiB before the task ends. Nil: the
+    /// cluster's default.
+    public var replicas: Int?
     /// The value is only used by other tasks, and is not sent to this client.
     var isQuiet = false
 
@@ -38,7 +41,7 @@ public struct TaskOptions: Hashable, Sendable {
         timeout: Duration? = nil, deadline: Duration? = nil, grace: Duration? = nil, retries: Retries = 0,
         isIdempotent: Bool = true, priority: Int = 0, resources: Resources = Resources(),
         placement: Placement = Placement(), name: String? = nil, result: ResultCodec = .neutral,
-        mode: Mode = .process
+        mode: Mode = .process, replicas: Int? = nil
     ) {
         self.timeout = timeout
         self.deadline = deadline
@@ -51,6 +54,7 @@ public struct TaskOptions: Hashable, Sendable {
         self.name = name
         self.result = result
         self.mode = mode
+        self.replicas = replicas
     }
 
     /// The options as they are sent to the scheduler.
@@ -73,6 +77,9 @@ public struct TaskOptions: Hashable, Sendable {
         }
         if !isIdempotent { fields.append(Field("idempotent", .flag(false), matters: true)) }
         if priority != 0 { fields.append(Field("priority", .signed(Int64(priority)), matters: true)) }
+        if let replicas {
+            fields.append(Field("replicas", .unsigned(UInt64(clamping: replicas)), matters: true))
+        }
         if let name { fields.append(Field("name", .string(name))) }
         if mode != .process { fields.append(Field("mode", .string(mode.rawValue), matters: true)) }
         if isQuiet { fields.append(Field("quiet", .flag(true))) }

@@ -162,6 +162,7 @@ struct ReceivedOutcome: Sendable {
             case .deadlineExceeded: return .deadlineExceeded(failure)
             case .initializerFailed: return .initializerFailed(failure)
             case .workerLost: return .workerLost(failure)
+            case .valueLost: return .valueLost(failure)
             case .none, .notIdempotent, .limitExceeded, .unknownOption,
                 .unservable, .clientRequest, .functionNotLoadable, .malformed, .sessionClosed,
                 .argumentsNotLoadable:

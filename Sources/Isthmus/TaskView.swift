@@ -24,6 +24,14 @@ public struct TaskView: Sendable {
             function, repeat each arguments, keywords: keywords, as: type, options: options)
     }
 
+    /// See `Client.put`. `TaskOptions.replicas` says how many copies of a large value are kept. If
+    /// `TaskOptions.result` asks for another codec, a Python task makes the value.
+    nonisolated(nonsending) public func put<Value: Codable & Sendable>(
+        _ value: Value
+    ) async throws -> RemoteTask<Value> {
+        try await client.put(value, options: options)
+    }
+
     /// See `Client.map`.
     public func map<each Inputs: Sequence, Value: Decodable & Sendable>(
         _ function: TaskFunction, over inputs: repeat each Inputs, as type: Value.Type = Value.self,

@@ -3,7 +3,7 @@ import Synchronization
 import TaskModel
 import Wire
 
-/// Large values that stay with the scheduler until a caller awaits them.
+/// Large values that stay in the cluster until a caller awaits them.
 ///
 /// A task whose value was left out has ended, and its outcome is known. Awaiting the value requests it from
 /// the scheduler. For the first large value of a session, the request follows the outcome. After that, the
@@ -105,7 +105,7 @@ extension ClientSession.State {
             unfinished.entry, isAsked: unfinished.isWanted || isNew, isArgument: unfinished.isArgument)
     }
 
-    /// Removes the values that were left with the scheduler when the session ends, each with its error.
+    /// Removes the values that were left in the cluster when the session ends, each with its error.
     mutating func takeLeft(_ why: String) -> [(TaskEntry, IsthmusError)] {
         left.takeAll().map { entry in
             let error = IsthmusError.sessionLost(

@@ -103,6 +103,7 @@ import Testing
             TaskOptions(retries: .init(1, backoff: .milliseconds(-500))),
             "backoff is between 0 and 4294967 seconds, not -0.5"
         ),
+        (TaskOptions(replicas: 9), "replicas is between 1 and 8, not 9"),
         (TaskOptions(priority: 11), "priority is between -10 and 10, not 11"),
         (TaskOptions(resources: .init(cpu: .nan)), "the resource cpu is a number from 0, not nan"),
         (

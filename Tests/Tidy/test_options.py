@@ -41,6 +41,7 @@ def test_the_python_client_writes_all_options() -> None:
         priority=1,
         retry_on=ValueError,
         idempotent=False,
+        replicas=2,
         name="n",
         result="raw",
         mode="asyncio",

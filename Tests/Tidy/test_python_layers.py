@@ -11,8 +11,8 @@ PACKAGE = Path(__file__).resolve().parents[2] / "python" / "src" / "isthmus"
 
 #: All modules from the lowest layer up. A module may only import earlier ones, even for type checkers.
 LAYERS = {
-    "basics": "errors _limits _wire _small_submit _attempt_records _session _interrupts _import_guard "
-    "_source_lines _segments",
+    "basics": "errors _limits _wire_fields _wire _small_submit _attempt_records _session _interrupts "
+    "_import_guard _source_lines _segments",
     "values": "_pickling.packing _pickling.captured _pickling.diagnosis _pickling.function_cache "
     "_outcomes _requirements options",
     "transport": "_transport.keys _transport.channel _transport.memory _transport.zmtp _transport.unix "
@@ -22,11 +22,11 @@ LAYERS = {
     "_link.receiving _link.state _link.single _link.losses _link.outage _link.link",
     "engine": "_engine.waker _engine.waiting _engine.lead _engine.subtasks _engine.inner "
     "_engine.blocking _engine.engine",
-    "submitter": "_current _argument_types _task _submitter",
+    "submitter": "_current _argument_types _task _submitter _put",
     "many calls": "_map.element_errors _map.pace _map.source _map.feed "
     "_graph.dask_graph _graph.dask_callbacks _graph.nodes _graph.run",
     "client": "_running_task _completion _async_signatures _signatures _progress _view _embedded "
-    "client _current_client",
+    "_memory client _current_client",
     "backend workers": "_backend_worker.clients _backend_worker.link _backend_worker.attempts "
     "_backend_worker.channel backend_worker",
 }

@@ -73,7 +73,7 @@ ROWS: dict[str, list[Row]] = {
     ],
     "Submitting": [
         Row("one call", "Client.submit", "Client.submit; Client.submit(keywords)"),
-        Row("a value for many calls", "Client.put", "Client.put"),
+        Row("a value for many calls", "Client.put; TaskView.put", "Client.put; TaskView.put"),
         Row(
             "without blocking",
             "Client.submit_async; TaskView.submit_async",
@@ -175,6 +175,7 @@ ROWS: dict[str, list[Row]] = {
             "",
             _CONCURRENT,
         ),
+        Row("stores of large values", "Client.memory; StoreMemory*", "Client.memory; StoreMemory*"),
         Row("values of any type", "", "DynamicValue*; NoValue", _TYPED),
         Row("arrays", "", "NDArray*", "Python uses NumPy"),
     ],
@@ -194,6 +195,7 @@ ROWS: dict[str, list[Row]] = {
             "TaskOptions.Retries.backoff; TaskOptions.Retries.maxBackoff",
         ),
         Row("tasks that must not run twice", "options(idempotent)", "TaskOptions.isIdempotent"),
+        Row("copies of a large value", "options(replicas)", "TaskOptions.replicas"),
         Row("priority", "options(priority)", "TaskOptions.priority"),
         Row("resources", "options(resources)", "TaskOptions.resources; TaskOptions.Resources*"),
         Row(
@@ -239,6 +241,7 @@ ROWS: dict[str, list[Row]] = {
         Row("task cancelled", "CancelledError", "IsthmusError.cancelled"),
         Row("task lost", "TaskLost", "IsthmusError.lost"),
         Row("worker lost", "WorkerLost", "IsthmusError.workerLost"),
+        Row("large value lost", "ValueLost", "IsthmusError.valueLost"),
         Row("executor crashed", "ExecutorCrashed", "IsthmusError.executorCrashed; IsthmusError.memoryLimit"),
         Row("initializer failed", "InitializerFailed", "IsthmusError.initializerFailed"),
         Row("dependency failed", "DependencyFailed", "IsthmusError.dependencyFailed"),

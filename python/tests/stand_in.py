@@ -8,6 +8,8 @@ speed of the client.
 
 It runs the tasks of all backends itself. A backend counts as unavailable while there is a file with its name
 in the folder of `--away`.
+
+It has no stores: a value that is put counts as large, and is lost when the client asks for it.
 """
 
 from __future__ import annotations
@@ -169,6 +171,8 @@ class StandIn:
             fields, _ = wire.decode_fields(frame, record.start + 8, count)
             if "backend" in fields:
                 peer.requests[number] = str(fields["backend"])
+        elif record.type == wire.WANT or (record.type == wire.SUBMIT and record.flags & wire.IS_VALUE):
+            self.lose_value(peer, struct.unpack_from("<Q", frame, record.start)[0], record.type == wire.WANT)
         elif record.type == wire.SUBMIT:
             self.submit(peer, frame, record, attachments)
         elif record.type == wire.CANCEL:
@@ -188,6 +192,15 @@ class StandIn:
             payload, _, _ = wire.decode_payload(frame, record.start + 8, attachments, 0)
             args, _ = pickle.loads(payload.data)
             peer.setup = partial(peer.functions[number], *args)
+
+    def lose_value(self, peer: Peer, sequence: int, is_wanted: bool) -> None:
+        """Answer `put` with an outcome that lacks its value, and the request for the value with its loss."""
+        how, detail, flags = (0, 0), b"", wire.VALUE_IS_LEFT
+        if is_wanted:
+            how, flags = (wire.STATUSES.index("lost"), wire.REASONS.index("valueLost")), 0
+            detail = f"the value of task {peer.session:016x}-{sequence} was lost".encode()
+        head = OUTCOME.pack(peer.session, sequence, 0, *how, 0, 0, 0, 0, 0, len(detail), 0)
+        peer.records.append(wire.record(wire.OUTCOME, head + detail, flags))
 
     def swift(self, definition: Any) -> Callable[..., Any]:
         """The function with this name, or a version of it that is called for each row of columns."""

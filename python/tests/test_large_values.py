@@ -98,7 +98,7 @@ def test_values_used_only_by_tasks_are_not_fetched_at_shutdown() -> None:
     assert [len(end.result()) for end in ends] == [LARGE] * 2
     assert sum(length.result() for length in lengths) == 16 * LARGE
     assert (small.result(), both.result(), len(parts[1].result())) == (1, 1, LARGE)
-    with pytest.raises(isthmus.ClusterError, match=r"stayed at the scheduler.*shut down"):
+    with pytest.raises(isthmus.ClusterError, match=r"stayed in the cluster.*shut down"):
         parts[0].result()
     assert parts[0].exception() is not None
 
@@ -120,7 +120,7 @@ def test_a_value_that_is_no_longer_available_is_an_error() -> None:
         future = client.submit(bytes, LARGE)
         concurrent.futures.wait([future])
         client._engine._fail(isthmus.ClusterError("the cluster is gone"))
-        with pytest.raises(isthmus.ClusterError, match=r"stayed at the scheduler.*the cluster is gone"):
+        with pytest.raises(isthmus.ClusterError, match=r"stayed in the cluster.*the cluster is gone"):
             future.result(timeout=30)
 
 

@@ -16,6 +16,7 @@ from concurrent.futures import (
 )
 
 from ._current_client import current, dask_get, get_client
+from ._memory import StoreMemory
 from ._outcomes import Outcome, Output
 from ._progress import progress
 from ._running_task import RunningTask, get_devices, get_task
@@ -41,6 +42,7 @@ from .errors import (
     TaskNotLoadable,
     TaskRefused,
     TaskTimeout,
+    ValueLost,
     VersionMismatch,
     WorkerLost,
 )
@@ -73,6 +75,7 @@ __all__ = [
     "RunningTask",
     "SessionLost",
     "SessionRefused",
+    "StoreMemory",
     "SwiftFunction",
     "TaskFunction",
     "TaskLost",
@@ -81,6 +84,7 @@ __all__ = [
     "TaskRefused",
     "TaskTimeout",
     "TaskView",
+    "ValueLost",
     "VersionMismatch",
     "WorkerLost",
     "as_completed",

@@ -10,6 +10,7 @@ No user code runs while any of them except the first is held.
 
 from __future__ import annotations
 
+import itertools
 import threading
 import time
 from collections import deque
@@ -30,7 +31,7 @@ T = TypeVar("T")
 Callbacks = list[Callable[[Any], object]]
 
 #: The stage of a future's value: nothing yet; a small pickle; a value; an exception; an outcome with further
-#: parts; an outcome whose value is still at the scheduler.
+#: parts; an outcome whose value is still in the cluster.
 NOTHING, PICKLED, VALUE, EXCEPTION, RAW, UNFETCHED = range(6)
 
 _PLAIN_BYTES: Final = wire.PLAIN_OUTCOME.size
@@ -143,7 +144,7 @@ def sleep_until_done(entry: Entry[Any], is_done: Callable[[], bool], seconds: fl
 
 
 def is_unfetched(entry: Entry[Any]) -> bool:
-    """Whether the task has ended but its value is still at the scheduler."""
+    """Whether the task has ended but its value is still in the cluster."""
     return entry._stage == UNFETCHED
 
 
@@ -214,7 +215,7 @@ class Ledger:
         #: The number of outcomes that were not values. A thread that waits for many tasks checks them when it
         #: grows.
         self.failures = 0
-        #: Whether a value has ever stayed at the scheduler. From then on, waiting threads request values at
+        #: Whether a value has ever stayed in the cluster. From then on, waiting threads request values at
         #: once.
         self.has_unfetched = False
         #: Whether each task needs a label, because output is forwarded or a task may fall back.
@@ -230,6 +231,10 @@ class Ledger:
         self.cells = TasksByCell()
         #: Tasks that are to run inside the running one, each with the definition of its function.
         self.inner: deque[tuple[Received | None, Received]] = deque()
+        #: Numbers the calls of `Client.memory`.
+        self.memory_requests = itertools.count(1)
+        #: The answer to each such call; None until it arrives. A call adds and removes its own entry.
+        self.memory_reports: dict[int, bytes | None] = {}
         #: Sequence numbers of futures that no longer exist. `Future.__del__` adds them, in any thread.
         self.released: deque[int] = deque()
         #: Whether one of them has a large value.

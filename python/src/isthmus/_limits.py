@@ -35,6 +35,8 @@ OPTION_SETS_PER_SESSION_MAX: Final = 4_096
 
 #: The highest priority. Priorities are strict, so a few levels are enough.
 PRIORITY_MAX: Final = 10
+#: The most copies of a value that a task may ask for. The scheduler has the same limit.
+REPLICAS_MAX: Final = 8
 
 #: A frame is closed and sent at this size. It is half of the scheduler's frame size, so that the scheduler
 #: starts working on the first tasks of a burst while the rest is still being pickled.
@@ -54,7 +56,7 @@ BURST_SECONDS: Final = 1e-3
 CREDIT_TASKS_DEFAULT: Final = 250_000
 CREDIT_BYTES_DEFAULT: Final = 512 << 20
 
-#: Larger values stay at the scheduler until they are requested. The request costs a round trip, which is
+#: Larger values stay in the cluster until they are requested. The request costs a round trip, which is
 #: little compared with transferring and unpickling that many bytes.
 VALUE_BYTES_UNASKED_MAX: Final = 1 << 20
 

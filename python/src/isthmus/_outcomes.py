@@ -258,6 +258,7 @@ def _by_reason(status: str, reason: str) -> type[Exception]:
         "executorCrashed": errors.ExecutorCrashed,
         "memoryLimit": errors.ExecutorCrashed,
         "workerLost": errors.WorkerLost,
+        "valueLost": errors.ValueLost,
         "dependencyFailed": errors.DependencyFailed,
         "initializerFailed": errors.InitializerFailed,
         "notSerializable": errors.NotSerializable,

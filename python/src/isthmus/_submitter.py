@@ -229,6 +229,7 @@ class Submitter:
         arguments: wire.Payload,
         dependencies: list[int],
         late: bool = False,
+        flags: int = 0,
     ) -> Future[Any]:
         """Submit a task in its general form: with attachments, dependencies, or for a Swift executor.
 
@@ -263,7 +264,15 @@ class Submitter:
                 while not future.sequence:
                     sequence = ledger.sequence + 1
                     record = wire.submit(
-                        sequence, number, options, kind, payload, dependencies, parent, len(attachments)
+                        sequence,
+                        number,
+                        options,
+                        kind,
+                        payload,
+                        dependencies,
+                        parent,
+                        len(attachments),
+                        flags,
                     )
                     new, length = (record,), len(record)
                     # A signal handler may have submitted a task in the meantime, as in `submit`.
@@ -303,6 +312,14 @@ class Submitter:
             return self.failed(wrapped(error, f"{error} [among the elements of map]"), late)
         payload = wire.Payload(wire.PICKLE, data, buffers)
         return self.add(number, options, wire.KIND_PYTHON, payload, dependencies, late)
+
+    def importable_number(self, function: Callable[..., Any]) -> int:
+        """The number of an importable function, which is defined if it is new."""
+        return self._by_name.get(function) or self._define(function)
+
+    def keep(self, data: wire.Bytes) -> wire.Bytes:
+        """A copy of a large buffer, in the memory from which it is sent."""
+        return self._snapshot(data)
 
     def _define(self, function: Callable[..., Any]) -> int:
         """The number of an importable function; 0 if the function has to be sent by value."""

@@ -16,6 +16,7 @@ from ._graph.run import compute, start
 from ._map.feed import map_chunks
 from ._outcomes import Limits
 from ._progress import shown
+from ._put import put
 from ._signatures import Calls
 from ._submitter import Submitter
 from ._task import Node, TaskFunction
@@ -144,6 +145,15 @@ class View(Calls):
                 fn, iterables, timeout, chunksize, buffersize,
             )  # fmt: skip
             return shown(results, iterables, progress, fn) if progress else results
+
+    def put(self, value: T, /) -> Future[T]:
+        """Send a value to the cluster once. The future stands for it in the arguments of any number of calls.
+
+        The value is freed when the future and these calls are gone. It needs no slot, unless it contains
+        futures or the option `result` asks for another codec: then a task makes it. The option `replicas`
+        says how many copies of a large value are kept. Blocks and fails like `submit`.
+        """
+        return put(self._engine, self._submitter, value, self._number)
 
     def _has_engine(self, function: object) -> bool:
         """Whether calls of this function run on another engine."""

@@ -3,18 +3,23 @@
 Functions that encode return a part of a frame. Functions that decode check every length before they use it.
 """
 
+# ruff: noqa: PLC0414 - the aliases make the names of `_wire_fields` part of this module
+
 from __future__ import annotations
 
-import struct
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from struct import Struct
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from . import _limits as limits
-
-Bytes: TypeAlias = bytes | bytearray | memoryview
-FieldValue: TypeAlias = bool | int | float | str | bytes
+from ._wire_fields import Bytes as Bytes
+from ._wire_fields import FieldValue as FieldValue
+from ._wire_fields import WireError as WireError
+from ._wire_fields import bytes_at, text_at
+from ._wire_fields import decode_fields as decode_fields
+from ._wire_fields import encode_fields as encode_fields
+from ._wire_fields import unpack as unpack
 
 LOWEST_VERSION: Final = 1
 HIGHEST_VERSION: Final = 1
@@ -26,17 +31,20 @@ ROLE_CLIENT: Final = 1
 ROLE_WORKER: Final = 2
 
 DEFINE_FUNCTION, FORGET_FUNCTION, DEFINE_OPTIONS, SUBMIT, CANCEL, RELEASE, SETUP, WANT, BLOCKED = range(1, 10)
-ACCEPTED, OUTCOME, STARTED, BACKENDS, RUN_INSIDE = 17, 18, 20, 21, 22
+MEMORY = 12
+ACCEPTED, OUTCOME, STARTED, BACKENDS, RUN_INSIDE, MEMORY_REPORT = 17, 18, 20, 21, 22, 23
 FINISHED, WORKER_STARTED, RETURNED, REPORT = range(33, 37)
 FUNCTION, ASSIGN, RETRACT, STOP, WORKER_SETUP, FORGET_SESSION, FORGET_WORKER_FUNCTION, DRAIN = range(49, 57)
 VALUE, FORGET_VALUES, FREE_SLOT = 57, 58, 59
 _KNOWN_RECORDS: Final = frozenset(
-    (*range(1, 12), 17, 18, 20, 21, 22, *range(33, 37), *range(49, 60), *range(64, 69))
+    (*range(1, 13), 17, 18, *range(20, 24), *range(33, 37), *range(49, 61), *range(64, 69))
 )
 
 KIND_PYTHON, KIND_SWIFT = 1, 2
 PICKLE, NEUTRAL, RAW = 1, 2, 3
-FORM_NOTHING, FORM_INLINE, FORM_ATTACHED, FORM_REFERENCE = 0, 1, 2, 3
+FORM_NOTHING, FORM_INLINE, FORM_ATTACHED, FORM_REFERENCE, FORM_STORED = range(5)
+#: Flags of a submission: a task has submitted it; its payload is its value and not its arguments.
+HAS_PARENT, IS_VALUE = 1, 2
 #: Flag of an outcome whose value was left out. The client receives it on request.
 VALUE_IS_LEFT: Final = 1
 PART_VALUE, PART_STDOUT, PART_STDERR, PART_LOG, PART_TRACEBACK, PART_SUMMARY = range(6)
@@ -61,6 +69,7 @@ REASONS: Final = (
     "sessionClosed",
     "argumentsNotLoadable",
     "deadlineExceeded",
+    "valueLost",
 )
 #: Why a task ran on its backend: the upper half of the byte `choice` in an outcome.
 CHOICES: Final = ("only option", "requested", "by kind", "fastest", "exploration", "fallback", "next best")
@@ -68,7 +77,6 @@ CHOICES: Final = ("only option", "requested", "by kind", "fastest", "exploration
 _HANDSHAKE = Struct("<BBHHBB8sQQQI")
 _FRAME = Struct("<BBHIQQQQ")
 _RECORD = Struct("<BBHI")
-_FIELD = Struct("<BBHI")
 _PAYLOAD = Struct("<BBHI")
 _DEFINITION = Struct("<IBBH16s")
 _SUBMIT_HEAD = Struct("<QIIIBBH")
@@ -81,7 +89,6 @@ _U64 = Struct("<Q")
 _U32 = Struct("<I")
 _U32_PAIR = Struct("<II")
 _U64_PAIR = Struct("<QQ")
-_SCALARS: Final = {1: Struct("<Q"), 2: Struct("<q"), 3: Struct("<d"), 6: Struct("<B")}
 
 FRAME_HEADER_BYTES: Final = _FRAME.size
 RECORD_HEADER_BYTES: Final = _RECORD.size
@@ -94,10 +101,6 @@ PLAIN_OUTCOME: Final = Struct("<BxHI8xQ4xHBB16xI4xB7xBBHI")
 
 #: Version, kind, 0, records, session, epoch, number, acknowledged.
 pack_frame_header: Final = _FRAME.pack
-
-
-class WireError(Exception):
-    """The data is malformed. The message says what was wrong, but never contains the data itself."""
 
 
 class Handshake(NamedTuple):
@@ -163,62 +166,6 @@ class OutcomeHead:
     detail: str
     #: How long the attempt was expected to take; 0 if this was not known.
     estimate_microseconds: int
-
-
-def encode_fields(fields: Mapping[str, FieldValue], mattering: Iterable[str] = ()) -> bytes:
-    """Encode fields. A receiver that does not know one of those in `mattering` must refuse."""
-    out = []
-    for name, value in fields.items():
-        number, data = _scalar(value)
-        flags = 1 if name in mattering else 0
-        encoded = name.encode("ascii")
-        out.append(_FIELD.pack(flags, number, len(encoded), len(data)) + encoded + data)
-    return b"".join(out)
-
-
-def _scalar(value: FieldValue) -> tuple[int, bytes]:
-    if isinstance(value, bool):
-        return 6, bytes([value])
-    if isinstance(value, int):
-        return (2, _SCALARS[2].pack(value)) if value < 0 else (1, _SCALARS[1].pack(value))
-    if isinstance(value, float):
-        return 3, _SCALARS[3].pack(value)
-    if isinstance(value, str):
-        return 4, value.encode()
-    return 5, bytes(value)
-
-
-def decode_fields(data: Bytes, offset: int, count: int) -> tuple[dict[str, FieldValue], int]:
-    """Decode `count` fields from `offset`. Returns them and the offset after them."""
-    if count > limits.FIELDS_MAX:
-        raise WireError(f"{count} fields, at most {limits.FIELDS_MAX}")
-    fields: dict[str, FieldValue] = {}
-    for _ in range(count):
-        _, kind, name_length, length = unpack(_FIELD, data, offset, "field")
-        offset += _FIELD.size
-        if name_length > limits.FIELD_NAME_BYTES_MAX or length > limits.FIELD_VALUE_BYTES_MAX:
-            raise WireError(f"field of {name_length} + {length} bytes is over the limit")
-        name = _text(data, offset, name_length, "field name")
-        offset += name_length
-        if name in fields:
-            raise WireError(f"field {name} is there twice")
-        fields[name] = _field_value(kind, data, offset, length, name)
-        offset += length
-    return fields, offset
-
-
-def _field_value(kind: int, data: Bytes, offset: int, length: int, name: str) -> FieldValue:
-    if kind == 4:
-        return _text(data, offset, length, f"field {name}")
-    if kind == 5:
-        return bytes(_slice(data, offset, length, f"field {name}"))
-    scalar = _SCALARS.get(kind)
-    if scalar is None:
-        raise WireError(f"field {name} has the unknown type {kind}")
-    if length != scalar.size:
-        raise WireError(f"field {name} of type {kind} has {length} bytes")
-    value: FieldValue = unpack(scalar, data, offset, f"field {name}")[0]
-    return bool(value) if kind == 6 else value
 
 
 def encode_handshake(
@@ -322,6 +269,7 @@ def submit(
     dependencies: Sequence[int] = (),
     parent: tuple[int, int] | None = None,
     attachments: int = 0,
+    flags: int = 0,
 ) -> bytes:
     """Encode a task in its general form. `arguments` is an encoded payload.
 
@@ -333,7 +281,7 @@ def submit(
     if dependencies:
         body.append(Struct(f"<{len(dependencies)}Q").pack(*dependencies))
     body.append(arguments)
-    return record(SUBMIT, b"".join(body), flags=0 if parent is None else 1, attachments=attachments)
+    return record(SUBMIT, b"".join(body), flags if parent is None else flags | HAS_PARENT, attachments)
 
 
 def cancel(sequence: int, running: bool) -> bytes:
@@ -368,6 +316,19 @@ def want(sequence: int) -> bytes:
     return record(WANT, _U64.pack(sequence))
 
 
+def memory(request: int) -> bytes:
+    """Ask for the state of all stores."""
+    return record(MEMORY, _U64.pack(request))
+
+
+def decode_memory_report(data: Bytes, found: Record) -> tuple[int, bytes]:
+    """Decode the number of the request, and the neutral value that answers it."""
+    body = data[: found.end]
+    (request,) = unpack(_U64, body, found.start, "memory report")
+    report, _, _ = decode_payload(body, found.start + _U64.size, (), 0)
+    return request, bytes(report.data)
+
+
 def decode_accepted(data: Bytes, found: Record) -> int:
     """Decode the sequence number up to which all tasks are accepted."""
     if found.end - found.start < _U64.size:
@@ -394,7 +355,7 @@ def decode_outcome_head(data: Bytes, offset: int) -> tuple[OutcomeHead, int]:
     if reason >= len(REASONS):
         raise WireError(f"unknown reason {reason}")
     start = offset + _OUTCOME_HEAD.size
-    detail = _text(data, start, length, "detail")
+    detail = text_at(data, start, length, "detail")
     head = OutcomeHead(
         session, sequence, attempt, status, reason, choice, parts, waited, ran, worker, detail, estimate
     )
@@ -410,7 +371,7 @@ def decode_backends(data: Bytes, found: Record) -> dict[int, str]:
     for _ in range(count):
         number, length = unpack(_BACKEND, body, offset, "backend")
         offset += _BACKEND.size
-        names[number] = _text(body, offset, length, "name of a backend")
+        names[number] = text_at(body, offset, length, "name of a backend")
         offset += length
     return names
 
@@ -451,13 +412,13 @@ def decode_payload(
     offset += _PAYLOAD.size
     if not PICKLE <= codec <= RAW:
         raise WireError(f"unknown codec {codec}")
-    if form > FORM_REFERENCE:
+    if form > FORM_STORED:
         raise WireError(f"unknown payload form {form}")
-    if form != FORM_INLINE and length != (32 if form == FORM_REFERENCE else 0):
+    if form != FORM_INLINE and length != (32 if form >= FORM_REFERENCE else 0):
         raise WireError(f"payload form {form} with {length} bytes")
-    if form == FORM_REFERENCE:
+    if form >= FORM_REFERENCE:
         raise WireError("a reference, which this build cannot follow")
-    main = _slice(data, offset, length, "payload")
+    main = bytes_at(data, offset, length, "payload")
     wanted = buffers + (1 if form == FORM_ATTACHED else 0)
     if used + wanted > len(attachments):
         raise WireError(f"{used + wanted} attachments wanted, {len(attachments)} came")
@@ -465,26 +426,3 @@ def decode_payload(
     if form == FORM_ATTACHED:
         main, own = own[0], own[1:]
     return Payload(codec, main, own), offset + length, used + wanted
-
-
-def unpack(layout: Struct, data: Bytes, offset: int, what: str) -> tuple[Any, ...]:
-    """Unpack numbers at `offset`. Raises `WireError` with the name `what` if the data is too short."""
-    try:
-        return layout.unpack_from(data, offset)
-    except struct.error:
-        raise WireError(
-            f"{what} at byte {offset}: {layout.size} bytes wanted, {max(0, len(data) - offset)} left"
-        ) from None
-
-
-def _slice(data: Bytes, offset: int, length: int, what: str) -> Bytes:
-    if offset + length > len(data):
-        raise WireError(f"{what} at byte {offset}: {length} bytes wanted, {len(data) - offset} left")
-    return data[offset : offset + length]
-
-
-def _text(data: Bytes, offset: int, length: int, what: str) -> str:
-    try:
-        return bytes(_slice(data, offset, length, what)).decode()
-    except UnicodeDecodeError:
-        raise WireError(f"{what} is not UTF-8") from None

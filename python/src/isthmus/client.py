@@ -13,13 +13,11 @@ import weakref
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 import cloudpickle
 
-from isthmus_bridge.calls import convert
-
-from . import _import_guard
+from . import _import_guard, _memory
 from . import _limits as limits
 from ._current import enter, leave
 from ._embedded import Cluster
@@ -30,15 +28,13 @@ from ._submitter import Submitter
 from ._transport.addresses import channel_to, check_address
 from ._transport.keys import read_keys
 from ._view import View
-from .future import Future, html_table
+from .future import html_table
 from .options import TaskOptions
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
     from .options import Options
-
-T = TypeVar("T")
 
 #: Exceptions that interrupt a program. Under `asyncio.run`, Ctrl-C cancels the running task.
 _INTERRUPTS: Final = (KeyboardInterrupt, asyncio.CancelledError)
@@ -173,6 +169,7 @@ class Client(View, Executor):  # type: ignore[misc]
         backoff: seconds before the first retry. The delay doubles for each further one and is partly random.
         backoff_max: the longest such delay.
         idempotent: False if the task must never be started a second time, whatever happens.
+        replicas: from 1 to 8: how many stores hold a copy of a value of more than 1 MiB before its task ends.
         name: shown in listings.
         result: the codec of the value: "pickle", "neutral" or "raw" (bytes).
         priority: from -10 to 10; tasks with a larger number run earlier. Default: 0.
@@ -191,14 +188,13 @@ class Client(View, Executor):  # type: ignore[misc]
         """
         return TaskView(self, TaskOptions().changed({**options}))
 
-    def put(self, value: T, /) -> Future[T]:
-        """Send a value to the cluster once. The future stands for it in the arguments of any number of calls.
+    def memory(self) -> list[_memory.StoreMemory]:
+        """The state of the stores that keep large values: one for each worker, and the scheduler's own.
 
-        The value is freed when the future and these calls are gone. It is a task that returns the value, so
-        it briefly needs a slot. Blocks and fails like `submit`.
+        Waits for the scheduler's answer. Raises `RuntimeError` after `shutdown`, and the reason if the
+        session is lost.
         """
-        future: Future[T] = self.submit(convert, value)
-        return future
+        return _memory.ask(self._engine, self._submitter)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Accept no more tasks, and end the session (and an embedded cluster) when all tasks have ended.

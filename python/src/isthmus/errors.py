@@ -132,6 +132,14 @@ class ExecutorCrashed(TaskLost):
     """The process that ran the task died. The message contains the signal and the last output."""
 
 
+class ValueLost(TaskLost):
+    """A large value was lost with the workers that held it, and cannot be computed again.
+
+    It is raised by the tasks that need the value, and by `result` of the value's own future. The message
+    names the task that made it. The option `replicas` keeps further copies.
+    """
+
+
 class InitializerFailed(BrokenProcessPool, IsthmusError):
     """The `initializer` raised an exception in an executor.
 

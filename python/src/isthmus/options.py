@@ -33,6 +33,7 @@ class Options(TypedDict, total=False):
     backoff: float | None
     backoff_max: float | None
     idempotent: bool | None
+    replicas: int | None
     name: str | None
     result: ResultCodec | None
     priority: int | None
@@ -71,6 +72,7 @@ class TaskOptions:
     kind: Kind | None = None
     fallback: bool | None = None
     backend_options: Any = None
+    replicas: int | None = None
     #: Internal: the value is only used by other tasks and is not sent to the client.
     quiet: bool | None = None
 
@@ -81,6 +83,7 @@ class TaskOptions:
             _check_seconds(name, getattr(self, name))
         _check_integer("retries", self.retries, 0, 2**31)
         _check_integer("priority", self.priority, -limits.PRIORITY_MAX, limits.PRIORITY_MAX + 1)
+        _check_integer("replicas", self.replicas, 1, limits.REPLICAS_MAX + 1)
         _check_choice("result", self.result, ("pickle", "neutral", "raw"))
         _check_choice("mode", self.mode, ("process", "asyncio"))
         _check_choice("kind", self.kind, get_args(Kind))
@@ -135,6 +138,7 @@ class TaskOptions:
             "result": self.result,
             "retries": self.retries,
             "idempotent": self.idempotent,
+            "replicas": self.replicas,
             "mode": self.mode,
             "name": self.name,
             "priority": self.priority,

@@ -49,7 +49,7 @@ class Link(LinkState):
     ) -> None:
         super().__init__(channel, Session(session_id, SessionPolicy(), _monotonic_ns()), ledger)
         self.outage = outage
-        #: Values that stay at the scheduler until they are requested.
+        #: Values that stay in the cluster until they are requested.
         self.unfetched = UnfetchedValues(ledger, self.outbox)
         fallbacks = Fallbacks(self.outbox, ledger, outage.later, lambda: self.quote_log())
         self.receiver = Receiver(ledger, self.unfetched, fallbacks)

@@ -101,11 +101,6 @@ class Receiver:
                     frame[record.start : record.end], attachments[record.first_attachment : used]
                 )
                 self._outcome(raw, bool(record.flags & wire.VALUE_IS_LEFT), found)
-            elif record.type == wire.ACCEPTED:
-                ledger.accepted = wire.decode_accepted(frame, record)
-            elif record.type == wire.STARTED:
-                for _, sequence, _ in wire.decode_attempts(frame, record):
-                    ledger.started(sequence)
             elif record.type in (wire.FUNCTION, wire.RUN_INSIDE):
                 received = frame, record, attachments[record.first_attachment : used]
                 if record.type == wire.FUNCTION:
@@ -113,10 +108,25 @@ class Receiver:
                 else:
                     ledger.inner.append((self._definition, received))
                     self._definition = None
-            elif record.type == wire.BACKENDS:
-                ledger.backends = wire.decode_backends(frame, record)
+            else:
+                self._note(frame, record)
             offset = record.end
             records -= 1
+
+    def _note(self, frame: bytes, record: wire.Record) -> None:
+        """Process a record that only informs the client."""
+        ledger = self._ledger
+        if record.type == wire.ACCEPTED:
+            ledger.accepted = wire.decode_accepted(frame, record)
+        elif record.type == wire.STARTED:
+            for _, sequence, _ in wire.decode_attempts(frame, record):
+                ledger.started(sequence)
+        elif record.type == wire.BACKENDS:
+            ledger.backends = wire.decode_backends(frame, record)
+        elif record.type == wire.MEMORY_REPORT:
+            request, report = wire.decode_memory_report(frame, record)
+            if request in ledger.memory_reports:
+                ledger.memory_reports[request] = report
 
     def _outcome(self, raw: RawOutcome, is_left: bool, found: _Found) -> None:
         """Process an outcome in its general form.

@@ -1,4 +1,4 @@
-"""Large values that stay at the scheduler until they are requested.
+"""Large values that stay in the cluster until they are requested.
 
 A future whose value was left there is done, since its outcome is known. The first large value of a client is
 requested after its outcome has arrived. From then on, a thread that waits for a value requests it
@@ -19,7 +19,7 @@ from .outbox import Outbox
 
 
 class UnfetchedValues:
-    """The values of one session that stayed at the scheduler.
+    """The values of one session that stayed in the cluster.
 
     The caller holds the lock of the link, except for `fetch`.
     """
@@ -97,7 +97,7 @@ class UnfetchedValues:
             future = self._futures.popitem()[1]()
             if future is not None and is_unfetched(future):
                 lost = ClusterError(
-                    f"task {future.task_id} returned a large value, which stayed at the scheduler and can no "
+                    f"task {future.task_id} returned a large value, which stayed in the cluster and can no "
                     f"longer be fetched: {error}"
                 )
                 lost.__cause__ = error

@@ -18,7 +18,7 @@ _PROBES: Final = 64
 _PROBES_PER_SLOT: Final = 4
 #: Chunks per slot that may be running or not yet taken, however large their results are.
 _CHUNKS_PER_SLOT_MIN: Final = 2
-#: The assumed size of a result that stayed at the scheduler. Until it arrives, only its being large is known.
+#: The assumed size of a result that stayed in the cluster. Until it arrives, only its being large is known.
 _UNFETCHED_BYTES: Final = limits.LOOKAHEAD_BYTES_MAX // 4
 
 

@@ -30,7 +30,15 @@ def not_serializable(
     kwargs: dict[str, Any],
 ) -> NotSerializable:
     """The error for a call that could not be pickled. It names the argument or variable responsible."""
+    return _blamed(client, error, _of_call(function, args, kwargs))
 
+
+def value_not_serializable(client: PickleOwner, error: BaseException, value: Any) -> NotSerializable:
+    """Like `not_serializable`, for the value of `put`."""
+    return _blamed(client, error, iter([("the value of put", value)]))
+
+
+def _blamed(client: PickleOwner, error: BaseException, parts: Iterator[Part]) -> NotSerializable:
     def fails(value: Any) -> bool:
         try:
             pack(client, value)
@@ -39,7 +47,6 @@ def not_serializable(
         return False
 
     found: Part | None = None
-    parts: list[Part] | Iterator[Part] = _of_call(function, args, kwargs)
     for _ in range(_DEPTH_MAX):
         deeper = next((part for part in parts if fails(part[1])), None)
         if deeper is None:

@@ -109,10 +109,13 @@ _current = _Pickling()
 _dumps = pickle.dumps
 
 
-def pack(client: PickleOwner, value: Any, keep: Callable[[memoryview], Any] = bytes) -> Packed:
+def pack(
+    client: PickleOwner, value: Any, keep: Callable[[memoryview], Any] = bytes, is_call: bool = True
+) -> Packed:
     """Pickle `value`. Futures of `client` inside it become references to their tasks.
 
-    `keep` is applied to each large buffer, which refers to the memory of the value.
+    `keep` is applied to each large buffer, which refers to the memory of the value. Unless `is_call` is true,
+    it is pickled like a result: loading it does not change classes that its receiver knows.
     """
     current = _current
     outer = current.client, current.buffers, current.dependencies, current.keep
@@ -125,7 +128,7 @@ def pack(client: PickleOwner, value: Any, keep: Callable[[memoryview], Any] = by
             data = MAIN
         if MAIN in data:
             current.buffers = current.dependencies = None
-            data = by_value.dumps(value, _take_buffer, is_owner=True)
+            data = by_value.dumps(value, _take_buffer, is_owner=is_call)
         if _MANAGERS in sys.modules and _MANAGERS.encode() in data:
             client.share_authkey()
         buffers, dependencies = current.buffers, current.dependencies
@@ -238,10 +241,10 @@ def _is_registered(function: object) -> bool:
     return False
 
 
-def too_large(size: int) -> str:
+def too_large(size: int, what: str = "the arguments take") -> str:
     """The message for a payload that exceeds the limit."""
     return (
-        f"the arguments take {size} bytes, more than payload_bytes_max ({limits.PAYLOAD_BYTES_MAX} bytes). "
+        f"{what} {size} bytes, more than payload_bytes_max ({limits.PAYLOAD_BYTES_MAX} bytes). "
         "Nothing was sent. Write the data to a file that the workers can read and pass its path, or pass it "
         "in parts: the value of a task, and therefore of a future, has the same limit. "
         f"{ADVICE}."

@@ -1,0 +1,92 @@
+"""Asks the scheduler about the stores that keep large values."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, fields
+
+from . import _wire as wire
+from ._engine.engine import Engine
+from ._engine.waiting import Condition
+from ._submitter import Submitter
+from .errors import ClusterError
+
+
+@dataclass(frozen=True)
+class StoreMemory:
+    """The state of one store of large values: that of a worker, or the scheduler's own."""
+
+    #: The name of the worker or the scheduler.
+    name: str
+    #: The worker's session as sixteen hexadecimal digits, as in `Outcome.worker`; zeros for the scheduler.
+    session: str
+    #: The bytes of values in memory, and their limit.
+    memory_bytes: int
+    memory_max: int
+    #: The bytes of values on disk, and their limit.
+    spilled_bytes: int
+    spill_max: int
+    #: The number of values.
+    objects: int
+    #: The number of tasks and transfers that wait for room.
+    waiting: int
+    #: The number of transfers in progress.
+    transfers: int
+    #: The bytes that it has received from other stores, and sent to them.
+    received_bytes: int
+    sent_bytes: int
+    #: The bytes that it has received through the scheduler, because no direct connection could be made.
+    relayed_bytes: int
+    #: Why it takes no more values; empty if it does.
+    trouble: str
+
+    def __repr__(self) -> str:
+        facts = [
+            f"{self.objects} object{'' if self.objects == 1 else 's'}",
+            f"memory {_size(self.memory_bytes)} of {_size(self.memory_max)}",
+            f"disk {_size(self.spilled_bytes)} of {_size(self.spill_max)}",
+        ]
+        moved = {"received": self.received_bytes, "sent": self.sent_bytes, "relayed": self.relayed_bytes}
+        facts += [f"{how} {_size(count)}" for how, count in moved.items() if count]
+        busy = {"in transfer": self.transfers, "waiting": self.waiting}
+        facts += [f"{count} {how}" for how, count in busy.items() if count]
+        trouble = f"; {self.trouble}" if self.trouble else ""
+        return f"<StoreMemory {self.name!r}: {', '.join(facts)}{trouble}>"
+
+
+def _size(count: int) -> str:
+    for unit, shift in (("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)):
+        if count >> shift:
+            return f"{count / (1 << shift):.1f} {unit}"
+    return f"{count} B"
+
+
+def ask(engine: Engine, submitter: Submitter) -> list[StoreMemory]:
+    """See `Client.memory`."""
+    ledger = engine.ledger
+    reports, number = ledger.memory_reports, next(ledger.memory_requests)
+    try:
+        reports[number] = None
+        with ledger.outbox_lock:
+            if ledger.refusal is not None:
+                raise submitter.refusal()
+            engine.outbox.add(wire.memory(number))
+        engine.push()
+        # The answer needs no slot, so a task that asks does not lend its own.
+        engine.lead.wait_for(Condition(lambda: reports[number] is not None or ledger.has_failed), None)
+        report = reports[number]
+    finally:
+        reports.pop(number, None)
+    if report is None:
+        raise ClusterError("the client was shut down") if ledger.refusal is None else submitter.refusal()
+    return _decode(report)
+
+
+def _decode(report: bytes) -> list[StoreMemory]:
+    """Keys that a later scheduler has added are ignored."""
+    from isthmus_bridge import neutral
+
+    try:
+        names = [field.name for field in fields(StoreMemory)]
+        return [StoreMemory(*(store[name] for name in names)) for store in neutral.unpack(report)]
+    except (KeyError, TypeError) as error:
+        raise ClusterError(f"the scheduler sent a malformed report of its memory: {error!r}") from None
