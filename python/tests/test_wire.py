@@ -12,6 +12,7 @@ import pytest
 
 from isthmus import _attempt_records as records
 from isthmus import _wire as wire
+from isthmus._outcomes import value_of
 from isthmus._small_submit import linked_submit, pack_submit
 from isthmus._transport.pieces import split
 
@@ -343,3 +344,17 @@ def test_a_worker_reports_an_outcome() -> None:
     waited = 8 + 24
     assert made[:waited] + raw(case)[waited : waited + 4] + made[waited + 4 :] == raw(case)
     assert not attachments
+
+
+@pytest.mark.parametrize("form", [wire.FORM_REFERENCE, wire.FORM_STORED])
+def test_a_reference_is_well_formed_in_an_outcome_but_is_never_taken_for_the_value(form: int) -> None:
+    def part(count: int) -> bytes:
+        return bytes(8) + bytes([wire.RAW, form, 0, 0, count, 0, 0, 0]) + bytes(count)
+
+    [(_, found)] = wire.decode_parts(part(32), 0, 1, [])
+    with pytest.raises(wire.WireError, match="reference"):
+        value_of(found)
+    with pytest.raises(wire.WireError, match="reference"):
+        wire.decode_payload(part(32), 8, [], 0)
+    with pytest.raises(wire.WireError, match="31 bytes"):
+        wire.decode_parts(part(31), 0, 1, [])

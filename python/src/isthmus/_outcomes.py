@@ -125,6 +125,8 @@ def value_of(payload: wire.Payload) -> Any:
     missing = sum(part.size for part in (payload.data, *payload.buffers) if isinstance(part, wire.Missing))
     if missing:
         raise MemoryError(f"the task ended, and this process has no memory for {missing} bytes of its result")
+    if isinstance(payload.data, wire.Elsewhere):
+        raise wire.WireError("the scheduler sent a reference instead of the value")
     if payload.codec == wire.PICKLE:
         return pickle.loads(payload.data, buffers=payload.buffers)
     if payload.codec == wire.NEUTRAL:

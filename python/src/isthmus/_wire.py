@@ -389,6 +389,10 @@ class Missing(bytes):
         return made
 
 
+class Elsewhere(bytes):
+    """Replaces the data of a payload that only says where its value is."""
+
+
 def decode_parts(
     data: Bytes, offset: int, count: int, attachments: Sequence[Bytes]
 ) -> list[tuple[int, Payload]]:
@@ -399,7 +403,7 @@ def decode_parts(
         (kind,) = unpack(_PART, data, offset, "part")
         if kind > PART_SUMMARY:
             raise WireError(f"unknown part {kind}")
-        found, offset, used = decode_payload(data, offset + _PART.size, attachments, used)
+        found, offset, used = _any_payload(data, offset + _PART.size, attachments, used)
         parts.append((kind, found))
     return parts
 
@@ -408,6 +412,15 @@ def decode_payload(
     data: Bytes, offset: int, attachments: Sequence[Bytes], used: int
 ) -> tuple[Payload, int, int]:
     """Decode a payload. Returns it, the offset after it, and the number of attachments used so far."""
+    found, offset, used = _any_payload(data, offset, attachments, used)
+    if isinstance(found.data, Elsewhere):
+        raise WireError("a reference, which this build cannot follow")
+    return found, offset, used
+
+
+def _any_payload(
+    data: Bytes, offset: int, attachments: Sequence[Bytes], used: int
+) -> tuple[Payload, int, int]:
     codec, form, buffers, length = unpack(_PAYLOAD, data, offset, "payload")
     offset += _PAYLOAD.size
     if not PICKLE <= codec <= RAW:
@@ -416,9 +429,9 @@ def decode_payload(
         raise WireError(f"unknown payload form {form}")
     if form != FORM_INLINE and length != (32 if form >= FORM_REFERENCE else 0):
         raise WireError(f"payload form {form} with {length} bytes")
-    if form >= FORM_REFERENCE:
-        raise WireError("a reference, which this build cannot follow")
     main = bytes_at(data, offset, length, "payload")
+    if form >= FORM_REFERENCE:
+        main = Elsewhere(main)
     wanted = buffers + (1 if form == FORM_ATTACHED else 0)
     if used + wanted > len(attachments):
         raise WireError(f"{used + wanted} attachments wanted, {len(attachments)} came")
