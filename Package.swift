@@ -60,6 +60,7 @@ let package = Package(
         ours("SessionCore", ["TaskModel"]),
         ours("SchedulerCore", ["TaskModel"]),
         ours("WorkerCore", ["TaskModel"]),
+        ours("ObjectCore", ["TaskModel"]),
 
         // MARK: Proving
         ours(
@@ -73,10 +74,12 @@ let package = Package(
         // MARK: Doing
         ours("SessionTransport", ["SessionCore", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
         ours("StateStore", ["SchedulerCore", "Wire", "ZeroMQ"]),
+        ours("ObjectStore", ["ObjectCore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
         ours(
             "SchedulerServer",
             [
-                "SchedulerCore", "StateStore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix",
+                "SchedulerCore", "ObjectCore", "StateStore", "ObjectStore", "SessionTransport", "Wire",
+                "TaskModel", "ZeroMQ", "Posix",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "Metrics", package: "swift-metrics"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
@@ -84,7 +87,8 @@ let package = Package(
         ours(
             "WorkerServer",
             [
-                "WorkerCore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix",
+                "WorkerCore", "ObjectCore", "ObjectStore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ",
+                "Posix",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "Metrics", package: "swift-metrics"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
@@ -131,7 +135,7 @@ let package = Package(
             name: "IsthmusCommand",
             dependencies: [
                 "SchedulerServer", "WorkerServer", "ControlServer", "ControlAPI", "SessionTransport",
-                "Simulation", "TaskModel", "ZeroMQ", "Posix",
+                "ObjectStore", "Simulation", "TaskModel", "ZeroMQ", "Posix",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "CoreMetrics", package: "swift-metrics"),

@@ -58,18 +58,26 @@ void cposix_close_aside(int descriptor) {
     pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 
-int cposix_segment_create(const void *bytes, size_t count, int descriptor_share) {
+int cposix_segment_open(size_t count, int descriptor_share) {
     int file = memfd_create("isthmus-value", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (file < 0) return -1;
     if (!cposix_descriptor_is_spare(file, descriptor_share)) return close_and_fail(file, EMFILE);
     // Writing beyond this limit would end the process with SIGXFSZ.
     if (count > limit_of(RLIMIT_FSIZE)) return close_and_fail(file, EFBIG);
+    return file;
+}
+
+int cposix_segment_seal(int descriptor) { return fcntl(descriptor, F_ADD_SEALS, SEALS); }
+
+int cposix_segment_create(const void *bytes, size_t count, int descriptor_share) {
+    int file = cposix_segment_open(count, descriptor_share);
+    if (file < 0) return -1;
     for (size_t done = 0; done < count;) {
         ssize_t written = write(file, (const char *)bytes + done, count - done);
         if (written < 0 && errno != EINTR) return close_and_fail(file, errno);
         if (written > 0) done += (size_t)written;
     }
-    return fcntl(file, F_ADD_SEALS, SEALS) < 0 ? close_and_fail(file, errno) : file;
+    return cposix_segment_seal(file) < 0 ? close_and_fail(file, errno) : file;
 }
 
 void *cposix_segment_map(int descriptor, size_t count) {

@@ -36,6 +36,7 @@ extension OutcomeReason {
         case .sessionClosed: "session closed"
         case .argumentsNotLoadable: "arguments not loadable"
         case .deadlineExceeded: "deadline exceeded"
+        case .valueLost: "value lost"
         }
     }
 }

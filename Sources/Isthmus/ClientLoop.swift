@@ -345,7 +345,7 @@ extension ClientLoop {
             }
             let content =
                 switch part.payload.form {
-                case .nothing, .reference: [UInt8]()
+                case .nothing, .reference, .stored: [UInt8]()
                 case .inline: bytes.copied(part.payload.inline)
                 case .attached: frame.withBytes(of: attachment + 1) { $0.copied(0..<$0.byteCount) }
                 }

@@ -162,7 +162,7 @@ struct ReceivedOutcome: Sendable {
             case .deadlineExceeded: return .deadlineExceeded(failure)
             case .initializerFailed: return .initializerFailed(failure)
             case .workerLost: return .workerLost(failure)
-            case .none, .notIdempotent, .limitExceeded, .unknownOption,
+            case .none, .notIdempotent, .limitExceeded, .unknownOption, .valueLost,
                 .unservable, .clientRequest, .functionNotLoadable, .malformed, .sessionClosed,
                 .argumentsNotLoadable:
                 return status == .exception ? exception(failure, isSwift: isSwift) : .lost(failure)

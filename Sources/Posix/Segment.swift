@@ -56,6 +56,26 @@ private final class SegmentFile: Sendable {
     }
 }
 
+/// Fills a segment from its beginning to its end.
+package final class SegmentWriter {
+    private let file: FileDescriptor
+
+    /// Throws if the process is short of descriptors, or may not write a file of this size.
+    package init(count: Int) throws(PosixError) {
+        let created = cposix_segment_open(count, Int32(Limits.segmentDescriptorShare))
+        file = FileDescriptor(owning: try checked("creating a segment", created))
+    }
+
+    package func write(_ bytes: RawSpan, at position: Int) throws(PosixError) {
+        try file.write(all: bytes, at: position)
+    }
+
+    package func seal() throws(PosixError) -> Segment {
+        _ = try checked("sealing a segment", cposix_segment_seal(file.rawValue))
+        return try Segment(try file.duplicate())
+    }
+}
+
 /// Segments that have arrived over a socket, and whose headers have not been decoded yet.
 package struct ReceivedSegments {
     /// A read brings at most one, and the end of the buffer may have cut off the header of the one before.

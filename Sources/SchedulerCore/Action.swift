@@ -55,6 +55,13 @@ package enum Action: Sendable, BitwiseCopyable {
     case forget(TaskHandle)
     /// Tell the worker that it can drop the value of this task.
     case dropValue(TaskHandle, on: WorkerHandle)
+    /// Give this internal task the function and the arguments of the other one, whose stored value is missing.
+    /// Its value replaces that one.
+    case recompute(TaskHandle, of: TaskHandle)
+    /// Free the stored value of the task. Keep what is needed to compute it again.
+    case discardValue(TaskHandle)
+    /// Tell the client that the value it waits for is lost.
+    case deliverLoss(TaskHandle)
     /// Record that the task was running, or may have been running, on this worker when the worker died, so
     /// it may be the cause. The task is then placed again, or a `conclude` follows.
     case blame(TaskHandle, WorkerHandle)

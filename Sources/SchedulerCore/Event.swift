@@ -39,6 +39,7 @@ package enum Event: Sendable, BitwiseCopyable {
     case workerRejoined(WorkerHandle)
     /// The number of this function will be used for another one, so its run times mean nothing any more.
     case functionForgotten(FunctionKey)
+    case value(ValueEvent)
 }
 
 /// What a worker reports about an attempt that has ended.

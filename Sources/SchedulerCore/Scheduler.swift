@@ -23,7 +23,7 @@
 //     Placement/   which worker gets a task, and what is stolen from busy workers
 //     Backends/    other engines: which one gets a task, and what happens when one fails
 //     Facts/       what the store keeps, and how a new scheduler continues from there
-//     Values/      where large values are, and how they get to the tasks that need them
+//     Values/      where large values are, how they get to tasks, and how lost ones are computed again
 //     Inspection/  listings, explanations, invariants
 
 package import TaskModel
@@ -71,6 +71,7 @@ package struct Scheduler: ~Copyable {
 
     // Values
     var heldValues = HeldValues()
+    var stored = StoredValues()
     var sendingUntil = Instant.origin
 
     // Placement
@@ -129,6 +130,8 @@ package struct Scheduler: ~Copyable {
         case .functionForgotten(let function):
             estimates.forget(function)
             if backends.isInUse { backends.costs.forget(function) }
+        case .value(let event):
+            absorb(event, now: now, into: &actions)
         }
     }
 
@@ -152,6 +155,7 @@ package struct Scheduler: ~Copyable {
             // reserved for.
             if !placement.reservations.isEmpty { dropReservations() }
             if placement.takeFreed() { place(now: now, into: &actions) }
+            if stored.isInUse { recomputeNeeded(now: now, into: &actions) }
             if settings.strategy.steals { steal(into: &actions) }
             growChains(now: now, into: &actions)
         }

@@ -14,6 +14,8 @@ package struct SchedulerSettings: Sendable {
     /// How many bytes of values can be sent to one worker and kept there. Its other half is for the values
     /// that it produces.
     package var sentValueBytesMax = Limits.heldValuesBytesMax / 2
+    /// How many bytes may be kept to compute stored values again.
+    package var lineageBytesMax = Limits.lineageBytesMax
 
     package init() {}
 }

@@ -15,6 +15,8 @@ struct ServerCounters: Hashable, BitwiseCopyable {
     /// the worker already had the value.
     var dependencyBytesSent: UInt64 = 0
     var dependencyBytesSaved: UInt64 = 0
+    /// Stored values whose last copy was lost.
+    var valuesLost: UInt64 = 0
 }
 
 /// Reports the totals to swift-metrics once a second, as the increase since the last report. The hot path
@@ -44,6 +46,8 @@ struct SchedulerMeters {
     private let workersLost = Counter(label: "isthmus_workers_lost_total")
     private let dependencyBytesSent = Counter(label: "isthmus_dependency_bytes_sent_total")
     private let dependencyBytesSaved = Counter(label: "isthmus_dependency_bytes_saved_total")
+    private let valuesLost = Counter(label: "isthmus_values_lost_total")
+    private let recomputed = Counter(label: "isthmus_values_recomputed_total")
     private let waitingTasks = Gauge(label: "isthmus_tasks_unfinished")
     private let outputBytesKept = Gauge(label: "isthmus_output_bytes_kept")
     private let workers = Gauge(label: "isthmus_workers")
@@ -84,6 +88,8 @@ struct SchedulerMeters {
         workersLost.increment(by: total.workersLost &- reported.workersLost)
         dependencyBytesSent.increment(by: total.dependencyBytesSent &- reported.dependencyBytesSent)
         dependencyBytesSaved.increment(by: total.dependencyBytesSaved &- reported.dependencyBytesSaved)
+        valuesLost.increment(by: total.valuesLost &- reported.valuesLost)
+        recomputed.increment(by: total.recomputed &- reported.recomputed)
         waitingTasks.record(unfinished)
         self.outputBytesKept.record(outputBytesKept)
         self.workers.record(workers)
@@ -116,6 +122,8 @@ extension SchedulerLoop {
         total.workersLost = counters.workersLost
         total.dependencyBytesSent = counters.dependencyBytesSent
         total.dependencyBytesSaved = counters.dependencyBytesSaved
+        total.valuesLost = counters.valuesLost
+        total.recomputed = core.recomputed
         total.turns = counters.turns
         return total
     }

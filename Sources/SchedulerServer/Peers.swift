@@ -135,6 +135,10 @@ final class WorkerPeer {
     var stops: [AttemptID] = []
     /// Tasks whose values the worker can drop.
     var forgottenValues: [TaskID] = []
+    /// What its object store has reported last; nil if it has none.
+    var store: StoreReport?
+    /// For a worker without a store, the tasks whose stored values it was sent to hold.
+    var sentObjects: Set<TaskID> = []
     var isDirty = false
 
     init(

@@ -1,3 +1,4 @@
+package import ObjectStore
 package import SchedulerCore
 package import TaskModel
 
@@ -26,6 +27,8 @@ package struct SchedulerConfiguration: Sendable {
     package var functionsRemovedMin = Limits.endedTasksKeptMax
     /// How the core places tasks. `keepsFacts` is set by the server.
     package var core = SchedulerSettings()
+    /// The scheduler's own object store.
+    package var objects = StoreSettings.unbounded
     /// What the workers that are expected to join will offer.
     package var expected: [ExpectedOffer] = []
     /// The names of backends that are expected to join. Tasks that ask for one of them wait for it, for up to

@@ -5,9 +5,11 @@
 //     Incoming/  converts records of peers to events of the core, and stores their payloads in the tables
 //     Tables/    what the server stores in addition to the core, by the core's handles
 //     Actions/   converts actions of the core to records for peers
+//     Objects/   large values, which stay in the stores of workers
 //     Control/   answers the requests of operators
 
 import Logging
+import ObjectStore
 import Posix
 package import SchedulerCore
 package import SessionTransport
@@ -45,6 +47,10 @@ package struct SchedulerLoop: ~Copyable {
     var requirements = RequirementTable()
     var backends = BackendTable()
     var outputs = OutputHistory()
+    /// Nil for a scheduler without a store. `hasObjects` is true from the first object on.
+    var objects: ObjectTables?
+    var hasObjects = false
+    let objectBytesMin: Int
     /// The workers that died while a task was running on them, or may have been running. There are at most
     /// `Limits.workerLossesMax` per task.
     var blames: [TaskID: [Blame]] = [:]
@@ -86,6 +92,9 @@ package struct SchedulerLoop: ~Copyable {
         self.store = store
         var settings = configuration.core
         settings.keepsFacts = store.isDurable
+        settings.lineageBytesMax = min(
+            settings.lineageBytesMax, configuration.objects.memoryMax / Limits.lineageShare)
+        objectBytesMin = configuration.objects.objectBytesMin
         core = Scheduler(settings)
         functions = FunctionTable(freedMin: configuration.functionsRemovedMin)
         self.configuration = configuration
@@ -99,12 +108,14 @@ package struct SchedulerLoop: ~Copyable {
     }
 
     private static var mailboxToken: UInt64 { 1 }
+    private static var storeToken: UInt64 { 2 }
 
     /// Runs until a requested stop is complete.
     mutating func run() throws(PosixError) {
         var poller = try Poller()
         try poller.watch(acceptor.pollDescriptor, for: .readable, token: 0)
         try poller.watch(mailbox.pollDescriptor, for: .readable, token: Self.mailboxToken)
+        if let objects { try poller.watch(objects.store.pollDescriptor, token: Self.storeToken) }
         while !stop.isDone {
             turn(at: MonotonicClock.now)
             now = MonotonicClock.now
@@ -112,8 +123,12 @@ package struct SchedulerLoop: ~Copyable {
             if wakeUp > now {
                 let ready = try poller.wait(until: wakeUp, now: now)
                 mayHaveRequests = ready.contains { $0.token == Self.mailboxToken }
+                if hasObjects, ready.contains(where: { $0.token == Self.storeToken }) {
+                    objects?.store.noteInput()
+                }
             } else {
                 mayHaveRequests = true
+                objectsInUse?.store.noteInput()
             }
         }
         Self.close(mailbox)
@@ -137,9 +152,12 @@ package struct SchedulerLoop: ~Copyable {
         if mayHaveRequests { takeRequests() }
         closeAbsentClients()
         settle()
+        if hasObjects { tendObjects() }
         removeClosedPeers()
+        if let objects = objectsInUse { objects.hasNews = false }
         core.decide(now: now, into: &actions)
         settle()
+        if hasObjects { tendObjects() }
         sendLists()
         proceedWithStop()
         acceptor.flush(now: now)
@@ -152,7 +170,7 @@ package struct SchedulerLoop: ~Copyable {
         var wakeUp = min(acceptor.wakeUp, core.wakeUp ?? .distantFuture)
         wakeUp = min(
             wakeUp, stop.wakeUp, meters.wakeUp, min(acceptDue, absentClients.first?.until ?? .distantFuture))
-        return wakeUp
+        return min(wakeUp, objectsInUse?.wakeUp ?? .distantFuture)
     }
 
     /// Runs all actions of the core, and tells it which records are stored, until neither leads to further

@@ -1,4 +1,5 @@
 package import Logging
+import ObjectStore
 import Posix
 import ServiceLifecycle
 import SessionTransport
@@ -65,6 +66,7 @@ package final class SchedulerService: Service {
         let thread = try OSThread(name: "scheduler") { [self] in
             do {
                 let acceptor = try Acceptor(acceptorConfiguration(), context: context)
+                let store = try LocalStore(configuration.objects, cachesCopies: false)
                 let addresses = acceptor.addresses.map(\.description)
                 logger.info(
                     "scheduler listens",
@@ -76,6 +78,7 @@ package final class SchedulerService: Service {
                 var loop = SchedulerLoop(
                     configuration: configuration, acceptor: acceptor, mailbox: mailbox, signal: signal,
                     logger: logger)
+                loop.use(store)
                 try loop.run()
                 ended.fulfill(.success(()))
             } catch {

@@ -71,7 +71,9 @@ extension SchedulerLoop {
         let status = core.status()
         let unfinished = status.waiting + status.delayed + status.ready + status.held
         let canFinish = unfinished > 0 && status.slots + status.held > 0
-        let isDelivered = peers.allClients().allSatisfy { $0.link.isDrained && $0.deferred.isEmpty }
+        let isDelivered =
+            peers.allClients().allSatisfy { $0.link.isDrained && $0.deferred.isEmpty }
+            && objects?.uses.isEmpty != false
         if !signal.isUrgent, now < until, canFinish || !isDelivered { return }
         if unfinished > 0 {
             logger.warning("scheduler ends with unfinished tasks", metadata: ["tasks": "\(unfinished)"])

@@ -57,6 +57,9 @@ package final class Mailbox<Element: Sendable>: Sendable {
         }
     }
 
+    /// Blocks until there may be elements, for a thread that waits for nothing else.
+    package func wait() { event.wait() }
+
     /// Rejects further elements. Those that were posted before can still be taken.
     package func close() {
         content.withLock { $0.isClosed = true }

@@ -1,7 +1,7 @@
 import Posix
 import TaskModel
 internal import Wire
-internal import ZeroMQ
+package import ZeroMQ
 
 /// Assembles the attachments that a peer sends in pieces, before the frame that they belong to.
 ///
@@ -80,7 +80,7 @@ struct PieceAssembly: ~Copyable {
 
 extension Message {
     /// A message with uninitialised bytes, which are about to be filled; nil if there is no memory for it.
-    init?(largeCount count: Int) {
+    package init?(largeCount count: Int) {
         guard LargeMemory.isAvailable(count) else { return nil }
         self.init(count: count)
         withMutableBytes { LargeMemory.prepare(&$0) }

@@ -6,7 +6,7 @@ package import ZeroMQ
 package final class ReceivedFrame {
     package let header: FrameHeader
     private let frame: Message
-    private let attachments: [MessagePart]
+    private var attachments: [MessagePart]
 
     package init(header: FrameHeader, frame: consuming Message, attachments: [MessagePart]) {
         self.header = header
@@ -33,6 +33,13 @@ package final class ReceivedFrame {
     package func withBytes<R, E: Error>(of part: Int, _ body: (RawSpan) throws(E) -> R) throws(E) -> R {
         part == 0
             ? try frame.withBytes(body) : try attachments[part - 1].message.withBytes(body)
+    }
+
+    /// Drops the attachments of a record, so that the other records of the frame do not keep them in memory.
+    package func dropAttachments(of record: Record) {
+        for index in record.firstAttachment..<record.firstAttachment + record.attachments {
+            attachments[index] = MessagePart(Message())
+        }
     }
 
     /// Another reference to the same bytes, which can outlive the frame. Use it on the same thread.

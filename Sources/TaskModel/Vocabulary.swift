@@ -57,6 +57,8 @@ package enum OutcomeReason: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     /// The task had not ended when its deadline passed. The deadline counts from the acceptance of the
     /// task.
     case deadlineExceeded = 17
+    /// A large value was lost with the stores that held it, and could not be computed again.
+    case valueLost = 18
 }
 
 /// The role of the sender on a connection. The raw values are those of the hello frame.

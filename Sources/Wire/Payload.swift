@@ -6,8 +6,12 @@ package enum PayloadForm: UInt8, Sendable, BitwiseCopyable {
     case inline = 1
     /// In the next attachment of the record.
     case attached = 2
-    /// In an object store. The payload contains an `ObjectReference`.
+    /// With the worker that gets the record. The payload contains an `ObjectReference`.
     case reference = 3
+    /// In object stores. The payload contains a `StoredReference`.
+    case stored = 4
+
+    package var isReference: Bool { self == .reference || self == .stored }
 }
 
 /// The header of a payload in a record. Inline bytes are given as a range of the buffer that was read.
@@ -39,7 +43,7 @@ package struct PayloadView: Hashable, Sendable, BitwiseCopyable {
     package var whole: Range<Int> { (inlineStart - Self.headerBytes)..<(inlineStart + inlineCount) }
 }
 
-/// Identifies an object in a worker's object store.
+/// Identifies a value that a worker holds.
 package struct ObjectReference: Hashable, Sendable, BitwiseCopyable {
     package static let bytes = 32
 
@@ -70,7 +74,7 @@ extension ByteReader {
         switch form {
         case .nothing, .attached:
             guard count == 0 else { throw WireError("payload form \(rawForm) with \(count) inline bytes") }
-        case .reference:
+        case .reference, .stored:
             guard count == ObjectReference.bytes else { throw WireError("reference of \(count) bytes") }
         case .inline:
             break

@@ -12,11 +12,13 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case blocked = 9
     case expect = 10
     case skip = 11
+    case memory = 12
     case accepted = 17
     case outcome = 18
     case started = 20
     case backends = 21
     case runInside = 22
+    case memoryReport = 23
     case workerFinished = 33
     case workerStarted = 34
     case returned = 35
@@ -32,6 +34,7 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case value = 57
     case forgetValues = 58
     case freeSlot = 59
+    case store = 60
     case greeting = 64
     case ready = 65
     case failed = 66
@@ -56,6 +59,10 @@ package struct Record: Hashable, Sendable, BitwiseCopyable {
     package static let valueIsHeld: UInt8 = 1
     /// Flag of `outcome`: the value was left out, and is sent when the client requests it.
     package static let valueIsLeft: UInt8 = 1
+    /// Flag of `assign`: some of its payloads are in object stores.
+    package static let needsObjects: UInt8 = 8
+    /// Flag of `returned`: the worker's store has no room for the attempts.
+    package static let lacksRoom: UInt8 = 1
 
     package let type: RecordType
     package let flags: UInt8

@@ -23,6 +23,7 @@ extension RecordType {
         case blocked = 9
         case expect = 10
         case skip = 11
+        case memory = 12
         /// The outcome of a task that it ran itself.
         case workerFinished = 33
     }
@@ -32,6 +33,7 @@ extension RecordType {
         case workerStarted = 34
         case returned = 35
         case report = 36
+        case store = 60
     }
 
     /// Records from a scheduler to a worker.
@@ -47,6 +49,7 @@ extension RecordType {
         case value = 57
         case forgetValues = 58
         case freeSlot = 59
+        case store = 60
     }
 
     package enum OfExecutor: UInt8, RecordSubset {

@@ -1,5 +1,6 @@
 import Logging
 import Metrics
+import ObjectStore
 import Posix
 import SessionTransport
 import TaskModel
@@ -39,7 +40,7 @@ extension WorkerLoop {
             conclude(handle, status, reason, executor)
             release(handle)
         case .forget(let handle): release(handle)
-        case .leave: leave()
+        case .leave: if store.keepsObjects { stage = .handingOver } else { leave() }
         }
     }
 
@@ -60,6 +61,8 @@ extension WorkerLoop {
     func release(_ handle: AttemptHandle) {
         payloads[Int(handle.index)].frame = nil
         payloads[Int(handle.index)].values = []
+        payloads[Int(handle.index)].objects = []
+        releaseClaim(of: handle)
         definitions.release(payloads[Int(handle.index)].function)
     }
 
@@ -82,8 +85,8 @@ extension WorkerLoop {
             keptDefinitions.write(need, to: &process.output)
         }
         needs.removeAll(keepingCapacity: true)
-        guard payload.values.isEmpty else {
-            process.output.write(payload.record, of: frame, with: payload.values)
+        guard payload.values.isEmpty, payload.objects.isEmpty else {
+            process.output.write(payload.record, of: frame, held: payload.values, objects: payload.objects)
             return
         }
         frame.withBytes(of: 0) { process.output.tail.raw($0.extracting(payload.record.whole)) }
@@ -136,9 +139,9 @@ extension WorkerLoop {
 
     // MARK: To the scheduler
 
-    func writeAttempt(_ type: RecordType, _ attempt: AttemptID) {
+    func writeAttempt(_ type: RecordType, _ attempt: AttemptID, flags: UInt8 = 0) {
         guard let link = connector?.link else { return }
-        link.beginRecord(type)
+        link.beginRecord(type, flags: flags)
         link.writer.uint32(1)
         link.writer.uint32(0)
         link.writer.attempt(attempt)

@@ -139,6 +139,7 @@ extension WorkerLoop {
             let (verdict, handle) = core.finish(
                 head.attempt, status: head.status, ran: ran, by: process.index, now: now, into: &actions)
         else { return }
+        let function = payloads[Int(handle.index)].function
         release(handle)
         switch verdict {
         case .forward: break
@@ -155,6 +156,10 @@ extension WorkerLoop {
         guard let link = connector?.link, let session = connector?.session else { return }
         head.worker = session
         finishedCounter.increment()
+        if head.status == .value, let value, storeResult(value, of: record, head, process, function: function)
+        {
+            return
+        }
         let isHeld = head.status == .value && value.map { hold($0, of: record, head, process) } ?? false
         link.beginRecord(.workerFinished, flags: isHeld ? Record.valueIsHeld : 0)
         link.writer.outcomeHead(head)
@@ -176,6 +181,7 @@ extension WorkerLoop {
         var value: ValuePlace?
         for _ in 0..<head.parts {
             let part = try reader.outcomePart()
+            guard !part.payload.form.isReference else { throw WireError("an outcome with a reference") }
             if part.kind == .value { value = ValuePlace(payload: part.payload, firstAttachment: owned) }
             owned += part.payload.attachments
         }

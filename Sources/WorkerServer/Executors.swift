@@ -1,4 +1,5 @@
 import Logging
+import ObjectStore
 import Posix
 import SessionTransport
 import TaskModel
@@ -210,7 +211,7 @@ extension WorkerLoop {
         for case let process? in processes where process.status == nil { resident += process.residentBytes }
         let fields = [
             Field("running", .unsigned(UInt64(snapshot.running.count))),
-            Field("queued", .unsigned(UInt64(snapshot.queued + snapshot.waitingInPipelines))),
+            Field("queued", .unsigned(UInt64(snapshot.queued + snapshot.waitingInPipelines + waiting.count))),
             Field("rss", .unsigned(resident)),
             Field("draining", .flag(snapshot.isDraining)),
         ]
@@ -262,6 +263,8 @@ extension WorkerLoop {
             Field("pid", .unsigned(UInt64(processID()))),
             Field("name", .string(configuration.name)),
             Field("life", .unsigned(life)),
+            Field("transport", .string(String(configuration.scheduler.prefix { $0 != ":" }))),
+            Field("object_memory", .unsigned(UInt64(configuration.objects.memoryMax))),
         ]
         if let python = readyFields(.python) {
             for (name, source) in [

@@ -1,49 +1,18 @@
 // Values that the worker keeps, so that they need not be sent again: those that were made here, and those
 // that the scheduler sent. The scheduler relies on them, so they are dropped only on its request.
-//
-// A large value that many attempts need moves to shared memory, where executors map it instead of reading it.
+// Larger values are objects, and are in the worker's store instead.
 
-import Posix
+import ObjectStore
 import SessionTransport
 import TaskModel
 import Wire
 import ZeroMQ
 
-/// The bytes of a value, which may be shared with other objects.
 struct HeldValue {
-    let codec: Codec
-    let buffers: Int
-    /// Nil if the first attachment is the main part.
-    let inline: [UInt8]?
-    private(set) var attachments: [MessagePart]
+    var value: StoredValue
     let isMade: Bool
-    let byteCount: Int
-    private var uses = 0
 
-    init(codec: Codec, buffers: Int, inline: [UInt8]?, attachments: [MessagePart], isMade: Bool) {
-        self.codec = codec
-        self.buffers = buffers
-        self.inline = inline
-        self.attachments = attachments
-        self.isMade = isMade
-        byteCount = attachments.reduce(inline?.count ?? 0) { $0 + $1.message.count }
-    }
-
-    fileprivate mutating func use() -> HeldValue {
-        uses += 1
-        if uses == Limits.segmentUsesMin { attachments = attachments.map { $0.shared() } }
-        return self
-    }
-}
-
-extension MessagePart {
-    /// The same bytes in shared memory. If the system refuses, they are sent to each executor as before.
-    fileprivate func shared() -> MessagePart {
-        guard segment == nil, message.count >= Limits.segmentBytesMin,
-            let copy = try? message.withBytes({ (bytes) throws(PosixError) in try Segment(copying: bytes) })
-        else { return self }
-        return MessagePart(copy)
-    }
+    var byteCount: Int { value.byteCount }
 }
 
 struct HeldValues: ~Copyable {
@@ -54,7 +23,7 @@ struct HeldValues: ~Copyable {
     private(set) var sentBytes = 0
 
     /// The value of a task, for an attempt that needs it.
-    mutating func use(_ task: TaskID) -> HeldValue? { sessions[task.session]?[task.sequence]?.use() }
+    mutating func use(_ task: TaskID) -> StoredValue? { sessions[task.session]?[task.sequence]?.value.use() }
 
     /// Values that were sent here but did not fit into memory, with their sizes.
     private(set) var misses: [TaskID: Int] = [:]
@@ -101,6 +70,20 @@ struct ValuePlace {
     let payload: PayloadView
     /// The index of its first attachment among those of the record.
     let firstAttachment: Int
+
+    var attachments: Range<Int> { firstAttachment..<firstAttachment + payload.attachments }
+
+    func byteCount(in record: ExecutorRecord) -> Int {
+        attachments.reduce(payload.inlineCount) { $0 + record.attachments[$1].message.count }
+    }
+
+    func value(in record: ExecutorRecord, of process: ExecutorProcess) -> StoredValue {
+        let isAttached = payload.form == .attached
+        return StoredValue(
+            codec: payload.codec,
+            inline: isAttached ? nil : process.input.withBody(record) { $0.copied(payload.inline) },
+            attachments: Array(record.attachments[attachments]))
+    }
 }
 
 extension WorkerLoop {
@@ -109,43 +92,28 @@ extension WorkerLoop {
     func hold(
         _ value: ValuePlace, of record: ExecutorRecord, _ head: OutcomeHead, _ process: ExecutorProcess
     ) -> Bool {
-        let payload = value.payload
-        let attachments = record.attachments[value.firstAttachment...].prefix(payload.attachments)
-        let bytes = attachments.reduce(payload.inlineCount) { $0 + $1.message.count }
+        let bytes = value.byteCount(in: record)
         guard bytes >= Limits.heldValueBytesMin, heldValues.hasRoom(forMade: bytes) else { return false }
-        let inline = payload.form == .inline
         heldValues.keep(
-            HeldValue(
-                codec: payload.codec, buffers: payload.buffers,
-                inline: inline ? process.input.withBody(record) { $0.copied(payload.inline) } : nil,
-                attachments: Array(attachments), isMade: true),
-            of: head.attempt.task)
+            HeldValue(value: value.value(in: record, of: process), isMade: true), of: head.attempt.task)
         return true
     }
 
     /// Keeps a value that the scheduler sent.
     func hold(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
-        let (sent, inline) = try frame.withBytes(of: 0) { (bytes) throws(WireError) in
+        let sent = try frame.withBytes(of: 0) { (bytes) throws(WireError) in
             var reader = ByteReader(body: record, of: bytes)
-            let sent = try SentValue(decoding: &reader)
-            // Copy it, because the frame may contain much more.
-            return (sent, sent.payload.form == .inline ? bytes.copied(sent.payload.inline) : nil)
+            return try SentValue(decoding: &reader)
         }
-        guard sent.payload.attachments == record.attachments, sent.payload.form != .reference else {
+        guard sent.payload.attachments == record.attachments, !sent.payload.form.isReference else {
             throw WireError("a value with \(record.attachments) attachments of which it names others")
-        }
-        let attachments = (0..<record.attachments).map { index in
-            frame.share(part: 1 + record.firstAttachment + index)
         }
         if frame.missingBytes(of: record) > 0 {
             heldValues.miss(sent.task, bytes: frame.missingBytes(of: record))
             return
         }
-        heldValues.keep(
-            HeldValue(
-                codec: sent.payload.codec, buffers: sent.payload.buffers, inline: inline,
-                attachments: attachments, isMade: false),
-            of: sent.task)
+        let value = StoredValue(sent.payload, of: frame, firstAttachment: record.firstAttachment)
+        heldValues.keep(HeldValue(value: value, isMade: false), of: sent.task)
     }
 
     /// If an attempt refers to a value that did not fit into memory, returns the size of that value.
@@ -173,12 +141,12 @@ extension WorkerLoop {
     /// - Returns: nil if any of the values is not here.
     func referredValues(
         _ assignment: Assignment, _ record: Record, of frame: ReceivedFrame
-    ) throws(WireError) -> [HeldValue]? {
+    ) throws(WireError) -> [StoredValue]? {
         if assignment.dependencies == 0 { return [] }
         return try frame.withBytes(of: 0) { (bytes) throws(WireError) in
             var reader = ByteReader(body: record, of: bytes)
             _ = try Assignment(decoding: &reader, flags: record.flags)
-            var values: [HeldValue] = []
+            var values: [StoredValue] = []
             for _ in 0...assignment.dependencies {
                 let payload = try reader.payload()
                 guard payload.form == .reference else { continue }
@@ -197,20 +165,26 @@ extension WorkerLoop {
 extension ExecutorOutput {
     /// Writes an assignment, with references replaced by the bytes of the values, because executors do not
     /// support references.
-    mutating func write(_ record: Record, of frame: ReceivedFrame, with values: [HeldValue]) {
+    mutating func write(
+        _ record: Record, of frame: ReceivedFrame, held: [StoredValue], objects: [StoredValue]
+    ) {
         var attachments: [MessagePart] = []
-        let start = tail.beginRecord(record.type, flags: record.flags)
+        let start = tail.beginRecord(record.type, flags: record.flags & ~Record.needsObjects)
         frame.withBytes(of: 0) { bytes in
             do throws(WireError) {
                 var reader = ByteReader(body: record, of: bytes)
                 let assignment = try Assignment(decoding: &reader, flags: record.flags)
                 tail.raw(bytes.extracting(record.bodyStart..<assignment.payloadsStart))
-                var (value, ofFrame) = (0, record.firstAttachment)
+                var (held, objects, ofFrame) = (held[...], objects[...], record.firstAttachment)
                 for _ in 0...assignment.dependencies {
                     let payload = try reader.payload()
-                    if payload.form == .reference {
-                        write(values[value], &attachments, bytesSoFar: tail.count - start)
-                        value += 1
+                    if payload.form.isReference {
+                        let value = payload.form == .stored ? objects.removeFirst() : held.removeFirst()
+                        // Inline while the record is small enough, as the scheduler does.
+                        let isFull =
+                            tail.count - start + (value.inline?.count ?? 0) > Limits.frameBytesAcceptedMax / 2
+                            && attachments.count < Limits.attachmentsPerRecordMax
+                        value.write(to: &tail, attaching: &attachments, isRecordFull: isFull)
                     } else {
                         tail.raw(bytes.extracting(payload.whole))
                         for part in 0..<payload.attachments {
@@ -225,22 +199,5 @@ extension ExecutorOutput {
         }
         tail.endRecord(start, attachments: attachments.count)
         for attachment in attachments { attach(attachment) }
-    }
-
-    /// Writes the value inline while the record is small enough, as the scheduler does.
-    private mutating func write(_ value: HeldValue, _ attachments: inout [MessagePart], bytesSoFar: Int) {
-        defer { attachments += value.attachments }
-        guard let inline = value.inline else {
-            tail.payloadHeader(value.codec, .attached, buffers: value.buffers, count: 0)
-            return
-        }
-        let isFull = bytesSoFar + inline.count > Limits.frameBytesAcceptedMax / 2
-        if isFull, attachments.count < Limits.attachmentsPerRecordMax {
-            tail.payloadHeader(value.codec, .attached, buffers: value.buffers, count: 0)
-            attachments.append(MessagePart(Message(sharing: inline)))
-        } else {
-            tail.payloadHeader(value.codec, .inline, buffers: value.buffers, count: inline.count)
-            tail.raw(inline)
-        }
     }
 }

@@ -1,4 +1,5 @@
 import Logging
+import ObjectStore
 import Posix
 import SessionTransport
 import TaskModel
@@ -11,10 +12,11 @@ extension WorkerLoop {
         guard let connector else { return }
         while let event = connector.next(now: now) {
             switch event {
-            case .welcomed(_, let resumed):
+            case .welcomed(let welcome, let resumed):
                 logger.info(
                     "joined", metadata: ["session": "\(connector.session)", "resumed": "\(resumed)"])
                 isWelcome = true
+                storesValues = welcome.fields["objects"]?.flag == true
                 giveUpAt = .distantFuture
                 reportRunning()
                 reportAt = now
@@ -69,6 +71,9 @@ extension WorkerLoop {
         for case .kill(let executor, _) in actions[before...] {
             processes[executor.int]?.killed = "the scheduler had given up this worker and what it ran"
         }
+        dropAllWaiting()
+        store.expel(now: now)
+        storesValues = false
         definitions.forgetAll()
         keptDefinitions.clearAllFailures()
         heldValues.removeAll()
@@ -123,26 +128,34 @@ extension WorkerLoop {
         case .workerSetup: try addSetup(record, of: frame)
         case .retract:
             for attempt in try attempts(record, of: frame) {
+                if dropWaiting(attempt) { writeAttempt(.returned, attempt) }
                 guard let handle = core.find(attempt) else { continue }
                 core.absorb(.retractRequested(handle), now: now, into: &actions)
             }
         case .stop:
             for attempt in try attempts(record, of: frame) {
+                if dropWaiting(attempt) { writeAttempt(.returned, attempt) }
                 guard let handle = core.find(attempt) else { continue }
                 core.absorb(.cancelRequested(handle), now: now, into: &actions)
             }
         case .freeSlot:
             for attempt in try attempts(record, of: frame) {
                 guard let handle = core.find(attempt) else { continue }
+                releaseClaim(of: handle)
                 core.absorb(.attemptBlocked(handle), now: now, into: &actions)
             }
         case .forgetSession:
             let session = SessionID(try read(record, of: frame).session)
             core.absorb(.sessionForgotten(session), now: now, into: &actions)
+            dropAllWaiting(of: session)
             definitions.forget(session)
             keptDefinitions.clearFailure(session)
             heldValues.forget(session)
         case .value: try hold(record, of: frame)
+        case .store:
+            let (message, attachments) = try frame.storeMessage(record)
+            frame.dropAttachments(of: record)
+            store.take(message, attachments, now: now)
         case .forgetValues:
             let tasks = try frame.withBytes(of: 0) { (bytes) throws(WireError) in
                 var reader = ByteReader(bytes.extracting(record.body))
@@ -154,8 +167,7 @@ extension WorkerLoop {
             definitions.forget(function, in: SessionID(session))
         case .drain:
             logger.info("draining on request", metadata: ["attempts": "\(core.attemptCount)"])
-            drainDeadline = now + configuration.drainTimeout
-            core.absorb(.drainRequested, now: now, into: &actions)
+            drain()
         }
     }
 
@@ -198,10 +210,18 @@ extension WorkerLoop {
             grace: .milliseconds(Int64(assignment.graceMilliseconds)), rank: assignment.rank,
             devices: assignment.devices, isCounted: assignment.isCounted,
             leader: assignment.leader?.attempt)
-        // An attempt with the same id can only be one of an earlier scheduler, which will not be reported.
-        guard let handle = core.admit(order) else { return writeAttempt(.returned, attempt) }
-        definitions.retain(function)
         let payload = AttemptPayload(frame: frame, record: record, function: function, values: values)
+        if try !waitForStore(order, payload) { admit(order, payload) }
+    }
+
+    func admit(_ order: AttemptOrder, _ payload: consuming AttemptPayload) {
+        // An attempt with the same id can only be one of an earlier scheduler, which will not be reported.
+        guard let handle = core.admit(order) else {
+            if let claim = payload.claim { store.release(claim, now: now) }
+            return writeAttempt(.returned, order.id)
+        }
+        definitions.retain(payload.function)
+        payload.handle = handle
         if Int(handle.index) < payloads.count {
             payloads[Int(handle.index)] = payload
         } else {
@@ -209,7 +229,7 @@ extension WorkerLoop {
         }
     }
 
-    private func writeShortOfMemory(_ attempt: AttemptID, bytes: Int) {
+    func writeShortOfMemory(_ attempt: AttemptID, bytes: Int) {
         writeOutcome(
             attempt, .lost, .memoryLimit,
             "Worker \(configuration.name) has no memory for \(bytes) bytes of the arguments of attempt "
@@ -270,6 +290,7 @@ extension WorkerLoop {
                 process.output.tail.endRecord(body)
             case .functionGone(let place):
                 keptDefinitions.dropFunction(place)
+                resultSizes.forget(place)
                 core.removeFunction(FunctionIndex(UInt32(place)))
             case .sessionGone(let place):
                 keptDefinitions.dropSession(place)

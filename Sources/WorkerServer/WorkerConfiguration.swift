@@ -1,3 +1,4 @@
+package import ObjectStore
 package import TaskModel
 import WorkerCore
 
@@ -46,6 +47,8 @@ package struct WorkerConfiguration: Sendable {
     package var waitingMax: Int
     /// How long attempts continue to run while the scheduler cannot be reached; nil for no limit.
     package var giveUpAfter: Interval?
+    package var objects = StoreSettings.unbounded
+    package var transfers = TransferAddress.automatic
     /// The libpython of `python`, if it is already known.
     private(set) var library: String?
 
@@ -79,6 +82,15 @@ package struct WorkerConfiguration: Sendable {
         waitingMax = Limits.waitingAttemptsMax
         giveUpAfter = Limits.giveUpAfter
     }
+}
+
+/// Where other workers fetch the objects of a worker.
+package enum TransferAddress: Hashable, Sendable {
+    /// At a port that the system chooses, if the scheduler is reached over tcp.
+    case automatic
+    case at(host: String, port: UInt16)
+    /// Only through the scheduler.
+    case relayed
 }
 
 extension WorkerConfiguration {

@@ -1,5 +1,7 @@
 import Logging
 import Metrics
+import ObjectCore
+import ObjectStore
 import Posix
 import SessionTransport
 import TaskModel
@@ -21,8 +23,13 @@ struct AttemptPayload {
     var record: Record
     /// The place of its function in `Definitions`.
     var function: Int
-    /// The held values that it refers to, in order.
-    var values: [HeldValue] = []
+    /// The held values and the objects that it refers to, each in order.
+    var values: [StoredValue] = []
+    var objects: [StoredValue] = []
+    /// Its room in the store, of which so much is for its result.
+    var claim: ClaimID?
+    var resultBytes = 0
+    var handle: AttemptHandle?
 }
 
 /// The single thread of a worker. In each turn it polls the scheduler's connection, the sockets and
@@ -34,6 +41,8 @@ final class WorkerLoop {
         /// Executors are being started. The worker has not contacted the scheduler yet.
         case warming
         case serving
+        /// Drained: waits until other stores keep its objects.
+        case handingOver
         /// Drained: waits until everything sent is acknowledged and the executors have ended by themselves.
         case leaving(deadline: Instant)
         case ended
@@ -59,6 +68,12 @@ final class WorkerLoop {
     var needs: [Definitions.Need] = []
     var removals: [Definitions.Removal] = []
     var heldValues = HeldValues()
+    let store: LocalStore
+    /// Whether the scheduler takes references to objects.
+    var storesValues = false
+    var waiting: [ClaimID: WaitingAttempt] = [:]
+    var waitingClaims: [AttemptID: ClaimID] = [:]
+    var resultSizes = ResultSizes()
     var actions: [Action] = []
     var commands: [WorkerCommand] = []
     var stage = Stage.warming
@@ -102,7 +117,9 @@ final class WorkerLoop {
         processes = Array(repeating: nil, count: core.executorCount)
         definitions = Definitions(executors: core.executorCount)
         do {
+            store = try LocalStore(configuration.objects, cachesCopies: true)
             poller = try Poller()
+            try poller.watch(store.pollDescriptor, token: Token.store)
             try poller.watch(mailbox.pollDescriptor, token: Token.mailbox)
         } catch {
             throw WorkerError("The worker cannot wait for its sockets: \(error)")
@@ -113,6 +130,7 @@ final class WorkerLoop {
     func run() throws(WorkerError) {
         defer { endProcesses() }
         adoptOrphans()
+        try listenForTransfers()
         try prepareExecutors()
         core.start(now: now, into: &actions)
         runActions()
@@ -138,6 +156,7 @@ final class WorkerLoop {
         takeSchedulerEvents()
         noteTrouble()
         runPeriodicChecks()
+        if now >= store.wakeUp { tendStore() }
         writeRemovals()
         core.decide(now: now, into: &actions)
         runActions()
@@ -150,7 +169,7 @@ final class WorkerLoop {
     }
 
     private func wakeUp() -> Instant {
-        var wakeUp = min(min(core.wakeUp, restartAt), min(reportAt, drainDeadline), giveUpAt)
+        var wakeUp = min(min(core.wakeUp, restartAt), min(reportAt, drainDeadline), giveUpAt, store.wakeUp)
         if core.attemptCount > 0 { wakeUp = min(wakeUp, memoryAt) }
         if let connector { wakeUp = min(wakeUp, connector.wakeUp) }
         for case let process? in processes { wakeUp = min(wakeUp, process.closeDeadline) }
@@ -159,6 +178,7 @@ final class WorkerLoop {
     }
 
     private func take(_ event: Poller.Ready) {
+        if event.token == Token.store { return store.noteInput() }
         // The connector and the mailbox are checked in every turn anyway.
         if event.token >= Token.firstOfLoop { return }
         let place = Token.place(event.token)
@@ -177,8 +197,7 @@ final class WorkerLoop {
             switch command {
             case .drain:
                 logger.info("draining", metadata: ["attempts": "\(core.attemptCount)"])
-                drainDeadline = now + configuration.drainTimeout
-                core.absorb(.drainRequested, now: now, into: &actions)
+                drain()
                 if case .warming = stage { leave() }
             case .stop:
                 connector?.close(now: now)
@@ -193,6 +212,14 @@ final class WorkerLoop {
 
     private static let leaveTimeout = Interval.seconds(2)
 
+    func drain() {
+        drainDeadline = now + configuration.drainTimeout
+        core.absorb(.drainRequested, now: now, into: &actions)
+        for attempt in dropAllWaiting() { writeAttempt(.returned, attempt) }
+        // The report tells the scheduler that other stores have to take over.
+        if isWelcome { reportAt = now }
+    }
+
     /// Asks all executors to end by themselves, so that exit handlers of their libraries run.
     func leave() {
         stage = .leaving(deadline: now + Self.leaveTimeout)
@@ -204,8 +231,11 @@ final class WorkerLoop {
     }
 
     private func endWhenLeft() {
+        if case .handingOver = stage, !store.keepsObjects || !isWelcome { leave() }
         if now >= drainDeadline {
-            logger.warning("running attempts are killed: the drain has timed out")
+            logger.warning(
+                "running attempts are killed, and objects that only this worker has are lost: the drain has timed out"
+            )
             leave()
         }
         guard case .leaving(let deadline) = stage else { return }
@@ -230,7 +260,8 @@ final class WorkerLoop {
 enum Token {
     static let mailbox = UInt64.max
     static let connector = UInt64.max - 1
-    static let firstOfLoop = UInt64.max - 1
+    static let store = UInt64.max - 2
+    static let firstOfLoop = UInt64.max - 2
 
     static func socket(_ process: ExecutorProcess) -> UInt64 {
         UInt64(process.life) << 20 | UInt64(process.index.rawValue) << 1

@@ -130,6 +130,14 @@ package import Posix
         }
     }
 
+    /// Overwrites a part of a message that is not shared.
+    package mutating func write(_ bytes: RawSpan, at offset: Int) {
+        precondition(offset >= 0 && bytes.byteCount <= count - offset, "beyond the end of the message")
+        let target = unsafe UnsafeMutableRawBufferPointer(
+            start: zmq_msg_data(pointer) + offset, count: count - offset)
+        unsafe bytes.withUnsafeBytes { unsafe target.copyMemory(from: $0) }
+    }
+
     /// Overwrites a part of a message that is not shared with the content of another one.
     package mutating func write(_ other: borrowing Message, at offset: Int) {
         precondition(offset >= 0 && other.count <= count - offset, "beyond the end of the message")

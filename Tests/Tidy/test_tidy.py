@@ -15,7 +15,7 @@ COLUMNS_MAX = 110
 LINES_PER_FUNCTION_MAX = 70
 
 #: These targets contain the state machines, without IO. They may only import TaskModel.
-CORES = {"SessionCore", "SchedulerCore", "WorkerCore"}
+CORES = {"SessionCore", "SchedulerCore", "WorkerCore", "ObjectCore"}
 #: C modules, and the only Swift target that may import each of them.
 C_WRAPPERS = {"CZeroMQ": "ZeroMQ", "CPosix": "Posix", "CPython": "PythonHost", "CProcessState": "PythonHost"}
 

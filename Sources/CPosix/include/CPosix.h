@@ -7,6 +7,7 @@
 
 #include "CPosixSegment.h"
 #include "CPosixSpawn.h"
+#include "CPosixStorage.h"
 
 // Calls that Swift cannot make itself: variadic ones, macros, and those that glibc hides by a feature test.
 

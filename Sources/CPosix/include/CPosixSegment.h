@@ -8,6 +8,9 @@
 /// process uses more than one in `descriptor_share` of the descriptors that it may have.
 int cposix_segment_create(const void *bytes, size_t count, int descriptor_share);
 
+/// The two halves of it, for a caller that writes the bytes itself.
+int cposix_segment_open(size_t count, int descriptor_share);
+int cposix_segment_seal(int descriptor);
 /// Whether the process uses at most one in `share` of its descriptors, with this new one.
 bool cposix_descriptor_is_spare(int descriptor, int share);
 

@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import Logging
 internal import Posix
+internal import SessionTransport
 internal import TaskModel
 internal import WorkerServer
 
@@ -74,6 +75,24 @@ struct WorkerOptions: ParsableArguments {
         transform: Grace.parse)
     var giveUpAfter: Grace?
 
+    @Option(
+        help: ArgumentHelp(
+            "Where other workers fetch large values from this one: tcp://HOST:PORT, or none to relay them through "
+                + "the scheduler. Default: a free port on the interface that reaches a scheduler on tcp.",
+            valueName: "address"),
+        transform: Self.transferAddress)
+    var transferListen = TransferAddress.automatic
+
+    private static func transferAddress(_ text: String) throws -> TransferAddress {
+        if text == "none" { return .relayed }
+        guard case .tcp(let host, let port) = try? Address(text), !["*", "0.0.0.0", "[::]"].contains(host)
+        else {
+            throw ValidationError(
+                "give tcp://HOST:PORT with an address that other workers can reach, or none")
+        }
+        return .at(host: host, port: port)
+    }
+
     func validate() throws {
         if let slots, !(1...Limits.slotsPerWorkerMax).contains(slots) {
             throw ValidationError(
@@ -129,6 +148,7 @@ struct WorkerOptions: ParsableArguments {
         }
         configuration.name = name
         configuration.adoptsOrphans = true
+        configuration.transfers = transferListen
         configuration.executorMemoryMax = memoryMax?.bytes
         if let initializerTimeout { configuration.initializerTimeout = initializerTimeout }
         if let waitingMax { configuration.waitingMax = waitingMax }

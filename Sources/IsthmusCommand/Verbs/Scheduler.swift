@@ -16,6 +16,7 @@ struct Scheduler: AsyncParsableCommand {
             """)
 
     @OptionGroup var scheduler: SchedulerOptions
+    @OptionGroup(title: "Large values") var store: StoreOptions
     @OptionGroup(title: "Logs") var log: LogOptions
 
     func run() async throws {
@@ -23,9 +24,10 @@ struct Scheduler: AsyncParsableCommand {
         let metrics = MetricsRegistry()
         MetricsSystem.bootstrap(metrics)
         let directory = try scheduler.makeDirectory()
+        var configuration = scheduler.configuration(directory: directory)
+        configuration.objects = try store.settings()
         let service = SchedulerService(
-            configuration: scheduler.configuration(directory: directory), context: Context(),
-            logger: Logger(label: "scheduler"))
+            configuration: configuration, context: Context(), logger: Logger(label: "scheduler"))
         let control = try ControlService(
             endpoint: try scheduler.endpoint(directory: directory), cluster: service.control,
             metrics: metrics, logger: Logger(label: "control"))

@@ -20,6 +20,7 @@ struct Up: AsyncParsableCommand {
 
     @OptionGroup(title: "Scheduler") var scheduler: SchedulerOptions
     @OptionGroup(title: "Worker") var worker: WorkerOptions
+    @OptionGroup(title: "Large values") var store: StoreOptions
     @OptionGroup(title: "Logs") var log: LogOptions
 
     @Flag(help: "Stop at once when standard input ends, and remove the directory: for a client that owns it.")
@@ -35,6 +36,8 @@ struct Up: AsyncParsableCommand {
         workerConfiguration.clientAddress = ClusterPlaces.schedulerAddress(in: directory)
         let context = Context()
         var configuration = scheduler.configuration(directory: directory, inproc: inproc)
+        configuration.objects = try store.settings()
+        workerConfiguration.objects = configuration.objects
         configuration.expectedBackends = worker.backendNames
         let schedulerService = SchedulerService(
             configuration: configuration, context: context, logger: Logger(label: "scheduler"))

@@ -27,6 +27,7 @@ struct Worker: AsyncParsableCommand {
     var keys: String?
     @Option(help: "Name of this worker in listings. Default: the name of this machine.") var name: String?
     @OptionGroup var worker: WorkerOptions
+    @OptionGroup(title: "Large values") var store: StoreOptions
     @OptionGroup(title: "Logs") var log: LogOptions
 
     func validate() throws {
@@ -56,6 +57,7 @@ struct Worker: AsyncParsableCommand {
         if !backends.isEmpty { return try await serve(backends, name) }
         var configuration = try worker.configuration(scheduler: connect, name: name)
         configuration.keys = keys.map(ClusterPlaces.absolute)
+        configuration.objects = try store.settings()
         let service = WorkerService(
             configuration: configuration, context: nil, logger: Logger(label: "worker"))
         let ready = WorkerReadyLine(scheduler: connect, name: name, slots: configuration.slots)

@@ -31,6 +31,7 @@ extension Scheduler {
         return violationOfTasks() ?? violationOfTimers() ?? violationOfVoidTimers()
             ?? violationOfEdges() ?? violationOfQueues() ?? violationOfWorkers()
             ?? violationOfSessions() ?? violationOfReservations() ?? violationOfHeldValues()
+            ?? violationOfLineage()
     }
 
     private func violationOfTasks() -> InvariantViolation? {
@@ -56,10 +57,10 @@ extension Scheduler {
                 return InvariantViolation(rule: "a source knows its conversion", row: task)
             }
             let directory = sessions[row.session].directory
-            if !isConversion, sequences.row(row.sequence, in: directory) != task {
+            if !row.isInternal, sequences.row(row.sequence, in: directory) != task {
                 return InvariantViolation(rule: "a sequence leads to its task", row: task)
             }
-            if isForgettable(row) {
+            if isForgettable(row), !isKeptForLineage(task) {
                 return InvariantViolation(rule: "what nobody needs is forgotten", row: task)
             }
         }
@@ -122,6 +123,7 @@ extension Scheduler {
                 edge = edges[edge].nextOfConsumer
             }
             if !isOpen(task) { continue }
+            if stored.awaited[task] != nil { missing += 1 }
             let expected: UInt32 =
                 switch row.phase {
                 case .waiting(let count): count
@@ -236,7 +238,7 @@ extension Scheduler {
                 if row.session != SessionRow(index) {
                     return InvariantViolation(rule: "a session lists its tasks", row: task)
                 }
-                if row.phase.ending == nil, !row.flags.contains(.conversion) { unfinished += 1 }
+                if row.phase.ending == nil, !row.isInternal { unfinished += 1 }
                 if row.phase.holding != nil { held += 1 }
                 task = row.nextOfSession
             }

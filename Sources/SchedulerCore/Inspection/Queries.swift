@@ -118,8 +118,10 @@ extension Scheduler {
         case .vacant:
             return nil
         case .waiting(let missing):
+            if let value = stored.awaited[handle.row] { return .waitsForLostValue(tasks.handle(value)) }
             return .waitsForDependencies(missing: missing, first: firstMissing(handle.row))
         case .delayed(let until):
+            if let worker = stored.postponed[handle.row] { return .waitsForRoom(worker) }
             return .waitsForRetry(attempt: row.attempt + 1, until: until)
         case .ready:
             return explainReady(row)

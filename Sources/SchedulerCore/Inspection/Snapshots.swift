@@ -107,6 +107,8 @@ package struct Counters: Equatable, Sendable, BitwiseCopyable {
     /// Ignored events about invalid handles and older attempts.
     package var stale: UInt64 = 0
     package var conversions: UInt64 = 0
+    /// Tasks that ran again because their stored value was missing.
+    package var recomputed: UInt64 = 0
     /// Tasks that ran elsewhere because the engine that they had asked for was away.
     package var fellBack: UInt64 = 0
 
@@ -131,6 +133,10 @@ package struct SlotWait: Equatable, Sendable, BitwiseCopyable {
 package enum Explanation: Equatable, Sendable, BitwiseCopyable {
     /// `missing` dependencies have not ended. `first` is one of them, or a conversion.
     case waitsForDependencies(missing: UInt32, first: TaskHandle)
+    /// The stored value of this task is missing, and is being computed again.
+    case waitsForLostValue(TaskHandle)
+    /// The store of this worker had no room for its values or its result. It is tried again after a delay.
+    case waitsForRoom(WorkerHandle)
     /// The function raised an exception. This attempt starts after a delay.
     case waitsForRetry(attempt: UInt32, until: Instant)
     /// No worker that accepts tasks meets the requirement. `workers` are connected, of which `draining`

@@ -39,6 +39,30 @@ extension Scheduler {
         return violationOfShares(holders: used)
     }
 
+    /// See `checkInvariants`.
+    func violationOfLineage() -> InvariantViolation? {
+        guard stored.isInUse else { return nil }
+        var (rows, missing, bytes) = (0, 0, 0)
+        var descendants = [Int](repeating: 0, count: tasks.rows.count)
+        for index in tasks.rows.indices where tasks.rows[index].phase.name != .vacant {
+            let task = TaskRow(index)
+            bytes += stored.ancestors[task]?.bytes ?? 0
+            guard let value = stored.rows[task] else { continue }
+            rows += 1
+            bytes += value.lineageBytes
+            if value.state != .present { missing += 1 }
+            if isOpen(task) { for input in value.inputs ?? [] { descendants[Int(input)] += 1 } }
+        }
+        for index in tasks.rows.indices
+        where descendants[index] != stored.ancestors[TaskRow(index)]?.descendants ?? 0 {
+            if tasks.rows[index].phase.name == .vacant || isOpen(TaskRow(index)) {
+                return InvariantViolation(rule: "an ancestor counts its descendants", row: index)
+            }
+        }
+        return (rows, missing, bytes) == (stored.rows.count, stored.missing, stored.lineageBytes)
+            ? nil : InvariantViolation(rule: "stored values and their lineage are counted", row: 0)
+    }
+
     private func violationOfShares(holders expected: Int) -> InvariantViolation? {
         var used = 0
         for worker in heldValues.shares.indices {

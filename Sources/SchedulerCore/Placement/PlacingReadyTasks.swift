@@ -66,6 +66,7 @@ extension Scheduler {
         let limit = loadLimit(row, isLong: isLong && !backends.isInUse)
         let worker = worker(for: row, limit, isLong: isLong)
         guard worker != .none else { return false }
+        if stored.missing > 0, waitIfValueIsMissing(task) { return true }
         var charge = isConversion ? Estimates.ofUnknown : estimates.expected(row.function)
         if backends.isInUse {
             charge = expected(row, on: worker) ?? charge

@@ -10,7 +10,7 @@ extension Scheduler {
     /// Handles the end of an attempt, as reported by a worker. O(1), plus the number of dependent tasks.
     /// - Returns: what to do with the outcome that came with the report.
     package mutating func finish(
-        _ report: AttemptReport, now: Instant, into actions: inout [Action]
+        _ report: AttemptReport, storage: ValueStorage = .outcome, now: Instant, into actions: inout [Action]
     ) -> Verdict {
         guard holds(report.worker, report.task, report.attempt) else {
             dropUncommitted(report, into: &actions)
@@ -37,7 +37,7 @@ extension Scheduler {
             let end = TaskEnd(
                 status: report.status, reason: report.reason, codec: report.codec,
                 worker: report.worker.row, ranMicroseconds: report.ranMicroseconds,
-                valueBytes: report.valueBytes, isHeld: report.isHeld)
+                valueBytes: report.valueBytes, isHeld: report.isHeld, storage: storage)
             self.end(task, end, now: now, into: &actions)
         case .cancel:
             conclude(task, .cancelled, .clientRequest, now: now, into: &actions)
@@ -94,7 +94,7 @@ extension Scheduler {
             case .none, .notIdempotent, .dependencyFailed, .initializerFailed, .notSerializable,
                 .limitExceeded,
                 .unknownOption, .unservable, .executionTimeout, .clientRequest, .functionNotLoadable,
-                .malformed, .sessionClosed, .argumentsNotLoadable, .deadlineExceeded:
+                .malformed, .sessionClosed, .argumentsNotLoadable, .deadlineExceeded, .valueLost:
                 return .commit
             }
         }
@@ -103,6 +103,7 @@ extension Scheduler {
     mutating func retry(_ task: TaskRow, now: Instant) {
         tasks[task].retriesLeft -= 1
         counters.retried += 1
+        if stored.isInUse { stored.postponed[task] = nil }
         let row = tasks[task]
         if row.policy == .none {
             requeue(task, now: now)
@@ -150,7 +151,7 @@ extension Scheduler {
             workers[worker.row].retracting -= 1
         }
         refresh(worker.row)
-        if !tasks[handle.row].flags.contains(.conversion) { actions.append(.notifyStarted(handle)) }
+        if !tasks[handle.row].isInternal { actions.append(.notifyStarted(handle)) }
     }
 
     mutating func returned(

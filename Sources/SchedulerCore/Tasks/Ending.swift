@@ -20,12 +20,13 @@ struct TaskEnd: BitwiseCopyable {
     var valueBytes: UInt32 = 0
     /// Whether the worker keeps the value.
     var isHeld = false
+    var storage = ValueStorage.outcome
 }
 
 extension Scheduler {
     /// Commits the outcome of a task, which must not be in a queue or on a worker.
     mutating func end(_ task: TaskRow, _ end: TaskEnd, now: Instant, into actions: inout [Action]) {
-        let isConversion = tasks[task].flags.contains(.conversion)
+        if end.status == .value { addStoredValue(of: task, end.storage) }
         let ending = Ending(
             at: now, status: end.status, reason: end.reason, codec: end.codec,
             value: holdValue(of: task, end), cause: end.cause,
@@ -33,9 +34,8 @@ extension Scheduler {
         tasks.enter(.ended(ending), task)
         voidDeadline(task)
         remember(task, end, now: now)
-        if isConversion {
-            // A conversion is internal: its value can be computed again, so nothing is recorded, and no
-            // client waits for it.
+        if tasks[task].isInternal {
+            // Its value can be computed again, so nothing is recorded, and no client waits for it.
             tasks.enter(.settled(ending), task)
         } else {
             sessions[tasks[task].session].unfinished -= 1
@@ -81,6 +81,8 @@ extension Scheduler {
             if source != .none {
                 announceConversion(task, of: source, ending, now: now, into: &actions)
                 forgetIfUnneeded(source, into: &actions)
+            } else if tasks[task].isInternal, let original = stored.originals[task] {
+                announceRecomputation(task, of: original, ending, now: now, into: &actions)
             } else if ending.status == .value {
                 announceValue(task, ending, now: now)
             } else {
@@ -214,6 +216,7 @@ extension Scheduler {
         guard case .settled(let ending) = tasks[task].phase, tasks[task].consumers == .none,
             tasks[task].flags.contains(.released), !tasks[task].flags.contains(.conversion)
         else { return }
+        if stored.isInUse, isKeptForLineage(task) { return discardIfRecomputable(task, into: &actions) }
         if ending.conversion != .none {
             guard case .settled = tasks[ending.conversion].phase else { return }
             drop(ending.conversion, into: &actions)
@@ -229,10 +232,11 @@ extension Scheduler {
         voidDeadline(task)
         policies.release(row.policy)
         tasks.unlink(task, fromSession: &sessions[row.session].firstTask)
-        if !row.flags.contains(.conversion) {
+        if !row.isInternal {
             sequences.remove(row.sequence, in: &sessions[row.session].directory)
         }
         tasks.vacate(task)
+        if stored.isInUse { dropLineage(of: task, isOpen: sessions[row.session].isOpen, into: &actions) }
     }
 
     private mutating func remember(_ task: TaskRow, _ end: TaskEnd, now: Instant) {

@@ -105,7 +105,8 @@ extension Scheduler {
             let row = tasks[task]
             switch row.phase {
             case .ready:
-                return canRunInside(row, on: worker) ? .run(task) : .lendSlot
+                return canRunInside(row, on: worker) && missingValues(of: task).isEmpty
+                    ? .run(task) : .lendSlot
             case .waiting, .following:
                 task = nextMissing(row)
                 if task == .none { return .lendSlot }

@@ -17,7 +17,7 @@ package enum TaskPhase: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case waiting
     /// A worker has the task, queued after the attempt whose value it still needs.
     case following
-    /// The function raised an exception, and the delay before the next attempt is not over.
+    /// The delay before the next attempt is not over. The function raised an exception, or a store was full.
     case delayed
     /// In a queue, waiting for a worker.
     case ready
@@ -48,7 +48,7 @@ package enum Lifecycle {
             switch to {
             case .ready: "every dependency has a value"
             case .following: "sent behind the last task that it waits for"
-            case .ended: "cancelled, expired, or a dependency failed"
+            case .ended: "cancelled, expired, a dependency failed, or its value was put"
             case .vacant: "session closed"
             case .waiting, .delayed, .recording, .assigned, .inside, .settled: nil
             }
@@ -73,8 +73,10 @@ package enum Lifecycle {
             case .recording: "placed on a worker, not idempotent"
             case .inside: "run by the task that waits for it"
             case .ended: "cancelled, expired, or refused because no worker can run it"
+            case .waiting: "a large value that it needs is missing"
+            case .delayed: "a store had no room for it"
             case .vacant: "session closed"
-            case .waiting, .following, .delayed, .ready, .settled: nil
+            case .following, .ready, .settled: nil
             }
         case .recording, .assigned, .inside, .ended, .settled: causeOnceTaken(from: from, to: to)
         }

@@ -25,14 +25,8 @@ extension Scheduler {
         }
 
         let task = makeTask(session.row, function, requirement, options, now: now)
-        tasks[task].sequence = sequence
-        sequences.insert(task, at: sequence, in: &sessions[session.row].directory)
-        sessions[session.row].unfinished += 1
-        sessions[session.row].unrecorded += 1
         if options.isNested { sessions[session.row].isNested = true }
-        counters.submitted += 1
-        let handle = tasks.handle(task)
-        record(.submitted(handle), into: &actions)
+        admit(task, as: sequence, into: &actions)
         if log.keepsFacts {
             log.write(
                 .submitted(
@@ -48,7 +42,40 @@ extension Scheduler {
         } else {
             connect(task, dependencies, now: now, into: &actions)
         }
-        return .admitted(handle)
+        return .admitted(tasks.handle(task))
+    }
+
+    /// Adds a task that has ended already, with a value that its client has sent. It needs no worker. Not for
+    /// a scheduler that keeps facts.
+    /// - Parameter requirement: what an executor needs to read the value.
+    package mutating func put(
+        _ session: SessionHandle, sequence: UInt64, function: FunctionKey, requirement: RequirementID,
+        codec: Codec, bytes: Int, storage: ValueStorage, now: Instant, into actions: inout [Action]
+    ) -> Admission {
+        if let repeated = useUp(session, sequence) { return repeated }
+        if tasks.known >= Limits.tasksMax {
+            counters.refused += 1
+            markAccepted(session.row)
+            return .refused(.tasks)
+        }
+        let task = makeTask(session.row, function, requirement, TaskOptions(), now: now)
+        admit(task, as: sequence, into: &actions)
+        let end = TaskEnd(
+            status: .value, reason: .none, codec: codec, valueBytes: UInt32(clamping: bytes), storage: storage
+        )
+        self.end(task, end, now: now, into: &actions)
+        announce(now: now, into: &actions)
+        return .admitted(tasks.handle(task))
+    }
+
+    private mutating func admit(_ task: TaskRow, as sequence: UInt64, into actions: inout [Action]) {
+        let session = tasks[task].session
+        tasks[task].sequence = sequence
+        sequences.insert(task, at: sequence, in: &sessions[session].directory)
+        sessions[session].unfinished += 1
+        sessions[session].unrecorded += 1
+        counters.submitted += 1
+        record(.submitted(tasks.handle(task)), into: &actions)
     }
 
     /// Refuses a submission for a reason that only the server knows, such as an option or a payload limit.
@@ -176,9 +203,9 @@ extension Scheduler {
         let options = TaskOptions(priority: tasks[consumer].priority)
         let requirement = demands.base(made.requirement)
         let task = makeTask(made.session, made.function, requirement, options, now: now)
-        tasks[task].flags.formUnion([.conversion, .released])
+        makeInternal(task)
+        tasks[task].flags.insert(.conversion)
         tasks[task].source = producer
-        tasks[task].sequence = Self.internalBit | UInt64(tasks[task].generation) << 32 | UInt64(task.rawValue)
         ending.conversion = task
         if case .settled = made.phase {
             tasks.update(.settled(ending), producer)
@@ -188,6 +215,11 @@ extension Scheduler {
         counters.conversions += 1
         becomeReady(task, now: now)
         return task
+    }
+
+    mutating func makeInternal(_ task: TaskRow) {
+        tasks[task].flags.insert(.released)
+        tasks[task].sequence = Self.internalBit | UInt64(tasks[task].generation) << 32 | UInt64(task.rawValue)
     }
 
     mutating func becomeReady(_ task: TaskRow, now: Instant) {

@@ -216,6 +216,9 @@ extension TaskTable {
 }
 
 extension TaskRecord {
+    /// A conversion or a recomputation. It is not recorded, and no client knows it.
+    var isInternal: Bool { sequence & Scheduler.internalBit != 0 }
+
     static var fresh: TaskRecord {
         TaskRecord(
             phase: .vacant(next: .none), sequence: 0, submitted: .origin, generation: 0, session: .none,

@@ -8,6 +8,9 @@
 // A worker never drops a value by itself, so this table always matches what the worker has. The space of a
 // worker is divided into two halves. The worker fills one with the values that it produces. The other is for
 // values that are sent to it, which this table accounts for.
+//
+// Stored values are the exception. The object stores manage their space, and their holders are only noted here
+// for the placement of tasks. They count as produced there.
 
 import TaskModel
 
@@ -123,6 +126,11 @@ struct HeldValues: ~Copyable {
     mutating func removeFirst(of value: ValueRow) -> WorkerRow {
         let holder = rows[value].first
         return holder == .none ? .none : unlink(holder).worker
+    }
+
+    /// The worker does not hold the value any more, if it did.
+    mutating func remove(_ value: ValueRow, from worker: WorkerRow) {
+        if let holder = holderOf[key(value, worker)] { _ = unlink(holder) }
     }
 
     /// Removes a value, which must have no holders.

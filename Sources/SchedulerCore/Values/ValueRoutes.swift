@@ -12,7 +12,7 @@ package enum ValueRoute: Sendable, BitwiseCopyable {
     case withTask
     /// Send the bytes before the task, and let the task refer to them. The worker keeps them.
     case ahead
-    /// The worker has the value. Let the task refer to it.
+    /// The worker has the value, or its store fetches it. Let the task refer to it.
     case reference
     /// The value does not exist yet. The task follows the attempt that will produce it.
     case fromAttempt
@@ -52,6 +52,7 @@ extension Scheduler {
         guard let ending = tasks[value].phase.ending else { return .fromAttempt }
         if ending.value == .none { return .withTask }
         if heldValues.isHeld(ending.value, by: worker) { return .reference }
+        if stored.isInUse, workers[worker].hasStore, stored.rows[value] != nil { return .reference }
         let isSent = isNeededAgain(value) && heldValues.hold(ending.value, bySending: worker)
         return isSent ? .ahead : .withTask
     }
@@ -108,12 +109,17 @@ extension Scheduler {
     /// Tells workers to drop the value of a task that is about to be forgotten.
     mutating func dropValue(of task: TaskRow, into actions: inout [Action]) {
         guard let row = tasks[task].phase.ending?.value, row != .none else { return }
+        dropCopies(of: task, into: &actions)
+        heldValues.remove(row)
+    }
+
+    mutating func dropCopies(of task: TaskRow, into actions: inout [Action]) {
+        guard let row = tasks[task].phase.ending?.value, row != .none else { return }
         var worker = heldValues.removeFirst(of: row)
         while worker != .none {
             actions.append(.dropValue(tasks.handle(task), on: workers.handle(worker)))
             worker = heldValues.removeFirst(of: row)
         }
-        heldValues.remove(row)
     }
 
     /// The same for a closed session. The workers have been told to forget it, including its values.

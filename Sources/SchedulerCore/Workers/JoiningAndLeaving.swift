@@ -14,10 +14,11 @@ extension Scheduler {
     ///   - byChoice: the bases of ordinary tasks that an engine can also run.
     package mutating func openWorker(
         _ id: SessionID, slots: UInt32, provides: [RequirementID], resources: Resources? = nil,
-        labels: [UInt32] = [], backend: UInt8 = 0, byChoice: [RequirementID] = []
+        labels: [UInt32] = [], backend: UInt8 = 0, byChoice: [RequirementID] = [], hasStore: Bool = false
     ) -> WorkerHandle {
         precondition(workers.openCount < Limits.workersMax, "workers within Limits.workersMax")
         let worker = workers.open(id, slots: slots)
+        workers[worker].hasStore = hasStore
         if backend != Backends.native { join(worker, backend, provides) }
         let offer = Offer(
             provides: provides.sorted(),

@@ -9,6 +9,8 @@ struct WorkerRecord: BitwiseCopyable {
     var generation: UInt32 = 0
     var isOpen = false
     var isDraining = false
+    /// Whether it fetches stored values itself.
+    var hasStore = false
     /// The number of its backend; see `Backends.swift`.
     var backend = Backends.native
     var id = SessionID(0)

@@ -1,6 +1,7 @@
 // Performs the actions of the core, in order. Records are written directly into the links of the peers and
 // are sent by the flush at the end of the turn, usually in one frame per peer.
 
+import ObjectCore
 import SchedulerCore
 import SessionTransport
 import StateStore
@@ -31,27 +32,29 @@ extension SchedulerLoop {
             supplied.append(SuppliedValue(task: value, route: route))
         case .assign(let task, let attempt, let handle, let rank, let isCounted):
             if let worker = peers.worker(handle) {
-                assign(task, attempt: attempt, rank: rank, isCounted: isCounted, to: worker)
+                if hasObjects, needsObjects(task) {
+                    dispatch(task, attempt: attempt, order: (rank, isCounted), to: worker)
+                } else {
+                    assign(task, attempt: attempt, rank: rank, isCounted: isCounted, to: worker)
+                }
             }
             supplied.removeAll(keepingCapacity: true)
         case .runInside(let task, let attempt, let handle):
-            if let worker = peers.worker(handle) { runInside(task, attempt: attempt, on: worker) }
+            if let worker = peers.worker(handle) { sendInside(task, attempt: attempt, on: worker) }
             supplied.removeAll(keepingCapacity: true)
         case .retract(let task, let attempt, let handle):
-            guard let worker = peers.worker(handle) else { return }
+            guard let worker = peers.worker(handle), !recall(task, attempt: attempt) else { return }
             worker.retracts.append(AttemptID(task: tasks[task].id, number: attempt))
             markDirty(worker)
         case .stop(let task, let attempt, let handle):
-            guard let worker = peers.worker(handle) else { return }
+            if let objects = objectsInUse { commitProtected(objects, orOf: task) }
+            guard let worker = peers.worker(handle), !recall(task, attempt: attempt) else { return }
             worker.stops.append(AttemptID(task: tasks[task].id, number: attempt))
             markDirty(worker)
         case .freeSlot(let task, let attempt, let handle):
             guard let worker = peers.worker(handle) else { return }
-            worker.link.beginRecord(.freeSlot)
-            worker.link.writer.uint32(1)
-            worker.link.writer.uint32(0)
-            worker.link.writer.attempt(AttemptID(task: tasks[task].id, number: attempt))
-            worker.link.endRecord()
+            var attempts = [AttemptID(task: tasks[task].id, number: attempt)]
+            Self.send(.freeSlot, &attempts, over: worker.link)
         case .conclude(let task, let status, let reason, let cause):
             conclude(task, status, reason, cause: cause)
         case .deliver(let task):
@@ -66,21 +69,35 @@ extension SchedulerLoop {
         case .dropValue(let task, let handle):
             guard let worker = peers.worker(handle) else { return }
             forgetValue(of: tasks[task].id, on: worker)
+        case .recompute(let task, let original): recompute(task, of: original)
+        case .discardValue(let task): discardValue(of: task)
+        case .deliverLoss(let task): sendLoss(of: task, .valueLost, describeLoss(of: task))
         case .blame(let task, let handle):
             guard let worker = peers.worker(handle) else { return }
             ensureEntry(task)
             blames[tasks[task].id, default: []].append(Blame(worker: handle, name: worker.displayName))
         case .forgetSession(let handle, let session):
             guard let worker = peers.worker(handle) else { return }
-            worker.link.beginRecord(.forgetSession)
-            worker.link.writer.uint64(session.rawValue)
-            worker.link.endRecord()
+            forget(session, on: worker)
         case .drain(let handle):
             guard let worker = peers.worker(handle) else { return }
             worker.isDraining = true
+            objects?.absorb(.draining(worker.about.session), now)
             worker.link.beginRecord(.drain)
             worker.link.endRecord()
         }
+    }
+
+    private mutating func sendInside(_ task: TaskHandle, attempt: UInt32, on worker: WorkerPeer) {
+        guard needsObjects(task) else { return runInside(task, attempt: attempt, on: worker) }
+        dispatch(task, attempt: attempt, order: nil, to: worker)
+    }
+
+    private func forget(_ session: SessionID, on worker: WorkerPeer) {
+        worker.sentObjects = worker.sentObjects.filter { $0.session != session }
+        worker.link.beginRecord(.forgetSession)
+        worker.link.writer.uint64(session.rawValue)
+        worker.link.endRecord()
     }
 
     // MARK: Releasing
@@ -92,10 +109,12 @@ extension SchedulerLoop {
         if let client = peers.client(tasks[task].client) {
             client.payloadBytes -= Int(tasks[task].submissionBytes)
         }
+        if let objects = objectsInUse { releaseStoredArguments(of: task, objects) }
         releaseFunction(tasks[task].function)
     }
 
     mutating func forget(_ task: TaskHandle) {
+        if let objects = objectsInUse { forgetObjects(of: task, objects) }
         releaseArguments(of: task)
         if !blames.isEmpty, tasks.holds(task) { blames[tasks[task].id] = nil }
         tasks.remove(task)
@@ -105,6 +124,7 @@ extension SchedulerLoop {
     /// needed.
     mutating func forgetValue(of task: TaskID, on worker: WorkerPeer) {
         worker.forgottenValues.append(task)
+        if hasObjects { worker.sentObjects.remove(task) }
         markDirty(worker)
     }
 
@@ -181,7 +201,8 @@ extension SchedulerLoop {
             .runInside(let handle, _, _), .stop(let handle, _, _), .freeSlot(let handle, _, _),
             .conclude(let handle, _, _, _), .deliver(let handle),
             .notifyStarted(let handle), .forget(let handle), .dropValue(let handle, _),
-            .blame(let handle, _):
+            .blame(let handle, _), .recompute(let handle, _), .discardValue(let handle),
+            .deliverLoss(let handle):
             task = handle
         case .accept, .forgetSession, .drain: return nil
         }

@@ -9,7 +9,8 @@ import Wire
 
 extension SchedulerLoop {
     mutating func assign(
-        _ task: TaskHandle, attempt: UInt32, rank: Int8, isCounted: Bool, to worker: WorkerPeer
+        _ task: TaskHandle, attempt: UInt32, rank: Int8, isCounted: Bool, to worker: WorkerPeer,
+        flags: UInt8 = 0
     ) {
         ensureEntry(task)
         tasks[task].attempt = attempt
@@ -21,7 +22,8 @@ extension SchedulerLoop {
         var plan = DependencyPlan()
         if !supplied.isEmpty {
             sendAhead(to: worker)
-            guard let planned = planDependencies(besides: entry.submission) else {
+            guard let planned = planDependencies(besides: entry.submission, hasStore: worker.store != nil)
+            else {
                 refuse(task, attempt, at: worker)
                 return
             }
@@ -37,8 +39,8 @@ extension SchedulerLoop {
             rank: rank, timeoutMilliseconds: options.timeoutMilliseconds,
             graceMilliseconds: options.graceMilliseconds, dependencies: supplied.count,
             devices: core.devices(of: task), isCounted: isCounted, leader: leader)
-        worker.link.beginRecord(.assign, flags: assignment.flags)
-        write(assignment, of: entry, plan, over: worker.link, at: worker)
+        worker.link.beginRecord(.assign, flags: assignment.flags | flags)
+        write(assignment, of: task, plan, over: worker.link, at: worker)
         if !worker.about.backend.isEmpty { append(options.placement.engineFields, over: worker.link) }
         worker.link.endRecord()
     }
@@ -57,7 +59,7 @@ extension SchedulerLoop {
         tasks[task].worker = worker.handle
         let entry = tasks[task]
         guard let client = peers.client(entry.client) else { return }
-        guard let plan = planDependencies(besides: entry.submission) else {
+        guard let plan = planDependencies(besides: entry.submission, hasStore: false) else {
             refuse(task, attempt, at: worker, isInside: true)
             return
         }
@@ -71,17 +73,19 @@ extension SchedulerLoop {
             dependencies: supplied.count)
         client.link.beginRecord(.runInside, flags: assignment.flags)
         client.link.writer.uint64(worker.about.session.rawValue)
-        write(assignment, of: entry, plan, over: client.link, at: worker)
+        write(assignment, of: task, plan, over: client.link, at: worker)
         client.link.endRecord()
     }
 
     /// Writes the body of a record: the attempt, its arguments, and the values that it needs.
     private mutating func write(
-        _ assignment: Assignment, of entry: TaskEntry, _ plan: DependencyPlan, over link: OutgoingLink,
+        _ assignment: Assignment, of task: TaskHandle, _ plan: DependencyPlan, over link: OutgoingLink,
         at worker: WorkerPeer
     ) {
         link.writer.assignmentHead(assignment)
-        if let submission = entry.submission {
+        if hasObjects, let reference = storedArguments(of: task) {
+            append(reference, over: link, at: worker)
+        } else if let submission = tasks[task].submission {
             submission.withBody { (body, _) throws(WireError) in
                 let arguments = try Submission(decoding: &body, flags: submission.flags).arguments
                 link.appendPayload(
@@ -176,30 +180,35 @@ extension SchedulerLoop {
 }
 
 extension SchedulerLoop {
-    /// Ends an attempt that cannot be sent, as if its worker had refused it.
     private mutating func refuse(
         _ task: TaskHandle, _ attempt: UInt32, at worker: WorkerPeer, isInside: Bool = false
     ) {
+        let why =
+            "was refused: the values of its \(supplied.count) dependencies have more than "
+            + "\(Limits.attachmentsPerRecordMax) large parts (attachmentsPerRecordMax); combine them in "
+            + "several steps"
+        endUnsent(task, attempt, at: worker, isInside: isInside, .refused, .limitExceeded, why)
+    }
+
+    /// Ends an attempt that cannot be sent, as if its worker had reported that.
+    /// - Parameter why: continues "task … ".
+    mutating func endUnsent(
+        _ task: TaskHandle, _ attempt: UInt32, at worker: WorkerPeer, isInside: Bool, _ status: OutcomeStatus,
+        _ reason: OutcomeReason, _ why: String
+    ) {
         let report = AttemptReport(
-            task: task, attempt: attempt, worker: worker.handle, status: .refused, reason: .limitExceeded,
-            codec: .raw, ranMicroseconds: 0)
+            task: task, attempt: attempt, worker: worker.handle, status: status, reason: reason, codec: .raw,
+            ranMicroseconds: 0)
         let verdict =
             isInside
             ? core.finishInside(report, now: now, into: &actions)
             : core.finish(report, now: now, into: &actions)
-        switch verdict {
-        case .committed:
-            releaseArguments(of: task)
-            tasks.make(
-                MadeOutcome(
-                    status: .refused, reason: .limitExceeded, attempt: attempt, worker: worker.about.session,
-                    detail:
-                        "task \(tasks[task].id) was refused: the values of its \(supplied.count) "
-                        + "dependencies have more than \(Limits.attachmentsPerRecordMax) large parts "
-                        + "(attachmentsPerRecordMax); combine them in several steps"),
-                payload: nil, for: task)
-        case .dropped, .stale:
-            break
-        }
+        guard verdict == .committed else { return }
+        releaseArguments(of: task)
+        tasks.make(
+            MadeOutcome(
+                status: status, reason: reason, attempt: attempt, worker: worker.about.session,
+                detail: "task \(tasks[task].id) \(why)"),
+            payload: nil, for: task)
     }
 }

@@ -24,7 +24,9 @@ extension SchedulerLoop {
         let detail: String
         var first: FirstCause?
         var payload: StoredRecord?
-        if let cause, tasks.holds(cause) {
+        if reason == .valueLost, let cause {
+            detail = "task \(entry.id) was not run: \(describeLoss(of: cause))"
+        } else if let cause, tasks.holds(cause) {
             let found = firstCause(of: cause)
             detail = describe(of: entry, causedBy: cause, found, status)
             first = found
@@ -103,7 +105,7 @@ extension SchedulerLoop {
                 ? "\(task) was not started before \(deadline); allow it more time, or add workers"
                 : "\(task) had not ended when \(deadline) passed\(place); allow it more time, or add workers"
         case .none, .initializerFailed, .notSerializable, .limitExceeded, .unknownOption, .unservable,
-            .functionNotLoadable, .malformed, .argumentsNotLoadable:
+            .functionNotLoadable, .malformed, .argumentsNotLoadable, .valueLost:
             return "\(task) ended as \(status)\(place)"
         }
     }

@@ -18,7 +18,11 @@ struct FirstCause: Hashable {
     let message: String
 
     /// For example `task 0123456789abcdef-7 (divide)`.
-    var name: String { function.isEmpty ? "task \(task)" : "task \(task) (\(function))" }
+    var name: String { Self.name(task, function: function) }
+
+    static func name(_ task: TaskID, function: String) -> String {
+        function.isEmpty ? "task \(task)" : "task \(task) (\(function))"
+    }
 
     /// How the task ended; continues a sentence that begins with `name`.
     var how: String {

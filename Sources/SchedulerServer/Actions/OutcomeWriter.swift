@@ -1,6 +1,7 @@
 // Sends outcomes to clients: either that of the worker, with the waiting time filled in, or one that the
 // scheduler created.
 
+import ObjectStore
 import SchedulerCore
 import SessionTransport
 import TaskModel
@@ -11,6 +12,7 @@ extension SchedulerLoop {
         guard tasks.holds(task), tasks[task].isAwaited, let client = peers.client(tasks[task].client) else {
             return
         }
+        if objectsInUse?.unsettledPuts.contains(task) == true { return }
         if client.link.isBlocked {
             // Do not write to a blocked link. The outcome is stored anyway, and the link would need more
             // memory for records that its peer does not read.
@@ -45,7 +47,10 @@ extension SchedulerLoop {
     /// already sent without it.
     mutating func want(_ sequence: UInt64, by client: ClientPeer) {
         guard let task = core.task(client.handle, sequence: sequence), tasks.holds(task) else {
-            return sendLoss(sequence, to: client)
+            let id = TaskID(session: client.about.session, sequence: sequence)
+            let detail =
+                "the value of task \(id) is not here: it was released, or the task was never accepted"
+            return sendLoss(id, .sessionClosed, detail, to: client)
         }
         tasks[task].isWanted = true
         if tasks[task].omitsValue { deliver(task) }
@@ -60,12 +65,15 @@ extension SchedulerLoop {
         } else if let outcome = tasks[task].outcome {
             let options = tasks[task].options
             let quiet = options != 0 && client.options.usable(options).quiet
-            let omitsValue = omitsValue(outcome, of: tasks[task], to: client)
+            let objectBytes = objectsInUse?.tasks[task.index].flatMap { $0.hasValue ? $0.valueBytes : nil }
+            let omitsValue = omitsValue(outcome, objectBytes, of: tasks[task], to: client)
             tasks[task].omitsValue = omitsValue
             if quiet, outcome.head().status == .value {
                 Self.writeHead(of: outcome, tasks[task], omitsValue: omitsValue, over: client.link)
             } else if omitsValue {
-                Self.writeWithoutValue(outcome, tasks[task], over: client.link)
+                Self.write(outcome, tasks[task], withValue: nil, over: client.link)
+            } else if objectBytes != nil, let objects {
+                fetchValue(of: task, objects)
             } else {
                 Self.write(outcome, tasks[task], over: client.link)
             }
@@ -75,7 +83,11 @@ extension SchedulerLoop {
     }
 
     /// Whether the value is left out, because it is large and the client has not requested it.
-    private func omitsValue(_ outcome: StoredRecord, of entry: TaskEntry, to client: ClientPeer) -> Bool {
+    /// - Parameter objectBytes: the size of the value, if it is an object.
+    private func omitsValue(
+        _ outcome: StoredRecord, _ objectBytes: Int?, of entry: TaskEntry, to client: ClientPeer
+    ) -> Bool {
+        if let objectBytes { return !entry.isWanted && UInt64(objectBytes) > client.valueBytesMax }
         guard !entry.isWanted, UInt64(entry.outcomeBytes) > client.valueBytesMax,
             outcome.head().status == .value, let value = outcome.value()
         else { return false }
@@ -115,18 +127,23 @@ extension SchedulerLoop {
         link.endRecord()
     }
 
-    /// Sends everything except the value, which the client can still request.
-    private static func writeWithoutValue(
-        _ outcome: StoredRecord, _ entry: TaskEntry, over link: OutgoingLink
+    /// Sends an outcome with the bytes of its stored value, or without its value, which the client can still
+    /// request.
+    static func write(
+        _ outcome: StoredRecord, _ entry: TaskEntry, withValue value: StoredValue?, over link: OutgoingLink
     ) {
-        link.beginRecord(.outcome, flags: Record.valueIsLeft)
+        link.beginRecord(.outcome, flags: value == nil ? Record.valueIsLeft : 0)
         var head = outcome.head()
         let detail = outcome.detail()
         let parts = outcome.parts { $0 != .value }
-        head.parts = parts.count
+        head.parts = parts.count + (value == nil ? 0 : 1)
         entry.complete(&head)
         link.writer.outcomeHead(head)
         link.writer.text(detail)
+        if let value {
+            link.writer.outcomePartHead(.value)
+            link.appendPayload(value)
+        }
         append(parts, of: outcome, over: link)
         link.endRecord()
     }
@@ -185,16 +202,14 @@ extension SchedulerLoop {
         client.link.endRecord()
     }
 
-    /// Answers the request for a value that is no longer available.
-    private mutating func sendLoss(_ sequence: UInt64, to client: ClientPeer) {
-        let id = TaskID(session: client.about.session, sequence: sequence)
+    /// Answers the request for a value that is not available.
+    mutating func sendLoss(_ id: TaskID, _ reason: OutcomeReason, _ detail: String, to client: ClientPeer) {
         client.hasPendingRecords = true
         markDirty(client)
         client.link.beginRecord(.outcome)
-        let detail = "the value of task \(id) is not here: it was released, or the task was never accepted"
         client.link.writer.outcomeHead(
             OutcomeHead(
-                attempt: AttemptID(task: id, number: 0), status: .lost, reason: .sessionClosed, parts: 0,
+                attempt: AttemptID(task: id, number: 0), status: .lost, reason: reason, parts: 0,
                 worker: SessionID(0), detailCount: detail.utf8.count))
         client.link.writer.text(detail)
         client.link.endRecord()

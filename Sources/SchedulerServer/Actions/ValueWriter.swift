@@ -1,6 +1,7 @@
 // Sends the values that an attempt depends on, each by the route that the core determines: before the
 // attempt, as a reference to a value that the worker holds, or inside the record.
 
+import ObjectStore
 import SchedulerCore
 import SessionTransport
 import TaskModel
@@ -25,14 +26,19 @@ extension SchedulerLoop {
 
     /// Decides which values are sent as attachments. References count with the size of their values, because
     /// the worker replaces them with the values when it writes to its executor.
+    /// - Parameter hasStore: whether objects are sent as references.
     /// - Returns: nil if the values do not fit into one record.
-    func planDependencies(besides submission: StoredRecord?) -> DependencyPlan? {
+    func planDependencies(besides submission: StoredRecord?, hasStore: Bool) -> DependencyPlan? {
         var plan = DependencyPlan()
         var inline = Int(submission?.bodyCount ?? 0) + supplied.count * PayloadView.headerBytes
         var attachments = Int(submission?.attachments ?? 0)
         for (position, supplied) in supplied.enumerated() {
             guard let value = tasks[supplied.task].outcome?.value()?.payload else { continue }
             attachments += value.attachments
+            // Its main part may have to be attached as well.
+            if let object = storedValue(of: supplied.task) {
+                attachments += object.attachments + (hasStore ? 0 : 1)
+            }
             if value.form == .inline, inline + value.inlineCount > Self.inlineDependencyBytesMax {
                 plan.attached.insert(position)
                 attachments += 1
@@ -50,17 +56,22 @@ extension SchedulerLoop {
     mutating func sendAhead(to worker: WorkerPeer) {
         for supplied in supplied {
             guard case .ahead = supplied.route, let outcome = tasks[supplied.task].outcome,
-                let value = outcome.value()
+                let value = outcome.value(), value.payload.form != .stored
             else { continue }
-            // Tell the worker first which values it can drop. That makes space for this one.
-            forgetValues(on: worker)
-            worker.link.beginRecord(.value)
-            worker.link.writer.taskID(tasks[supplied.task].id)
-            worker.link.appendPayload(
-                value.payload, of: outcome.frame, firstAttachment: value.firstAttachment)
-            worker.link.endRecord()
-            counters.dependencyBytesSent &+= UInt64(outcome.byteCount(of: value))
+            sendAhead(
+                StoredValue(value.payload, of: outcome.frame, firstAttachment: value.firstAttachment),
+                of: tasks[supplied.task].id, to: worker)
         }
+    }
+
+    mutating func sendAhead(_ value: StoredValue, of task: TaskID, to worker: WorkerPeer) {
+        // Tell the worker first which values it can drop. That makes space for this one.
+        forgetValues(on: worker)
+        worker.link.beginRecord(.value)
+        worker.link.writer.taskID(task)
+        worker.link.appendPayload(value)
+        worker.link.endRecord()
+        counters.dependencyBytesSent &+= UInt64(value.byteCount)
     }
 
     /// - Parameter attached: whether an inline value is sent as an attachment.
@@ -71,7 +82,11 @@ extension SchedulerLoop {
             link.writer.emptyPayload()
             return
         }
-        let bytes = outcome.byteCount(of: value)
+        let object = storedValue(of: supplied.task)
+        if let object, worker.store != nil || supplied.route == .withTask {
+            return append(object, over: link, at: worker)
+        }
+        let bytes = object?.object.bytes ?? outcome.byteCount(of: value)
         switch supplied.route {
         case .ahead, .reference:
             let reference = ObjectReference(

@@ -64,6 +64,9 @@ package struct SchedulerCounters: Hashable, Sendable {
     /// the worker already had the value.
     package var dependencyBytesSent: UInt64 = 0
     package var dependencyBytesSaved: UInt64 = 0
+    /// Stored values whose last copy was lost, and tasks that ran again for a missing value.
+    package var valuesLost: UInt64 = 0
+    package var recomputed: UInt64 = 0
     package var turns: UInt64 = 0
 
     package init() {}

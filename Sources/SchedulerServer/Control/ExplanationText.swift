@@ -25,7 +25,7 @@ extension SchedulerLoop {
         for child in children(of: id) {
             details.append("submitted task \(child), which \(describeState(child))")
         }
-        details += backendDetails(of: handle)
+        details += backendDetails(of: handle) + objectDetails(of: handle)
         if tasks.holds(handle), let made = tasks.made(handle) { details.append(made.detail) }
         if tasks.holds(handle), !tasks[handle].isMade, let detail = tasks[handle].outcome?.detail(),
             !detail.isEmpty
@@ -48,6 +48,13 @@ extension SchedulerLoop {
                     + "\(describeState(core.id(of: first)))"
                 : "waits for \(missing) tasks that it depends on, among them \(core.id(of: first)), "
                     + "which \(describeState(core.id(of: first)))"
+        case .waitsForLostValue(let task):
+            return
+                "waits for the value of task \(core.id(of: task)), which was lost and is being computed again"
+        case .waitsForRoom(let worker):
+            return
+                "waits for room: the object store of worker \(name(worker)) could not take its arguments and "
+                + "its result; it is tried again every second"
         case .waitsForRetry(let attempt, let until):
             return
                 "waits \(seconds(until: until)) before attempt \(attempt): attempt \(attempt - 1) raised an "
@@ -258,6 +265,7 @@ extension OutcomeReason {
         case .sessionClosed: "its session was closed"
         case .argumentsNotLoadable: "its arguments could not be unpickled"
         case .deadlineExceeded: "its deadline passed"
+        case .valueLost: "a large value was lost"
         }
     }
 }

@@ -1,5 +1,6 @@
 // Handles the records of clients. Definitions are stored with the session, and a submission becomes a task.
 
+import ObjectStore
 import SchedulerCore
 import SessionTransport
 import StateStore
@@ -55,6 +56,10 @@ extension SchedulerLoop {
             let sequence = try body.uint64("sequence")
             try Self.expectEnd(body, record)
             _ = try useUp(sequence, of: client)
+        case .memory:
+            let request = try body.uint64("request")
+            try Self.expectEnd(body, record)
+            reportMemory(request, to: client)
         case .blocked:
             let attempts = try body.attempts()
             let awaited = record.flags & Record.namesAwaited == 0 ? nil : try body.uint64("awaited task")
@@ -108,7 +113,8 @@ extension SchedulerLoop {
             let arguments = try body.payload()
             try Self.expectEnd(body, record, attachments: arguments.attachments)
             try setUp(number, StoredRecord(record, of: frame), of: client)
-        case .defineFunction, .submit, .cancel, .release, .want, .blocked, .expect, .skip, .workerFinished:
+        case .defineFunction, .submit, .cancel, .release, .want, .blocked, .expect, .skip, .memory,
+            .workerFinished:
             preconditionFailure("not a definition")
         }
     }
@@ -118,7 +124,7 @@ extension SchedulerLoop {
         from client: ClientPeer
     ) throws(WireError) {
         let arguments = submission.arguments
-        guard arguments.form != .reference else { throw WireError("object references are not served yet") }
+        guard !arguments.form.isReference else { throw WireError("a client does not send references") }
         guard let options = client.options.index(of: submission.options) else {
             throw WireError("task \(submission.sequence) names the undefined options \(submission.options)")
         }
@@ -142,20 +148,11 @@ extension SchedulerLoop {
             try refuse(submission.sequence, error, named: functions.name(function), of: client)
             return
         }
-        sequences.removeAll(keepingCapacity: true)
-        if submission.dependencies > 0 {
-            var reader = ByteReader(bytes, at: submission.dependenciesStart)
-            for _ in 0..<submission.dependencies { sequences.append(try reader.uint64("dependency")) }
-        }
-        let admission = core.submit(
-            client.handle, sequence: submission.sequence, function: function, requirement: requirement,
-            options: TaskOptions(
-                retries: UInt16(clamping: asked.retries), idempotent: asked.idempotent,
-                needsNeutral: submission.kind == .swift, isNested: submission.parent != nil,
-                priority: asked.priority, backoffMilliseconds: asked.backoffMilliseconds,
-                backoffMaxMilliseconds: asked.backoffMaxMilliseconds,
-                deadlineMilliseconds: asked.deadlineMilliseconds),
-            dependencies: sequences, now: now, into: &actions)
+        let isPut = record.flags & Submission.isValue != 0
+        let admission =
+            isPut
+            ? try put(submission, bytes: size, function, requirement, of: client)
+            : try admit(submission, bytes, function, requirement, asked, of: client)
         observer?.submitted(taskID(submission.sequence, client), admission)
         switch admission {
         case .admitted(let task):
@@ -168,6 +165,12 @@ extension SchedulerLoop {
                     submission: StoredRecord(record, of: frame), submissionBytes: UInt32(counted),
                     function: function, options: options),
                 at: task)
+            if isPut {
+                keepPut(arguments, record, of: frame, for: task, replicas: asked.replicas)
+            } else if isObject(bytes: size), let objects {
+                let reference = storeSubmitted(arguments, record, of: frame, for: task, replicas: 1)
+                objects[task].arguments = reference
+            }
         case .duplicate:
             break
         case .refused(let refusal):
@@ -177,6 +180,39 @@ extension SchedulerLoop {
         case .malformed(let misnumbering):
             throw WireError(misnumbering, submission.sequence)
         }
+    }
+
+    private mutating func admit(
+        _ submission: Submission, _ bytes: RawSpan, _ function: FunctionKey, _ requirement: RequirementID,
+        _ asked: borrowing SubmitOptions, of client: ClientPeer
+    ) throws(WireError) -> Admission {
+        sequences.removeAll(keepingCapacity: true)
+        if submission.dependencies > 0 {
+            var reader = ByteReader(bytes, at: submission.dependenciesStart)
+            for _ in 0..<submission.dependencies { sequences.append(try reader.uint64("dependency")) }
+        }
+        return core.submit(
+            client.handle, sequence: submission.sequence, function: function, requirement: requirement,
+            options: TaskOptions(
+                retries: UInt16(clamping: asked.retries), idempotent: asked.idempotent,
+                needsNeutral: submission.kind == .swift, isNested: submission.parent != nil,
+                priority: asked.priority, backoffMilliseconds: asked.backoffMilliseconds,
+                backoffMaxMilliseconds: asked.backoffMaxMilliseconds,
+                deadlineMilliseconds: asked.deadlineMilliseconds),
+            dependencies: sequences, now: now, into: &actions)
+    }
+
+    private mutating func put(
+        _ submission: Submission, bytes: Int, _ function: FunctionKey, _ requirement: RequirementID,
+        of client: ClientPeer
+    ) throws(WireError) -> Admission {
+        guard submission.dependencies == 0 else { throw WireError("a value that is put has dependencies") }
+        guard !store.isDurable else { throw WireError("a scheduler that records facts takes no put") }
+        return core.put(
+            client.handle, sequence: submission.sequence, function: function, requirement: requirement,
+            codec: submission.arguments.codec, bytes: bytes,
+            storage: isObject(bytes: bytes) ? .stored : .outcome,
+            now: now, into: &actions)
     }
 
     private func submitRefusal(
@@ -213,6 +249,14 @@ extension SchedulerLoop {
                 reason: .limitExceeded,
                 message: "its arguments have \(size) bytes, at most \(Limits.payloadBytesMax) are taken "
                     + "(payloadBytesMax); pass a path or split the data")
+        }
+        if isObject(bytes: size), size > configuration.objects.memoryMax {
+            throw SubmitRefusal(
+                reason: .limitExceeded,
+                message:
+                    "it has \(ObjectStore.describe(bytes: size)), more than the object store of the scheduler "
+                    + "(\(ObjectStore.describe(bytes: configuration.objects.memoryMax))); raise --object-memory"
+            )
         }
         guard client.payloadBytes + min(size, Limits.countedPayloadBytesMax) <= configuration.sessionBytes
         else {

@@ -38,7 +38,7 @@ extension SchedulerLoop {
         from client: ClientPeer
     ) throws(WireError) {
         let number = definition.function
-        guard number != 0, number != ConversionFunction.number else {
+        guard number != 0, number < Limits.reservedFunctionsStart else {
             throw WireError("function \(number) is reserved")
         }
         if let known = client.functions[number] ?? client.forgottenFunctions[number] {
@@ -55,8 +55,8 @@ extension SchedulerLoop {
             throw WireError(
                 "more than \(Limits.functionsPerSessionMax) functions at once; forget some of them")
         }
-        guard definition.definition.form != .reference else {
-            throw WireError("object references are not served yet")
+        guard !definition.definition.form.isReference else {
+            throw WireError("a client does not send references")
         }
         let stored = StoredRecord(record, of: frame)
         var name = ""

@@ -88,7 +88,7 @@ extension SchedulerLoop {
             hello,
             known: [
                 "slots", "host", "pid", "name", "python", "cloudpickle", "python_executable", "swift",
-                "labels", "gpus", "memory", "life", "backend", "unavailable",
+                "labels", "gpus", "memory", "life", "backend", "unavailable", "object_memory", "transport",
             ])
         try checkAvailable(hello)
         try checkUnknown(hello)
@@ -110,16 +110,18 @@ extension SchedulerLoop {
         let resources = try resources(hello, slots: slots)
         let labels = try labels(hello)
         guard let link = acceptor.link(transport) else { return }
+        let storeBytes = objects == nil ? nil : hello.fields["object_memory"]?.unsigned
         let handle = core.openWorker(
             hello.session, slots: UInt32(slots), provides: provides, resources: resources, labels: labels,
-            backend: backend, byChoice: byChoice)
+            backend: backend, byChoice: byChoice, hasStore: storeBytes != nil)
         observer?.accepted(hello.session, link)
-        peers.insert(
-            WorkerPeer(
-                transport: transport, handle: handle, link: link, about: about, hello: hello,
-                slots: UInt32(slots),
-                resources: resources, now: now))
-        acceptor.welcome(transport, fields: [], now: now)
+        let worker = WorkerPeer(
+            transport: transport, handle: handle, link: link, about: about, hello: hello,
+            slots: UInt32(slots), resources: resources, now: now)
+        peers.insert(worker)
+        if let storeBytes { addStore(of: worker, hello, memoryMax: Int(clamping: storeBytes)) }
+        acceptor.welcome(
+            transport, fields: storeBytes == nil ? [] : [Field("objects", .flag(true))], now: now)
         clearBlameIfRejoined(hello)
         var details = metadata(about)
         details["slots"] = "\(slots)"
@@ -131,7 +133,8 @@ extension SchedulerLoop {
     /// Refuses a session id that is already in use. Two peers may have drawn the same 64 random bits, or a
     /// peer may have opened its session twice.
     private func checkUnknown(_ hello: Hello) throws(HelloRefusal) {
-        if core.session(hello.session) == nil, core.worker(hello.session) == nil { return }
+        let isTaken = hello.role == .worker && hello.session == .scheduler
+        if !isTaken, core.session(hello.session) == nil, core.worker(hello.session) == nil { return }
         throw HelloRefusal(
             code: .session, field: "session",
             message: "session \(hello.session) is open already; start a new one")

@@ -1,6 +1,7 @@
 // Removes peers that leave, and expels those that violate the protocol.
 
 import Logging
+import ObjectCore
 import SchedulerCore
 import SessionTransport
 import TaskModel
@@ -67,6 +68,7 @@ extension SchedulerLoop {
         if departure == .gone, let life = worker.life { departed.keep(worker.handle, of: life) }
         if lost { counters.workersLost &+= 1 }
         absorb(.workerLeft(worker.handle, departure))
+        if worker.store != nil { objects?.absorb(.left(worker.about.session), now) }
         peers.disconnect(worker)
         closedPeers.append(.worker(worker))
         let level: Logger.Level = lost ? .warning : .info

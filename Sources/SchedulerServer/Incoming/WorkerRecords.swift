@@ -2,11 +2,23 @@
 // otherwise.
 
 import Logging
+import ObjectCore
 import SchedulerCore
 import SessionTransport
 import TaskModel
 import Wire
 import ZeroMQ
+
+/// What a worker, or a client that ran a task itself, has reported about the end of an attempt.
+struct EndedAttempt {
+    let report: AttemptReport
+    let head: OutcomeHead
+    let outcome: StoredRecord
+    let hasOutput: Bool
+    let isInside: Bool
+    /// Set if the value is an object.
+    var stored: (reference: StoredReference, protection: Protection)?
+}
 
 extension SchedulerLoop {
     mutating func take(
@@ -28,10 +40,16 @@ extension SchedulerLoop {
         case .returned:
             for attempt in try attempts(record, bytes) {
                 guard let task = core.task(attempt.task) else { continue }
+                if record.flags & Record.lacksRoom != 0 {
+                    absorb(.value(.roomLacked(task, attempt: attempt.number, at: worker.handle)))
+                    continue
+                }
                 absorb(.attemptReturned(task, attempt: attempt.number, by: worker.handle))
             }
         case .report:
             try report(record, bytes, from: worker)
+        case .store:
+            try takeStoreRecord(record, of: frame, from: worker)
         }
     }
 
@@ -67,12 +85,16 @@ extension SchedulerLoop {
         var codec = Codec.raw
         var valueBytes = 0
         var hasOutput = false
+        var stored: StoredReference?
         for _ in 0..<head.parts {
             let part = try body.outcomePart()
             let first = attachments
             attachments += part.payload.attachments
             guard attachments <= record.attachments else { break }
             switch part.kind {
+            case .value where part.payload.form == .stored:
+                stored = try StoredReference(part.payload, in: bytes)
+                (codec, valueBytes) = (part.payload.codec, stored?.object.bytes ?? 0)
             case .value:
                 codec = part.payload.codec
                 valueBytes = Self.byteCount(
@@ -82,7 +104,10 @@ extension SchedulerLoop {
             }
         }
         try Self.expectEnd(body, record, attachments: attachments)
+        let holder = try stored.map { (object) throws(WireError) in try self.holder(of: object, head, worker)
+        }
         guard let task = core.task(head.attempt.task) else {
+            if let stored, let holder { send(.command(.free(stored.object.id)), to: holder.about.session) }
             counters.unknownOutcomes &+= 1
             return (head.attempt.task, false)
         }
@@ -93,36 +118,53 @@ extension SchedulerLoop {
             ranMicroseconds: head.ranMicroseconds, valueBytes: UInt32(clamping: valueBytes),
             isHeld: isHeld && head.status == .value,
             argumentBytes: tasks.holds(task) ? Int(tasks[task].submissionBytes) : 0)
-        let submitted = core.submitted(task)
-        let verdict =
-            worker == nil
-            ? core.finishInside(report, now: now, into: &actions)
-            : core.finish(report, now: now, into: &actions)
-        observer?.finished(head.attempt, head.status, verdict)
-        switch verdict {
-        case .committed:
-            let ran = Interval.microseconds(Int64(head.ranMicroseconds))
-            let waited = Interval(nanoseconds: (now - submitted).nanoseconds - ran.nanoseconds)
-            releaseArguments(of: task)
-            keepEndedName(of: tasks[task])
-            (tasks[task].choice, tasks[task].estimatedMicroseconds) = core.placement(of: task)
-            tasks.keep(
-                StoredRecord(record, of: frame), for: task, waitedMicroseconds: waited.wireMicroseconds)
-            if hasOutput { keepOutput(of: head.attempt.task, record, frame) }
-            if head.status != .value { noteFailure(head, bytes) }
-        case .dropped, .stale:
-            break
-        }
+        let ended = EndedAttempt(
+            report: report, head: head, outcome: StoredRecord(record, of: frame), hasOutput: hasOutput,
+            isInside: worker == nil)
+        if let stored, let holder { finish(ended, stored: stored, at: holder) } else { commit(ended) }
         return (head.attempt.task, true)
+    }
+
+    /// The worker that has reported a stored value. Throws if it cannot have one.
+    private func holder(
+        of stored: StoredReference, _ head: OutcomeHead, _ worker: WorkerHandle?
+    ) throws(WireError) -> WorkerPeer {
+        guard let peer = worker.flatMap({ peers.worker($0) }), peer.store != nil, head.status == .value,
+            stored.object.id == ObjectID(task: head.attempt.task, attempt: head.attempt.number),
+            head.attempt.number > 0, stored.object.bytes >= Limits.heldValueBytesMin
+        else { throw WireError("an outcome refers to an object that its attempt has not made") }
+        return peer
+    }
+
+    /// Lets the core judge the report, and keeps the outcome if it is that of the task. Returns whether it is.
+    @discardableResult mutating func commit(_ ended: EndedAttempt, storage: ValueStorage = .outcome) -> Bool {
+        let (head, task) = (ended.head, ended.report.task)
+        let submitted = core.isCurrent(task) ? core.submitted(task) : now
+        let verdict =
+            ended.isInside
+            ? core.finishInside(ended.report, now: now, into: &actions)
+            : core.finish(ended.report, storage: storage, now: now, into: &actions)
+        observer?.finished(head.attempt, head.status, verdict)
+        guard verdict == .committed else { return false }
+        let ran = Interval.microseconds(Int64(head.ranMicroseconds))
+        let waited = Interval(nanoseconds: (now - submitted).nanoseconds - ran.nanoseconds)
+        releaseArguments(of: task)
+        keepEndedName(of: tasks[task])
+        (tasks[task].choice, tasks[task].estimatedMicroseconds) = core.placement(of: task)
+        tasks.keep(ended.outcome, for: task, waitedMicroseconds: waited.wireMicroseconds)
+        if ended.hasOutput { keepOutput(of: head.attempt.task, ended.outcome) }
+        if head.status != .value { noteFailure(head, ended.outcome) }
+        if head.status == .value, let objects = objectsInUse {
+            storeRecomputed(ended.outcome, of: task, objects)
+        }
+        return true
     }
 
     /// Replaces an outcome whose attachments were dropped by a failure. Its value would be wrong.
     private mutating func fail(
         _ received: OutcomeHead, lacking count: Int, _ header: FrameHeader, by worker: WorkerHandle?
     ) throws(WireError) -> (task: TaskID, isKnown: Bool) {
-        let detail =
-            "the scheduler has no memory or descriptor for \(count) bytes of its result; start it with more "
-            + "(ulimit -v, ulimit -n), or return less"
+        let detail = Self.lackOfMemory(count, of: "its result")
         var head = OutcomeHead(
             attempt: received.attempt, status: .exception, reason: .limitExceeded, parts: 0,
             worker: received.worker)
@@ -141,15 +183,14 @@ extension SchedulerLoop {
         }
     }
 
-    private mutating func noteFailure(_ head: OutcomeHead, _ bytes: RawSpan) {
+    private mutating func noteFailure(_ head: OutcomeHead, _ outcome: StoredRecord) {
         guard watchers.areWatching else { return }
-        let detail = String(decoding: bytes.copied(head.detail), as: UTF8.self)
-        publish(.taskFailed(head.attempt.task, head.status, head.reason, detail: detail))
+        publish(.taskFailed(head.attempt.task, head.status, head.reason, detail: outcome.detail()))
     }
 
-    private mutating func keepOutput(of task: TaskID, _ record: Record, _ frame: ReceivedFrame) {
+    private mutating func keepOutput(of task: TaskID, _ outcome: StoredRecord) {
         var kept: [TaskOutputPart] = []
-        StoredRecord(record, of: frame).forEachPart { part, bytes in
+        outcome.forEachPart { part, bytes in
             switch part.kind {
             case .standardOutput, .standardError, .log, .traceback:
                 kept.append(TaskOutputPart(kind: part.kind, codec: part.payload.codec, bytes: bytes()))
@@ -174,6 +215,7 @@ extension SchedulerLoop {
         if fields["draining"]?.flag == true, !worker.isDraining {
             worker.isDraining = true
             absorb(.workerDraining(worker.handle))
+            objects?.absorb(.draining(worker.about.session), now)
             logger.info("worker draining", metadata: metadata(worker.about))
             publish(.workerDraining(worker.about.session))
         }

@@ -24,6 +24,8 @@ struct SubmitOptions: Hashable, Sendable {
     /// Whether the value is only for other tasks. The client is told that there is a value, but does not
     /// receive it.
     var quiet = false
+    /// How many stores keep the value, if it is an object.
+    var replicas = 1
 }
 
 /// The option sets of one session, by the client's number. Number 0 refers to the defaults.
@@ -116,6 +118,9 @@ struct OptionTable {
         case "name": options.name = try expect(field, field.string, "text")
         case "priority": options.priority = try priority(field)
         case "quiet": options.quiet = try expect(field, field.flag, "true or false")
+        case "replicas":
+            let count = field.unsigned.flatMap { $0 >= 1 && $0 <= Limits.replicasMax ? Int($0) : nil }
+            options.replicas = try expect(field, count, "a whole number from 1 to \(Limits.replicasMax)")
         case let name where name.hasPrefix(PlacementRequest.prefix):
             let amount = try expect(field, field.unsigned, "a whole number")
             guard amount <= Limits.resourceAmountMax else {

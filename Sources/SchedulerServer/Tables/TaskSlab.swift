@@ -27,6 +27,13 @@ struct StoredRecord {
     }
 
     var body: Range<Int> { Int(bodyStart)..<Int(bodyStart) + Int(bodyCount) }
+
+    /// The size of the body and the attachments.
+    var byteCount: Int {
+        (0..<Int(attachments)).reduce(Int(bodyCount)) {
+            $0 + frame.byteCount(of: 1 + Int(firstAttachment) + $1)
+        }
+    }
 }
 
 /// An outcome that the scheduler creates, because no worker's outcome describes the end of the task.
@@ -147,11 +154,7 @@ struct TaskSlab: ~Copyable {
 
     /// Stores a worker's outcome until the task is removed.
     mutating func keep(_ outcome: StoredRecord, for handle: TaskHandle, waitedMicroseconds: UInt32) {
-        var bytes = Int(outcome.bodyCount)
-        for attachment in 0..<Int(outcome.attachments) {
-            bytes += outcome.frame.byteCount(of: 1 + Int(outcome.firstAttachment) + attachment)
-        }
-        let counted = UInt32(clamping: bytes)
+        let counted = UInt32(clamping: outcome.byteCount)
         outcomeBytes += Int(counted)
         self[handle].take(outcome: outcome)
         self[handle].outcomeBytes = counted

@@ -119,7 +119,7 @@ package struct Coverage: Sendable {
 
     /// Reasons that only the servers around the cores use, which the simulator replaces.
     private static let serverReasons: [OutcomeReason] = [
-        .unknownOption, .malformed, .sessionClosed, .argumentsNotLoadable,
+        .unknownOption, .malformed, .sessionClosed, .argumentsNotLoadable, .valueLost,
     ]
 
     /// What never occurred. Without faults, much of it is impossible, so only missing trials are reported.

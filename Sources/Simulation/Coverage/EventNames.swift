@@ -8,7 +8,8 @@ enum SchedulerEventName: UInt8, CaseIterable {
     case recorded, workerDraining, workerRejoined, sessionClosed, workerLeft, drainRequested
     case functionForgotten
 
-    init(_ event: SchedulerCore.Event) {
+    /// Nil for events of object stores, which these workers do not have.
+    init?(_ event: SchedulerCore.Event) {
         switch event {
         case .attemptStarted: self = .attemptStarted
         case .attemptReturned: self = .attemptReturned
@@ -24,6 +25,7 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .workerLeft: self = .workerLeft
         case .drainRequested: self = .drainRequested
         case .functionForgotten: self = .functionForgotten
+        case .value: return nil
         }
     }
 }

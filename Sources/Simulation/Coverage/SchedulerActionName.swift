@@ -32,6 +32,7 @@ enum SchedulerActionName: UInt8, CaseIterable {
         case .forgetSession: self = .forgetSession
         case .drain: self = .drain
         case .freeSlot: self = .freeSlot
+        case .recompute, .discardValue, .deliverLoss: preconditionFailure("these workers have no stores")
         }
     }
 }

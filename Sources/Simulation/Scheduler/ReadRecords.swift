@@ -60,7 +60,7 @@ struct ReadRecords {
             records.append(.runInside(try assignment(&body, record, bytes), on: worker))
         case .defineFunction, .forgetFunction, .defineOptions, .submit, .cancel, .release, .setup, .want,
             .blocked, .expect, .skip, .workerFinished, .workerStarted, .returned, .report, .greeting, .ready,
-            .failed, .shutdown, .devices:
+            .failed, .shutdown, .devices, .memory, .memoryReport, .store:
             throw WireError("a scheduler does not send records of type \(record.type)")
         }
     }
@@ -155,7 +155,7 @@ struct ReadRecords {
             let task = try ObjectReference(decoding: &reader).task
             // Only the worker knows the value.
             return Assignment.Input(task: payloads.source(of: task), value: .handedOn, reference: task)
-        case .inline, .attached:
+        case .inline, .attached, .stored:
             guard let token = try token(payload, attachment, bytes), let task = payloads.producer(of: token)
             else { throw WireError("\(head.attempt.task) is assigned with a value that nobody made") }
             return Assignment.Input(task: task, value: token)
@@ -174,7 +174,7 @@ struct ReadRecords {
         _ payload: PayloadView, _ attachment: Int, _ bytes: RawSpan
     ) throws(WireError) -> Token? {
         switch payload.form {
-        case .nothing, .reference: return nil
+        case .nothing, .reference, .stored: return nil
         case .inline: return Token(bits: try number(payload, bytes))
         case .attached:
             return try attachments[attachment].message.withBytes { bytes throws(WireError) in

@@ -113,7 +113,9 @@ extension SchedulerNode: SchedulerObserver, RecordObserver {
         if verdict == .committed { ends[Int(status.rawValue)] += 1 }
     }
 
-    func absorbs(_ event: Event) { world.coverage.schedulerEvents.count(SchedulerEventName(event)) }
+    func absorbs(_ event: Event) {
+        if let name = SchedulerEventName(event) { world.coverage.schedulerEvents.count(name) }
+    }
 
     // MARK: Actions
 

@@ -1,0 +1,274 @@
+// The object store of one worker, or of the scheduler. `Store` in ObjectCore decides; this type holds the
+// bytes and moves them: to the disk and back (`Disk`), to other stores (`Uploads.swift`), and from them
+// (`Downloads.swift`).
+
+package import ObjectCore
+import Posix
+package import SessionTransport
+package import TaskModel
+package import Wire
+package import ZeroMQ
+
+/// What a store has for its owner.
+package enum StoreOutput {
+    /// For the scheduler.
+    case message(StoreMessage, [MessagePart])
+    /// `value` returns the objects of the claim until it is released.
+    case ready(ClaimID)
+    case failed(ClaimID, ClaimFailure)
+    /// For the operator's log.
+    case warning(String)
+}
+
+/// Use it from one thread. In each turn of the loop, pass on what has arrived, call `turn` if `wakeUp` has
+/// come, and then `nextOutput` until it returns nil. Call `noteInput` when `pollDescriptor` is readable.
+package final class LocalStore {
+    package let settings: StoreSettings
+    private var core: Store
+    private var actions: [StoreAction] = []
+    private var outputs: ArraySlice<StoreOutput> = []
+    var values: [ObjectID: StoredValue] = [:]
+    var uploads: [Upload] = []
+    var downloads: [Download] = []
+    /// Stores that did not answer directly, and when to try again.
+    var unreachable: [StoreEndpoint: Instant] = [:]
+    /// Made when it is first needed, because it has threads.
+    private(set) var port: TransferPort?
+    private let disk: any Disk
+    private let poller: Poller
+    private var hasInput = false
+    private var lastClaim: UInt64 = 0
+    /// Why the last write failed.
+    private var diskError = ""
+    /// Only the totals of transfers are kept here.
+    var totals = StoreReport()
+    private var reported = StoreReport()
+    private var reportAt = Instant.origin
+    private var nextReport = Instant.origin
+    private(set) var now = Instant.origin
+
+    /// - Parameters:
+    ///   - cachesCopies: whether copies that other stores keep stay after their use.
+    ///   - disk: nil for a file in the folder of the settings.
+    package init(_ settings: StoreSettings, cachesCopies: Bool, disk: (any Disk)? = nil)
+        throws(TransportError)
+    {
+        self.settings = settings
+        core = Store(
+            StoreBounds(
+                memoryMax: settings.memoryMax, spillMax: settings.spillMax, cachesCopies: cachesCopies))
+        let disk = if let disk { disk } else { try DiskThread(folder: settings.spillFolder) }
+        self.disk = disk
+        do throws(PosixError) {
+            let poller = try Poller()
+            if let descriptor = disk.descriptor { try poller.watch(descriptor, token: 0) }
+            self.poller = poller
+        } catch {
+            throw TransportError("the object store cannot wait for its disk: \(error)")
+        }
+    }
+
+    /// Lets other stores fetch objects directly. Returns the address, with the port that was chosen.
+    package func listen(host: String, port number: UInt16) throws(TransportError) -> String {
+        do {
+            let port = try openPort()
+            try port.listen(host: host, port: number)
+            return port.endpoint?.address ?? ""
+        } catch {
+            throw TransportError("\(error)")
+        }
+    }
+
+    func openPort() throws -> TransferPort {
+        if let port { return port }
+        let made = try TransferPort()
+        try poller.watch(made.descriptor, token: 0)
+        port = made
+        return made
+    }
+
+    // MARK: For the owner
+
+    /// Keeps an object that was made here.
+    package func add(_ value: StoredValue, as id: ObjectID, now: Instant) -> StoredReference {
+        values[id] = value
+        absorb(.added(SizedObject(id, bytes: value.byteCount)), now)
+        return value.reference(as: id)
+    }
+
+    /// Asks for objects to be in memory, and for room for a result. See `StoreEvent.claimed`.
+    package func claim(
+        _ objects: [SizedObject], resultBytes: Int = 0, mayWait: Bool = false, now: Instant
+    ) -> ClaimID {
+        lastClaim += 1
+        absorb(.claimed(ClaimID(lastClaim), objects, resultBytes: resultBytes, mayWait: mayWait), now)
+        return ClaimID(lastClaim)
+    }
+
+    package func release(_ claim: ClaimID, now: Instant) { absorb(.released(claim), now) }
+
+    /// An object of a claim that is ready.
+    package func value(_ id: ObjectID) -> StoredValue {
+        guard let value = values[id]?.use() else { preconditionFailure("a claimed object is in memory") }
+        return value
+    }
+
+    package func isInMemory(_ id: ObjectID) -> Bool { values[id] != nil }
+
+    /// Handles a message from the scheduler.
+    package func take(_ message: StoreMessage, _ attachments: [MessagePart], now: Instant) {
+        self.now = now
+        switch message {
+        case .command(let command): absorb(.commanded(command), now)
+        case .relayed(let peer, .offer(let offer)): accept(offer, attachments, from: peer)
+        case .relayed(_, .chunk(let address)): receive(attachments, at: address, isRelayed: true)
+        case .relayed(let peer, .read(let address)):
+            if let chunk = chunk(at: address) { send(.relayed(peer, .chunk(address)), [chunk]) }
+        case .notice, .report: break
+        }
+        noteChange()
+    }
+
+    /// The scheduler has forgotten this store. The owner has to release its claims.
+    package func expel(now: Instant) {
+        absorb(.expelled, now)
+        outputs.removeAll()
+        reported = StoreReport()
+    }
+
+    /// Whether the cluster relies on any object here.
+    package var keepsObjects: Bool { core.keepsObjects }
+    /// Negative while the store is over its bound.
+    package var freeBytes: Int { settings.memoryMax - core.memoryBytes }
+
+    // MARK: Turns
+
+    package var pollDescriptor: Int32 { poller.rawValue }
+
+    package func noteInput() { hasInput = true }
+
+    package var wakeUp: Instant {
+        if hasInput || !outputs.isEmpty { return .origin }
+        if port?.mayHaveInput == true { return .origin }
+        return downloads.reduce(min(core.wakeUp, reportAt)) { min($0, $1.silenceEnd) }
+    }
+
+    package func turn(now: Instant) {
+        self.now = now
+        if hasInput { for result in disk.takeResults() { take(result) } }
+        if let port, hasInput || port.mayHaveInput { receive(from: port) }
+        hasInput = false
+        relaySilentDownloads()
+        if now >= core.wakeUp {
+            core.decide(now: now, into: &actions)
+            runActions()
+        }
+        if now >= reportAt { sendReport() }
+    }
+
+    package func nextOutput() -> StoreOutput? {
+        // A slice would keep what was taken from it.
+        defer { if outputs.isEmpty, outputs.startIndex > 0 { outputs = [] } }
+        return outputs.popFirst()
+    }
+
+    private func receive(from port: TransferPort) {
+        for (message, attachments, sender) in port.receive() {
+            switch (message, sender) {
+            case (.read(let address), .receiver(let receiver)):
+                if let chunk = chunk(at: address) { port.reply(.chunk(address), chunk, to: receiver) }
+            case (.chunk(let address), .holder): receive(attachments, at: address, isRelayed: false)
+            case (.offer, _), (.read, .holder), (.chunk, .receiver): continue
+            }
+            noteChange()
+        }
+    }
+
+    private func take(_ result: DiskResult) {
+        switch result {
+        case .written(let id): absorb(.written(id), now)
+        case .notWritten(let id, let why):
+            diskError = why
+            absorb(.writeFailed(id), now)
+        case .read(let id, let value):
+            values[id] = value
+            absorb(.read(id), now)
+        case .noMemory(let id): absorb(.readPostponed(id), now)
+        case .damaged(let id, let why):
+            warn("object \(id) cannot be read from \(settings.spillFolder), and is dropped: \(why)")
+            absorb(.readFailed(id), now)
+        }
+    }
+
+    // MARK: The core
+
+    func requestedBytes(of id: ObjectID) -> Int? { core.requestedBytes(of: id) }
+
+    func absorb(_ event: StoreEvent, _ now: Instant) {
+        self.now = now
+        core.absorb(event, now: now, into: &actions)
+        runActions()
+    }
+
+    private func runActions() {
+        for action in actions {
+            switch action {
+            case .notify(let notice): send(.notice(notice))
+            case .ready(let claim): outputs.append(.ready(claim))
+            case .fail(let claim, let failure): outputs.append(.failed(claim, failure))
+            case .offer(let transfer): offer(transfer)
+            case .withdraw(let number): uploads.removeAll { $0.transfer == number }
+            case .write(let id): if let value = values[id] { disk.submit(.write(id, value)) }
+            case .read(let id): disk.submit(.read(id))
+            case .erase(let id): disk.submit(.erase(id))
+            case .unload(let id):
+                values[id] = nil
+                downloads.removeAll { $0.offer.object == id }
+            }
+        }
+        actions.removeAll(keepingCapacity: true)
+        noteChange()
+    }
+
+    func send(_ message: StoreMessage, _ attachments: [MessagePart] = []) {
+        outputs.append(.message(message, attachments))
+    }
+
+    func warn(_ text: String) { outputs.append(.warning(text)) }
+
+    // MARK: Reports
+
+    package var report: StoreReport {
+        var report = totals
+        (report.memoryBytes, report.memoryMax) = (core.memoryBytes, settings.memoryMax)
+        (report.spilledBytes, report.spillMax) = (core.spilledBytes, settings.spillMax)
+        (report.objects, report.waiting) = (core.objectCount, core.waitingClaims)
+        report.transfers = uploads.count + downloads.count
+        switch core.trouble {
+        case .limitReached:
+            report.trouble =
+                "it may spill at most \(describe(bytes: settings.spillMax)); release values, or raise "
+                + "--spill-max or --object-memory"
+        case .writeFailed:
+            report.trouble =
+                "it cannot spill to \(settings.spillFolder) (\(diskError)); make room there, release values, "
+                + "or choose another folder with --spill"
+        case nil: break
+        }
+        return report
+    }
+
+    private func noteChange() { reportAt = nextReport }
+
+    private func sendReport() {
+        reportAt = .distantFuture
+        let report = report
+        guard report != reported else { return }
+        if !report.trouble.isEmpty, report.trouble != reported.trouble {
+            warn("the object store cannot make room: \(report.trouble)")
+        }
+        reported = report
+        nextReport = now + Limits.storeReportInterval
+        send(.report(report))
+    }
+}

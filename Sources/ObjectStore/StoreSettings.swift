@@ -1,0 +1,36 @@
+import Posix
+import TaskModel
+
+/// The settings of an object store. Sizes are in bytes.
+package struct StoreSettings: Hashable, Sendable {
+    package var memoryMax: Int
+    package var spillFolder: String
+    package var spillMax: Int
+    /// Larger payloads are objects.
+    package var objectBytesMin = Limits.objectBytesMin
+    /// The size of the chunks of a transfer. All stores of a cluster must have the same.
+    package var chunkBytes = Limits.pieceBytesMax
+
+    /// Unlike /tmp, it is on a disk in all common distributions.
+    package static let defaultSpillFolder = "/var/tmp"
+
+    /// A store that keeps everything in memory.
+    package static let unbounded = StoreSettings(memoryMax: .max / 4, spillMax: 0)
+
+    /// - Parameters:
+    ///   - memoryMax: nil for a share of the machine.
+    ///   - spillMax: nil for half of the space that is free now, or all of it if that is unknown.
+    package init(memoryMax: Int? = nil, spillFolder: String = defaultSpillFolder, spillMax: Int? = nil) {
+        self.memoryMax = memoryMax ?? Machine.memoryBytes / 100 * Limits.objectMemoryPercent
+        self.spillFolder = spillFolder
+        self.spillMax = spillMax ?? ((try? Machine.freeBytes(in: spillFolder)) ?? .max) / 2
+    }
+}
+
+/// A size for messages, for example "1.5 GiB".
+package func describe(bytes: Int) -> String {
+    let units = [(30, "GiB"), (20, "MiB"), (10, "KiB")]
+    guard let (shift, unit) = units.first(where: { bytes >> $0.0 > 0 }) else { return "\(bytes) bytes" }
+    let tenths = (bytes >> (shift - 10)) * 10 / 1_024
+    return "\(decimal(thousandths: UInt64(tenths) * 100)) \(unit)"
+}

@@ -1,0 +1,156 @@
+import Posix
+import SessionTransport
+import TaskModel
+import Wire
+import ZeroMQ
+
+/// The direct connections between one store and others, encrypted with CURVE.
+///
+/// The keys are made for this process. Only the scheduler passes the public key on, to the receiver of a
+/// transfer, and a connection gets nothing without the permit of that transfer. The sockets have a context of
+/// their own, so encrypting a large value does not hold up the session with the scheduler.
+final class TransferPort {
+    /// Who gets the answer to a message.
+    enum Sender {
+        /// A store that has connected to this one, by the routing id of its connection.
+        case receiver([UInt8])
+        case holder
+    }
+
+    private final class Line {
+        let socket: Socket
+        /// libzmq's descriptors only signal changes, and a send may consume the signal.
+        var mayHaveInput = true
+
+        init(_ kind: Socket.Kind, in context: Context, bytesMax: Int) throws(ZeroMQError) {
+            socket = try Socket(kind, in: context)
+            try socket.set(.linger, 0)
+            try socket.set(.handshakeInterval, Int32(Limits.handshakeTimeout.nanoseconds / 1_000_000))
+            try socket.set(.sendHighWaterMark, Int32(Limits.receivedMessagesMax))
+            try socket.set(.receiveHighWaterMark, Int32(Limits.receivedMessagesMax))
+            try socket.setMessageBytesMax(bytesMax)
+        }
+    }
+
+    private let context = Context()
+    private let keys: (publicKey: String, secretKey: String)
+    private var poller: Poller
+    private var listener: Line?
+    private var lines: [StoreEndpoint: Line] = [:]
+    private(set) var endpoint: StoreEndpoint?
+
+    init() throws {
+        keys = try makeCurveKeyPair()
+        poller = try Poller()
+    }
+
+    var descriptor: Int32 { poller.rawValue }
+
+    var mayHaveInput: Bool { listener?.mayHaveInput == true || lines.values.contains { $0.mayHaveInput } }
+
+    /// - Parameter port: 0 lets the system choose.
+    func listen(host: String, port: UInt16) throws {
+        let line = try Line(.router, in: context, bytesMax: Limits.storeRequestBytesMax)
+        try line.socket.set(.ipv6, host.contains(":") ? 1 : 0)
+        try line.socket.set(.curveServer, 1)
+        try line.socket.set(.curveSecretKey, keys.secretKey)
+        // A receiver's machine may vanish without closing its connection.
+        try line.socket.set(.heartbeatInterval, Int32(Limits.connectionStallMax.nanoseconds / 1_000_000))
+        try line.socket.bind(Address.tcp(host: host, port: port).description)
+        try poller.watch(line.socket.descriptor, token: 0)
+        listener = line
+        endpoint = StoreEndpoint(address: line.socket.lastEndpoint, key: keys.publicKey)
+    }
+
+    /// Sends a request to a holder. Throws if no connection can be made at all.
+    /// - Parameter busy: the holders whose connections must stay open.
+    func send(_ message: TransferMessage, to holder: StoreEndpoint, busy: () -> [StoreEndpoint]) throws {
+        if lines[holder] == nil, lines.count >= Limits.storeConnectionsMax {
+            for idle in Set(lines.keys).subtracting(busy()) { disconnect(idle) }
+        }
+        send([Self.encoded(message)], nil, over: try lines[holder] ?? connect(holder))
+    }
+
+    func reply(_ message: TransferMessage, _ bytes: MessagePart, to receiver: [UInt8]) {
+        if let listener { send([receiver, Self.encoded(message)], bytes, over: listener) }
+    }
+
+    func disconnect(_ holder: StoreEndpoint) {
+        guard let line = lines.removeValue(forKey: holder) else { return }
+        // This only fails for a descriptor that is not watched.
+        try? poller.unwatch(line.socket.descriptor)
+    }
+
+    /// The messages that have arrived, up to a window from each socket. Malformed ones are dropped.
+    func receive() -> [(message: TransferMessage, attachments: [MessagePart], from: Sender)] {
+        var received: [(message: TransferMessage, attachments: [MessagePart], from: Sender)] = []
+        for line in (listener.map { [$0] } ?? []) + lines.values {
+            for _ in 0..<Limits.directWindowChunks {
+                var parts = Self.receive(from: line.socket)[...]
+                line.mayHaveInput = !parts.isEmpty
+                if parts.isEmpty { break }
+                let sender = line === listener ? Sender.receiver(parts.removeFirst().message.bytes) : .holder
+                guard let message = parts.popFirst().flatMap(Self.decoded) else { continue }
+                received.append((message, Array(parts), sender))
+            }
+        }
+        return received
+    }
+
+    private func connect(_ holder: StoreEndpoint) throws -> Line {
+        guard case .tcp(let host, _) = try Address(holder.address) else {
+            throw TransportError("\(holder.address) is not a tcp address")
+        }
+        let line = try Line(
+            .dealer, in: context, bytesMax: Limits.pieceBytesMax + Limits.storeRequestBytesMax)
+        try line.socket.set(.ipv6, host.contains(":") ? 1 : 0)
+        try line.socket.set(.reconnectIntervalMax, Int32(Limits.directRetryDelay.nanoseconds / 1_000_000))
+        try line.socket.set(.curveServerKey, holder.key)
+        try line.socket.set(.curvePublicKey, keys.publicKey)
+        try line.socket.set(.curveSecretKey, keys.secretKey)
+        try line.socket.connect(holder.address)
+        try poller.watch(line.socket.descriptor, token: 0)
+        lines[holder] = line
+        return line
+    }
+
+    /// A message that the socket does not take is lost, and the transfer goes on through the scheduler.
+    private func send(_ heads: [[UInt8]], _ bytes: MessagePart?, over line: Line) {
+        line.mayHaveInput = true
+        var part = Message()
+        for (index, head) in heads.enumerated() {
+            part.refill(head)
+            guard line.socket.send(&part, more: bytes != nil || index + 1 < heads.count) == .sent else {
+                return
+            }
+        }
+        guard let bytes else { return }
+        part.share(bytes.message)
+        _ = line.socket.send(&part, more: false)
+    }
+
+    /// The first parts of the next message, which are all that a valid one has.
+    private static func receive(from socket: borrowing Socket) -> [MessagePart] {
+        var (parts, hasMore) = ([MessagePart](), true)
+        while hasMore {
+            var part = Message()
+            guard socket.receive(into: &part) else { break }
+            hasMore = part.hasMore
+            if parts.count < 2 { parts.append(MessagePart(part)) }
+        }
+        return parts
+    }
+
+    private static func encoded(_ message: TransferMessage) -> [UInt8] {
+        var writer = ByteWriter()
+        message.encode(into: &writer)
+        return writer.take()
+    }
+
+    private static func decoded(_ part: MessagePart) -> TransferMessage? {
+        part.message.withBytes { bytes in
+            var reader = ByteReader(bytes)
+            return try? TransferMessage(decoding: &reader)
+        }
+    }
+}

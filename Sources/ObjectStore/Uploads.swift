@@ -1,0 +1,44 @@
+// The holder's side of a transfer. It offers the object through the scheduler, and then answers every request
+// that has the permit.
+
+import Posix
+import TaskModel
+import Wire
+import ZeroMQ
+
+struct Upload {
+    let transfer: UInt64
+    let permit: Permit
+    let parts: [MessagePart]
+}
+
+extension LocalStore {
+    func offer(_ transfer: Transfer) {
+        guard let value = values[transfer.object] else {
+            preconditionFailure("an offered object is in memory")
+        }
+        let upload = Upload(
+            transfer: transfer.number, permit: Permit(high: randomUInt64(), low: randomUInt64()),
+            parts: value.parts)
+        uploads.append(upload)
+        let isShared = transfer.isShared && upload.parts.count <= Limits.attachmentsPerRecordMax
+        // The scheduler is at the other end of this worker's session anyway.
+        let isDirect = !transfer.isShared && transfer.receiver != .scheduler
+        let offer = TransferOffer(
+            transfer: transfer.number, object: transfer.object, permit: upload.permit, layout: value.layout,
+            endpoint: isDirect ? port?.endpoint : nil)
+        send(.relayed(transfer.receiver, .offer(offer)), isShared ? upload.parts : [])
+        if isShared { totals.sentBytes += value.byteCount }
+    }
+
+    /// Nil unless the address has the permit of a transfer, and is inside its object.
+    func chunk(at address: ChunkAddress) -> MessagePart? {
+        guard let upload = uploads.first(where: { $0.permit == address.permit }),
+            address.part < upload.parts.count, address.offset < upload.parts[address.part].message.count
+        else { return nil }
+        let part = upload.parts[address.part]
+        let range = address.offset..<min(address.offset + settings.chunkBytes, part.message.count)
+        totals.sentBytes += range.count
+        return MessagePart(Message(sharing: range, of: part))
+    }
+}

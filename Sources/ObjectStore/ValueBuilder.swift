@@ -1,0 +1,86 @@
+import Posix
+import SessionTransport
+import TaskModel
+import Wire
+import ZeroMQ
+
+/// The position of the next chunk in an object. Chunks do not cross parts, and empty parts have none.
+struct ChunkCursor: Equatable {
+    private let sizes: [Int]
+    private let chunkBytes: Int
+    private(set) var part = 0
+    private(set) var offset = 0
+
+    init(_ layout: ObjectLayout, chunkBytes: Int) {
+        sizes = layout.sizes
+        self.chunkBytes = chunkBytes
+        skipEnds()
+    }
+
+    var isAtEnd: Bool { part == sizes.count }
+    /// The bytes of the next chunk in its part.
+    var range: Range<Int> { offset..<min(offset + chunkBytes, sizes[part]) }
+
+    mutating func advance() {
+        offset = range.upperBound
+        skipEnds()
+    }
+
+    private mutating func skipEnds() {
+        while !isAtEnd, offset == sizes[part] { (part, offset) = (part + 1, 0) }
+    }
+}
+
+/// Assembles an object from its chunks, in their order. Large parts go directly into shared memory.
+final class ValueBuilder {
+    private let layout: ObjectLayout
+    private(set) var next: ChunkCursor
+    private var parts: [MessagePart] = []
+    /// The memory of the incomplete part: a segment if there is one, otherwise the message.
+    private var segment: SegmentWriter?
+    private var message = Message()
+
+    init(_ layout: ObjectLayout, chunkBytes: Int) {
+        self.layout = layout
+        next = ChunkCursor(layout, chunkBytes: chunkBytes)
+    }
+
+    /// Takes the bytes of `next`. Throws if there is no memory for them.
+    func append(_ bytes: RawSpan) throws(PosixError) {
+        let (size, range) = (layout.sizes[next.part], next.range)
+        precondition(bytes.byteCount == range.count, "a chunk has the size that the cursor says")
+        if range.lowerBound == 0 { try beginPart(size) }
+        if let segment {
+            try segment.write(bytes, at: range.lowerBound)
+        } else {
+            message.write(bytes, at: range.lowerBound)
+        }
+        if range.upperBound == size { try endPart() }
+        next.advance()
+    }
+
+    /// The object, once the cursor is at its end.
+    func finish() -> StoredValue {
+        addEmptyParts()
+        return StoredValue(layout, parts: parts)
+    }
+
+    private func beginPart(_ size: Int) throws(PosixError) {
+        addEmptyParts()
+        segment = size >= Limits.segmentBytesMin ? try? SegmentWriter(count: size) : nil
+        guard segment == nil else { return }
+        guard let memory = Message(largeCount: size) else { throw PosixError("no memory", code: 0) }
+        message = memory
+    }
+
+    private func endPart() throws(PosixError) {
+        if let segment = segment.take() { return parts.append(MessagePart(try segment.seal())) }
+        var whole = Message()
+        swap(&whole, &message)
+        parts.append(MessagePart(whole))
+    }
+
+    private func addEmptyParts() {
+        while parts.count < next.part { parts.append(MessagePart(Message())) }
+    }
+}

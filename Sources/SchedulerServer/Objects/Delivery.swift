@@ -1,0 +1,68 @@
+// Sends outcomes whose value is an object. The scheduler's store fetches it first: on one machine that only
+// passes a descriptor.
+
+import ObjectCore
+import ObjectStore
+import SchedulerCore
+import SessionTransport
+import TaskModel
+import Wire
+
+extension SchedulerLoop {
+    /// Starts to fetch the value of an outcome for its client.
+    mutating func fetchValue(of task: TaskHandle, _ objects: ObjectTables) {
+        guard let reference = objects[task].value else { return tell(.wanted(task)) }
+        objects.uses[objects.store.claim([reference.object], mayWait: true, now: now)] = .delivery(task)
+    }
+
+    mutating func deliverFetched(_ task: TaskHandle, _ objects: ObjectTables) {
+        guard core.isCurrent(task), let client = peers.client(tasks[task].client),
+            let outcome = tasks[task].outcome
+        else { return }
+        guard !client.link.isBlocked, let id = objects[task].value?.object.id, objects.store.isInMemory(id)
+        else {
+            return deliver(task)
+        }
+        client.hasPendingRecords = true
+        markDirty(client)
+        Self.write(outcome, tasks[task], withValue: objects.store.value(id), over: client.link)
+    }
+
+    mutating func failDelivery(of task: TaskHandle, _ failure: ClaimFailure) {
+        guard core.isCurrent(task) else { return }
+        let value = "the value of task \(tasks[task].id) cannot be fetched"
+        switch failure {
+        case .unavailable, .noRoom: deliver(task)
+        case .tooLarge(let bytes):
+            let why =
+                "it has \(ObjectStore.describe(bytes: bytes)), more than the object store of the scheduler, which "
+                + "passes it on; raise its --object-memory"
+            sendLoss(of: task, .limitExceeded, "\(value): \(why)")
+        case .noMemory(let bytes):
+            sendLoss(of: task, .limitExceeded, "\(value): \(Self.lackOfMemory(bytes, of: "its result"))")
+        }
+    }
+
+    mutating func sendLoss(of task: TaskHandle, _ reason: OutcomeReason, _ detail: String) {
+        guard tasks.holds(task), let client = peers.client(tasks[task].client) else { return }
+        sendLoss(tasks[task].id, reason, detail, to: client)
+    }
+
+    mutating func deliverSettledPuts(_ objects: ObjectTables) {
+        let waiting = objects.unsettledPuts
+        objects.unsettledPuts = []
+        for task in waiting where core.isCurrent(task) {
+            let isProtected = objects[task].value.map { objects.directory.isProtected($0.object.id) } ?? true
+            if isProtected, objects.store.freeBytes >= 0 {
+                deliver(task)
+            } else {
+                objects.unsettledPuts.append(task)
+            }
+        }
+    }
+
+    static func lackOfMemory(_ bytes: Int, of what: String) -> String {
+        "the scheduler has no memory or descriptor for \(bytes) bytes of \(what); start it with more "
+            + "(ulimit -v, ulimit -n), or use smaller values"
+    }
+}

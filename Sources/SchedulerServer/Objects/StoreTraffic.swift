@@ -1,0 +1,199 @@
+// Connects the directory with the stores: those of workers by records, the scheduler's own by calls.
+
+import Logging
+import ObjectCore
+import ObjectStore
+import SchedulerCore
+import SessionTransport
+import TaskModel
+import Wire
+import ZeroMQ
+
+extension SchedulerLoop {
+    /// Registers the store of a worker that has joined.
+    mutating func addStore(of worker: WorkerPeer, _ hello: Hello, memoryMax: Int) {
+        let transport = hello.fields["transport"]?.string
+        let site: StoreSite = transport == "inproc" ? .embedded : transport == "ipc" ? .local : .remote
+        var report = StoreReport()
+        report.memoryMax = memoryMax
+        worker.store = report
+        objects?.absorb(.joined(worker.about.session, site, memoryMax: memoryMax), now)
+    }
+
+    mutating func takeStoreRecord(
+        _ record: Record, of frame: ReceivedFrame, from worker: WorkerPeer
+    ) throws(WireError) {
+        guard worker.store != nil else { throw WireError("a store record from a worker without a store") }
+        let (message, attachments) = try frame.storeMessage(record)
+        // Other records of the frame may be kept for long.
+        frame.dropAttachments(of: record)
+        switch message {
+        case .command: throw WireError("a worker does not command stores")
+        case .report(let report): worker.store = report
+        case .notice, .relayed: route(message, attachments, from: worker.about.session)
+        }
+    }
+
+    private func route(_ message: StoreMessage, _ attachments: [MessagePart], from store: SessionID) {
+        guard let objects else { return }
+        switch message {
+        case .notice(let notice): objects.absorb(.noticed(notice, by: store), now)
+        case .relayed(let receiver, let content):
+            // A late offer would replace the one that the receiver needs.
+            if case .offer(let offer) = content,
+                !objects.directory.allows(transfer: offer.transfer, from: store, to: receiver)
+            {
+                return
+            }
+            send(.relayed(store, content), attachments, to: receiver)
+        case .command, .report: break
+        }
+    }
+
+    func send(_ message: StoreMessage, _ attachments: [MessagePart] = [], to store: SessionID) {
+        if store == .scheduler {
+            objects?.store.take(message, attachments, now: now)
+        } else if let worker = core.worker(store).flatMap({ peers.worker($0) }), worker.store != nil {
+            worker.link.write(message, attachments)
+        }
+    }
+
+    /// Lets directory and store work until neither has anything more to do in this turn.
+    mutating func tendObjects() {
+        guard let objects else { return }
+        while now >= min(objects.directory.wakeUp, objects.store.wakeUp) || !objects.actions.isEmpty {
+            if now >= objects.directory.wakeUp { objects.directory.decide(now: now, into: &objects.actions) }
+            let pending = objects.actions
+            objects.actions.removeAll(keepingCapacity: true)
+            for action in pending { run(action, objects) }
+            if now >= objects.store.wakeUp { objects.store.turn(now: now) }
+            while let output = objects.store.nextOutput() { take(output, objects) }
+            if !objects.uncommitted.isEmpty { commitProtected(objects) }
+            if !objects.unsettledPuts.isEmpty { deliverSettledPuts(objects) }
+            settle()
+        }
+    }
+
+    private mutating func run(_ action: DirectoryAction, _ objects: ObjectTables) {
+        switch action {
+        case .command(let command, let store): send(.command(command), to: store)
+        case .addHolder(let id, let store):
+            guard let task = task(withValue: id), let worker = core.worker(store) else { return }
+            tell(.copied(task, to: worker))
+        case .removeHolder(let id, let store):
+            guard let task = task(withValue: id), let worker = core.worker(store) else { return }
+            tell(.evicted(task, from: worker))
+        case .reportLoss(let id): lose(id, objects)
+        }
+    }
+
+    private mutating func take(_ output: StoreOutput, _ objects: ObjectTables) {
+        switch output {
+        case .message(let message, let attachments): route(message, attachments, from: .scheduler)
+        case .warning(let text): logger.warning("\(text)")
+        case .ready(let claim):
+            switch objects.uses.removeValue(forKey: claim) {
+            case .dispatch(let dispatch): send(staged: dispatch, objects)
+            case .delivery(let task): deliverFetched(task, objects)
+            case nil: break
+            }
+            objects.store.release(claim, now: now)
+        case .failed(let claim, let failure):
+            switch objects.uses.removeValue(forKey: claim) {
+            case .dispatch(let dispatch): fail(staged: dispatch, failure, objects)
+            case .delivery(let task): failDelivery(of: task, failure)
+            case nil: break
+            }
+        }
+    }
+
+    /// The task whose committed value this object is.
+    private func task(withValue id: ObjectID) -> TaskHandle? {
+        guard let objects, let task = objects.owners[id], objects[task].value?.object.id == id else {
+            return nil
+        }
+        return task
+    }
+
+    private mutating func lose(_ id: ObjectID, _ objects: ObjectTables) {
+        let ofValue = task(withValue: id)
+        guard let task = objects.owners.removeValue(forKey: id) else { return }
+        if ofValue != nil {
+            objects[task].value = nil
+            counters.valuesLost &+= 1
+            tell(.lost(task))
+        } else if objects[task].arguments?.object.id == id {
+            objects[task].areArgumentsLost = true
+        }
+    }
+
+    mutating func tell(_ event: ValueEvent) {
+        if let objects { objects.hasNews = true }
+        absorb(.value(event))
+    }
+
+    // MARK: Listings
+
+    /// The stores of the workers, and then the scheduler's own.
+    func storeReports() -> [(name: String, session: SessionID, report: StoreReport)] {
+        guard let objects else { return [] }
+        let ofWorkers = peers.allWorkers().compactMap { worker in
+            worker.store.map { (name: worker.about.name, session: worker.about.session, report: $0) }
+        }
+        return ofWorkers + [("scheduler", .scheduler, objects.store.report)]
+    }
+
+    /// Answers `client.memory()`.
+    mutating func reportMemory(_ request: UInt64, to client: ClientPeer) {
+        let stores = storeReports().map { name, session, report in
+            let texts = [("name", name), ("session", "\(session)"), ("trouble", report.trouble)]
+            return NeutralValue.map(
+                texts.map { NeutralPair(.string($0), .string($1)) }
+                    + StoreReport.figures.map { NeutralPair(.string($0), .int(Int64(report[keyPath: $1]))) })
+        }
+        var answer = ByteWriter()
+        do throws(NeutralError) {
+            try answer.neutral(.array(stores))
+        } catch {
+            preconditionFailure("texts and numbers cannot be written: \(error)")
+        }
+        client.link.beginRecord(.memoryReport)
+        client.link.writer.uint64(request)
+        client.link.writer.inlinePayload(.neutral, answer.bytes)
+        client.link.endRecord()
+    }
+
+    /// For `explain`: what the objects of a task wait for, and which stores are in trouble.
+    func objectDetails(of task: TaskHandle) -> [String] {
+        guard let objects, let snapshot = core.snapshot(of: task) else { return [] }
+        var details: [String] = []
+        if let original = core.original(of: task) {
+            details.append("computes the value of task \(core.id(of: original)) again, which was lost")
+        }
+        if objects.uncommitted.contains(where: { $0.attempt.report.task == task }) {
+            details.append("its function has returned; the value is being copied to another store")
+        }
+        if objects[task].hasValue {
+            let size = describe(bytes: objects[task].valueBytes)
+            let holders = objects[task].value.map { objects.directory.holders(of: $0.object.id) } ?? []
+            let names = storeReports().filter { holders.contains($0.session) }.map(\.name)
+            details.append(
+                names.isEmpty
+                    ? "no store has its value of \(size) now"
+                    : "its value of \(size) is held by \(names.joined(separator: ", "))")
+        }
+        if snapshot.hasEnded { return details }
+        for (name, _, report) in storeReports() {
+            if !report.trouble.isEmpty {
+                details.append("the object store of \(name) cannot make room: \(report.trouble)")
+            } else if report.waiting > 0 {
+                details.append(
+                    "the object store of \(name) is full: \(report.waiting) wait for its disk or for running tasks"
+                )
+            }
+        }
+        return details
+    }
+
+    private func describe(bytes: Int) -> String { ObjectStore.describe(bytes: bytes) }
+}

@@ -1,0 +1,256 @@
+// Turns large arguments and values into objects, keeps what is needed to compute a value again, and frees all
+// of it with its task.
+
+import ObjectCore
+import ObjectStore
+import SchedulerCore
+import SessionTransport
+import TaskModel
+import Wire
+import ZeroMQ
+
+extension SchedulerLoop {
+    // MARK: What clients send
+
+    /// Moves a large payload of a submission into the scheduler's store. Nil if it stays in its record.
+    mutating func storeSubmitted(
+        _ payload: PayloadView, _ record: Record, of frame: ReceivedFrame, for task: TaskHandle, replicas: Int
+    ) -> StoredReference? {
+        guard let objects else { return nil }
+        hasObjects = true
+        let value = StoredValue(payload, of: frame, firstAttachment: record.firstAttachment)
+        frame.dropAttachments(of: record)
+        let reference = objects.store.add(value, as: ObjectID(task: tasks[task].id, attempt: 0), now: now)
+        objects.add(
+            reference, of: task, by: .scheduler, Protection(replicas: replicas, isRecomputable: false), now)
+        return reference
+    }
+
+    func isObject(bytes: Int) -> Bool { bytes > objectBytesMin && objects != nil }
+
+    /// Keeps the value of a task that a client has put, as if a worker had returned it.
+    mutating func keepPut(
+        _ payload: PayloadView, _ record: Record, of frame: ReceivedFrame, for task: TaskHandle, replicas: Int
+    ) {
+        let link = OutgoingLink()
+        link.beginRecord(.workerFinished)
+        link.writer.outcomeHead(
+            OutcomeHead(
+                attempt: AttemptID(task: tasks[task].id, number: 0), status: .value, reason: .none, parts: 1,
+                worker: .scheduler))
+        link.writer.outcomePartHead(.value)
+        if isObject(bytes: Self.byteCount(payload, of: record, in: frame)), let objects,
+            let reference = storeSubmitted(payload, record, of: frame, for: task, replicas: replicas)
+        {
+            link.writer.stored(reference)
+            setValue(reference, of: task, objects)
+            objects.unsettledPuts.append(task)
+        } else {
+            link.appendPayload(payload, of: frame, firstAttachment: record.firstAttachment)
+        }
+        link.endRecord()
+        releaseArguments(of: task)
+        tasks.keep(StoredRecord(link.lastRecord, frame.header), for: task, waitedMicroseconds: 0)
+    }
+
+    // MARK: What workers return
+
+    /// Handles the end of an attempt whose value is in the store of its worker.
+    mutating func finish(_ ended: EndedAttempt, stored reference: StoredReference, at worker: WorkerPeer) {
+        guard let objects, !objects.directory.contains(reference.object.id) else { return }
+        let task = ended.report.task
+        guard isCurrent(task, ended.report.attempt, on: worker.handle) else {
+            send(.command(.free(reference.object.id)), to: worker.about.session)
+            commit(ended)
+            return
+        }
+        hasObjects = true
+        let original = objects[task].original
+        let protection = original.map { objects[$0].protection } ?? protection(ofValueOf: task)
+        objects.add(reference, of: original ?? task, by: worker.about.session, protection, now)
+        var ended = ended
+        ended.stored = (reference, protection)
+        if original != nil || protection == Protection(replicas: 1, isRecomputable: true) {
+            commit(stored: ended, objects)
+        } else {
+            objects.uncommitted.append((ended, reference.object.id))
+        }
+    }
+
+    private func protection(ofValueOf task: TaskHandle) -> Protection {
+        let options = peers.client(tasks[task].client)?.options.usable(tasks[task].options)
+        return Protection(
+            replicas: options?.replicas ?? 1,
+            isRecomputable: core.canRecompute(task, submissionBytes: lineageBytes(of: task)))
+    }
+
+    private func lineageBytes(of task: TaskHandle) -> Int {
+        let definition = functions[tasks[task].function].definition?.byteCount ?? 0
+        return definition + (objects?[task].arguments?.object.bytes ?? Int(tasks[task].submissionBytes))
+    }
+
+    /// Commits the values that have their copies now, and those of attempts that nobody waits for any more.
+    mutating func commitProtected(_ objects: ObjectTables, orOf stopped: TaskHandle? = nil) {
+        let waiting = objects.uncommitted
+        objects.uncommitted = []
+        for (ended, id) in waiting {
+            let report = ended.report
+            if !objects.directory.contains(id) {
+                // The only copy is gone. If its worker is gone too, the attempt has ended with it.
+                var lost = report
+                (lost.status, lost.reason) = (.lost, .workerLost)
+                objects.hasNews = true
+                _ = core.finish(lost, now: now, into: &actions)
+            } else if report.task == stopped || objects.directory.isProtected(id) {
+                commit(stored: ended, objects)
+            } else {
+                objects.uncommitted.append((ended, id))
+            }
+        }
+    }
+
+    private mutating func commit(stored ended: EndedAttempt, _ objects: ObjectTables) {
+        guard let (reference, protection) = ended.stored else { return }
+        let task = ended.report.task
+        objects.hasNews = true
+        guard isCurrent(task, ended.report.attempt, on: ended.report.worker) else {
+            objects.remove(reference.object.id, now)
+            commit(ended)
+            return
+        }
+        var storage = ValueStorage.stored
+        let original = objects[task].original
+        if original == nil, protection.isRecomputable, let submission = tasks[task].submission {
+            storage = .recomputable(submissionBytes: lineageBytes(of: task))
+            let function = tasks[task].function
+            objects[task].lineage = Lineage(
+                submission: submission.detached(), function: functions[function],
+                functionName: functions.name(function))
+        }
+        guard commit(ended, storage: storage) else {
+            objects[task].lineage = nil
+            return objects.remove(reference.object.id, now)
+        }
+        objects[original ?? task].protection = protection
+        setValue(reference, of: original ?? task, objects)
+    }
+
+    /// A recomputation has returned its value in its outcome, because that is small this time or comes from
+    /// an engine. It replaces an object, so it has to be one.
+    mutating func storeRecomputed(_ outcome: StoredRecord, of task: TaskHandle, _ objects: ObjectTables) {
+        guard let original = objects[task].original, let (payload, first) = outcome.value(),
+            payload.form != .stored
+        else { return }
+        let value = StoredValue(payload, of: outcome.frame, firstAttachment: first)
+        let reference = objects.store.add(value, as: ObjectID(task: tasks[task].id, attempt: 0), now: now)
+        objects.add(reference, of: original, by: .scheduler, objects[original].protection, now)
+        setValue(reference, of: original, objects)
+    }
+
+    private mutating func setValue(_ reference: StoredReference, of task: TaskHandle, _ objects: ObjectTables)
+    {
+        objects[task].hasValue = true
+        objects[task].value = reference
+        objects[task].valueBytes = reference.object.bytes
+        objects[task].recomputationFailure = nil
+        for store in objects.directory.holders(of: reference.object.id) {
+            if let worker = core.worker(store) { tell(.copied(task, to: worker)) }
+        }
+    }
+
+    // MARK: Lineage
+
+    /// Creates the entry of a recomputation. Its function gets a number that no client uses.
+    mutating func recompute(_ task: TaskHandle, of original: TaskHandle) {
+        guard let objects, let lineage = objects[original].lineage, core.isCurrent(task),
+            let client = peers.client(tasks[original].client)
+        else { return }
+        var function = client.callable ?? FunctionKey(0)
+        if lineage.function.number != 0 {
+            let last = objects.lastFunctionNumber
+            objects.lastFunctionNumber =
+                last + 1 == ConversionFunction.number ? Limits.reservedFunctionsStart : last + 1
+            function = functions.insert(lineage.function.renumbered(last), name: lineage.functionName)
+        }
+        functions[function].tasks += 1
+        tasks.insert(
+            TaskEntry(
+                id: core.id(of: task), client: client.handle, submission: lineage.submission,
+                submissionBytes: 0,
+                function: function, options: tasks[original].options),
+            at: task)
+        objects[task].original = original
+    }
+
+    mutating func discardValue(of task: TaskHandle) {
+        guard let objects else { return }
+        objects.remove(objects[task].value.take()?.object.id, now)
+    }
+
+    /// Frees the arguments of a task that has ended, unless they are needed to run it again.
+    func releaseStoredArguments(of task: TaskHandle, _ objects: ObjectTables) {
+        guard let entry = objects.tasks[task.index], entry.lineage == nil else { return }
+        objects.remove(objects[task].arguments.take()?.object.id, now)
+    }
+
+    mutating func forgetObjects(of task: TaskHandle, _ objects: ObjectTables) {
+        guard let entry = objects.tasks.removeValue(forKey: task.index) else { return }
+        objects.remove(entry.arguments?.object.id, now)
+        objects.remove(entry.value?.object.id, now)
+        guard let original = entry.original, core.isCurrent(original), objects[original].value == nil,
+            tasks[task].isMade || tasks[task].outcome.map({ $0.head().status != .value }) == true
+        else { return }
+        objects[original].recomputationFailure = String(
+            firstCause(of: task).message.prefix(Self.failureCharactersMax))
+    }
+
+    /// The failure of a recomputation may quote that of another one, and so on.
+    private static var failureCharactersMax: Int { 1_000 }
+
+    /// Says that the value of a task is lost, and why it does not come back.
+    func describeLoss(of task: TaskHandle) -> String {
+        guard tasks.holds(task) else { return "a large value was lost with the stores that held it" }
+        let name = FirstCause.name(tasks[task].id, function: displayName(of: tasks[task]))
+        let why =
+            objects?[task].recomputationFailure.map { "computing it again failed: \($0)" }
+            ?? "it cannot be computed again: it was put, its task has idempotent=False, or its lineage was over "
+            + "the limit (lineageBytesMax). Submit it again; the option replicas keeps more copies"
+        return "the value of \(name) was lost with the stores that held it, and \(why)"
+    }
+}
+
+extension FunctionEntry {
+    /// The same function under another number, for a single task.
+    fileprivate func renumbered(_ number: UInt32) -> FunctionEntry {
+        var entry = FunctionEntry(
+            client: client, number: number, kind: kind,
+            definition: definition?.detached(withFirstField: number),
+            whenPickled: whenPickled, whenNeutral: whenNeutral)
+        entry.isForgotten = true
+        return entry
+    }
+}
+
+extension StoredRecord {
+    /// A record in a frame of its own.
+    init(_ written: (bytes: [UInt8], attachments: [MessagePart]), _ header: FrameHeader) {
+        let frame = ReceivedFrame(
+            header: header, frame: Message(copying: written.bytes), attachments: written.attachments)
+        let record = frame.withBytes(of: 0) { bytes in
+            var reader = ByteReader(bytes)
+            return try? reader.record(attachmentsBefore: 0)
+        }
+        guard let record else { preconditionFailure("a record that was written here cannot be read") }
+        self.init(record, of: frame)
+    }
+
+    /// A copy that does not keep the other records of the frame in memory.
+    /// - Parameter number: replaces the first four bytes of the body.
+    fileprivate func detached(withFirstField number: UInt32? = nil) -> StoredRecord {
+        var writer = ByteWriter()
+        frame.withBytes(of: 0) { writer.raw($0.extracting(whole)) }
+        if let number { writer.patch(number, at: Record.headerBytes) }
+        let own = (0..<Int(attachments)).map { frame.share(part: 1 + Int(firstAttachment) + $0) }
+        return StoredRecord((writer.take(), own), frame.header)
+    }
+}

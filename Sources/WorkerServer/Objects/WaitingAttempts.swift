@@ -1,0 +1,114 @@
+// Attempts that need the worker's store wait here, before the core gets them: until their objects are in
+// memory, and there is room for their results.
+
+import Logging
+import ObjectCore
+import ObjectStore
+import SessionTransport
+import TaskModel
+import Wire
+import WorkerCore
+
+struct WaitingAttempt {
+    let order: AttemptOrder
+    var payload: AttemptPayload
+    let objects: [SizedObject]
+}
+
+extension WorkerLoop {
+    /// Makes the attempt wait if it needs the store. Returns false if it does not.
+    func waitForStore(_ order: AttemptOrder, _ payload: AttemptPayload) throws(WireError) -> Bool {
+        var payload = payload
+        payload.resultBytes = resultSizes.expected(of: payload.function)
+        let needsObjects = payload.record.flags & Record.needsObjects != 0
+        guard needsObjects || payload.resultBytes > 0, let frame = payload.frame else { return false }
+        guard drainDeadline == .distantFuture, waitingClaims[order.id] == nil else {
+            writeAttempt(.returned, order.id)
+            return true
+        }
+        let objects = needsObjects ? try Self.objects(in: payload.record, of: frame) : []
+        let claim = store.claim(objects, resultBytes: payload.resultBytes, now: now)
+        payload.claim = claim
+        definitions.retain(payload.function)
+        waiting[claim] = WaitingAttempt(order: order, payload: payload, objects: objects)
+        waitingClaims[order.id] = claim
+        // At once, so that the attempts that follow it in a chain find it.
+        if waiting.count == 1 { tendStore() }
+        return true
+    }
+
+    private static func objects(in record: Record, of frame: ReceivedFrame) throws(WireError) -> [SizedObject]
+    {
+        try frame.withBytes(of: 0) { (bytes) throws(WireError) in
+            var reader = ByteReader(body: record, of: bytes)
+            let assignment = try Assignment(decoding: &reader, flags: record.flags)
+            var objects: [SizedObject] = []
+            for _ in 0...assignment.dependencies {
+                let payload = try reader.payload()
+                if payload.form == .stored { objects.append(try StoredReference(payload, in: bytes).object) }
+            }
+            return objects
+        }
+    }
+
+    /// Lets the store work, and handles what it has to say.
+    func tendStore() {
+        store.turn(now: now)
+        while let output = store.nextOutput() {
+            switch output {
+            case .message(let message, let attachments):
+                if storesValues { connector?.link.write(message, attachments) }
+            case .warning(let text): logger.warning("\(text)")
+            case .ready(let claim): admitWaiting(claim)
+            case .failed(let claim, let failure): failWaiting(claim, failure)
+            }
+        }
+    }
+
+    private func admitWaiting(_ claim: ClaimID) {
+        guard var attempt = takeWaiting(claim) else { return }
+        attempt.payload.objects = attempt.objects.map { store.value($0.id) }
+        admit(attempt.order, attempt.payload)
+        definitions.release(attempt.payload.function)
+    }
+
+    private func failWaiting(_ claim: ClaimID, _ failure: ClaimFailure) {
+        guard let id = dropWaiting(claim) else { return }
+        switch failure {
+        case .unavailable: writeAttempt(.returned, id)
+        // The scheduler knows of a worker with a larger store, or it would have refused the task.
+        case .noRoom, .tooLarge: writeAttempt(.returned, id, flags: Record.lacksRoom)
+        case .noMemory(let bytes): writeShortOfMemory(id, bytes: bytes)
+        }
+    }
+
+    /// Drops an attempt that waits here. Returns false if it does not.
+    func dropWaiting(_ attempt: AttemptID) -> Bool {
+        !waiting.isEmpty && waitingClaims[attempt].flatMap { dropWaiting($0) } != nil
+    }
+
+    /// Drops the attempts that wait here, or those of one session, and returns them, oldest first.
+    @discardableResult func dropAllWaiting(of session: SessionID? = nil) -> [AttemptID] {
+        let claims = waiting.filter { session == nil || $0.value.order.id.task.session == session }.keys
+        return claims.sorted { $0.rawValue < $1.rawValue }.compactMap { dropWaiting($0) }
+    }
+
+    private func dropWaiting(_ claim: ClaimID) -> AttemptID? {
+        guard let attempt = takeWaiting(claim) else { return nil }
+        store.release(claim, now: now)
+        definitions.release(attempt.payload.function)
+        return attempt.order.id
+    }
+
+    private func takeWaiting(_ claim: ClaimID) -> WaitingAttempt? {
+        guard let attempt = waiting.removeValue(forKey: claim) else { return nil }
+        waitingClaims[attempt.order.id] = nil
+        return attempt
+    }
+
+    /// Gives up the room of an attempt that has ended, or that waits for tasks which may need it.
+    func releaseClaim(of handle: AttemptHandle) {
+        guard let claim = payloads[Int(handle.index)].claim.take() else { return }
+        store.release(claim, now: now)
+    }
+}
