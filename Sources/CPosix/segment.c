@@ -67,24 +67,17 @@ int cposix_segment_open(size_t count, int descriptor_share) {
     return file;
 }
 
-int cposix_segment_append(int file, const void *bytes, size_t count) {
-    for (size_t done = 0; done < count;) {
-        ssize_t written = write(file, (const char *)bytes + done, count - done);
-        if (written < 0 && errno != EINTR) return -1;
-        if (written > 0) done += (size_t)written;
-    }
-    return 0;
-}
-
-int cposix_segment_seal(int file) {
-    return fcntl(file, F_ADD_SEALS, SEALS);
-}
+int cposix_segment_seal(int descriptor) { return fcntl(descriptor, F_ADD_SEALS, SEALS); }
 
 int cposix_segment_create(const void *bytes, size_t count, int descriptor_share) {
     int file = cposix_segment_open(count, descriptor_share);
     if (file < 0) return -1;
-    bool failed = cposix_segment_append(file, bytes, count) < 0 || cposix_segment_seal(file) < 0;
-    return failed ? close_and_fail(file, errno) : file;
+    for (size_t done = 0; done < count;) {
+        ssize_t written = write(file, (const char *)bytes + done, count - done);
+        if (written < 0 && errno != EINTR) return close_and_fail(file, errno);
+        if (written > 0) done += (size_t)written;
+    }
+    return cposix_segment_seal(file) < 0 ? close_and_fail(file, errno) : file;
 }
 
 void *cposix_segment_map(int descriptor, size_t count) {

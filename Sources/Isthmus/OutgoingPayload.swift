@@ -11,7 +11,7 @@ enum OutgoingPayload: Sendable {
 
     /// A large value is written to a segment if its receiver is on this machine, unless the system refuses.
     init(_ encoding: NeutralEncoding, isLocal: Bool) {
-        if isLocal, encoding.count >= Limits.sharedResultBytesMin, let segment = try? Segment(encoding) {
+        if isLocal, encoding.count >= Limits.sharedResultBytesMin, let segment = try? encoding.segment() {
             self = .segment(segment)
         } else {
             self = .bytes(encoding.joined())
@@ -28,10 +28,14 @@ enum OutgoingPayload: Sendable {
     }
 }
 
-extension Segment {
-    fileprivate convenience init(_ encoding: NeutralEncoding) throws(PosixError) {
-        let draft = try SegmentDraft(count: encoding.count)
-        try encoding.forEachPiece { piece throws(PosixError) in try draft.append(piece) }
-        try self.init(sealing: draft)
+extension NeutralEncoding {
+    fileprivate func segment() throws(PosixError) -> Segment {
+        let writer = try SegmentWriter(count: count)
+        var position = 0
+        try forEachPiece { piece throws(PosixError) in
+            try writer.write(piece, at: position)
+            position += piece.byteCount
+        }
+        return try writer.seal()
     }
 }
