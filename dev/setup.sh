@@ -13,8 +13,9 @@ swift_version=$(swift --version 2>/dev/null | sed -nE 's/.*Swift version ([0-9]+
     fail "Swift $swift_version is too old. Install Swift 6.3 or later from https://swift.org/install."
 
 # libzmq is used for connections over TCP. python3-dev contains Debian's libpython, which executors for
-# /usr/bin/python3 need. iproute2 connects the two simulated hosts of a test. Redis is Celery's broker.
-packages=(libzmq3-dev python3-dev python3-venv iproute2 redis-tools)
+# /usr/bin/python3 need. iproute2 connects the two simulated hosts of a test, and nftables drops their packets.
+# Redis is Celery's broker.
+packages=(libzmq3-dev python3-dev python3-venv iproute2 nftables redis-tools)
 missing=()
 for package in "${packages[@]}"; do
     status=$(dpkg-query -W -f='${Status}' "$package" 2>/dev/null || true)

@@ -1,4 +1,4 @@
-"""Large values are sent to a worker once, kept there while they are needed, and then released."""
+"""Values are sent to a worker once, kept there while they are needed, and then released."""
 
 from __future__ import annotations
 
@@ -25,17 +25,22 @@ def saved(cluster: Cluster) -> int:
     return metric(cluster, "isthmus_dependency_bytes_saved_total")
 
 
+def received(client: isthmus.Client) -> int:
+    return sum(store.received_bytes for store in client.memory())
+
+
 def test_a_chain_stays_on_one_worker(cluster: Cluster) -> None:
     cluster.scheduler()
     cluster.worker(name="one", slots=1)
     cluster.worker(name="two", slots=1)
     client = cluster.client()
-    value = client.submit(tasks.repeated, "a", 1)
-    for _ in range(20):
-        value = client.submit(tasks.next_letter, value)
-    assert value.result(60) == b"u" * MEGABYTE
-    eventually(lambda: saved(cluster) >= 20 * MEGABYTE, "twenty values are referred to")
-    assert sent(cluster) == 0
+    for size in (2 * MEGABYTE, MEGABYTE // 2):
+        value = client.submit(bytes, size)
+        for _ in range(20):
+            value = client.submit(tasks.next_letter, value)
+        assert client.submit(max, value).result(60) == 20
+    eventually(lambda: saved(cluster) >= 10 * MEGABYTE, "twenty values are referred to")
+    assert sent(cluster) == received(client) == 0
 
 
 def test_a_shared_value_is_sent_once_to_each_worker(cluster: Cluster) -> None:
@@ -43,11 +48,13 @@ def test_a_shared_value_is_sent_once_to_each_worker(cluster: Cluster) -> None:
     for name in ("one", "two", "three"):
         cluster.worker(name=name, slots=2)
     client = cluster.client()
-    value = client.submit(tasks.repeated, "b", 10)
-    counts = [client.submit(tasks.count_after, 0.01, value, number) for number in range(120)]
-    assert [future.result(60) for future in counts] == [10 * MEGABYTE + number for number in range(120)]
-    eventually(lambda: saved(cluster) >= 117 * 10 * MEGABYTE, "the others refer to it")
-    assert sent(cluster) <= 2 * 10 * MEGABYTE + 1024
+    for size in (MEGABYTE // 2, 10 * MEGABYTE):
+        value = client.submit(bytes, size)
+        counts = [client.submit(tasks.count_after, 0.01, value, number) for number in range(120)]
+        assert [future.result(60) for future in counts] == [size + number for number in range(120)]
+    eventually(lambda: saved(cluster) >= 117 * MEGABYTE // 2, "the others refer to it")
+    assert sent(cluster) <= MEGABYTE + 1024
+    assert eventually(lambda: received(client), "the stores report") <= 2 * 10 * MEGABYTE + 1024
 
 
 @pytest.mark.parametrize("victim", ["holder", "other"])
@@ -96,11 +103,10 @@ def test_values_beyond_the_limit_of_a_worker(cluster: Cluster) -> None:
     cluster.scheduler()
     worker = cluster.worker(slots=1)
     client = cluster.client()
-    # A worker keeps up to 256 MB of its own results, which is enough for seven of these values with their
-    # overhead.
-    values = [client.submit(tasks.repeated, letter, 32) for letter in "abcdefghij"]
+    # A worker holds up to 256 MiB of its own results that are too small for its store.
+    values = [client.submit(bytes, 1_000_000) for _ in range(300)]
     lengths = [client.submit(len, value) for value in values]
-    assert [future.result(60) for future in lengths] == [32 * MEGABYTE] * 10
+    assert [future.result(60) for future in lengths] == [1_000_000] * 300
     assert resident_bytes(worker.pid) < 700 * MEGABYTE
-    # All ten values may exist before the first is needed. Then three of them have to be sent to the worker.
-    assert sent(cluster) <= 3 * (32 * MEGABYTE + 1_000)
+    # All values may exist before the first is needed. Then the last ones have to be sent to the worker.
+    assert sent(cluster) <= 33 * 1_001_000

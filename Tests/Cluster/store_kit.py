@@ -1,0 +1,75 @@
+"""Large values whose content can be checked, and what the stores of a cluster say about them."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from cluster_kit import Cluster, eventually
+
+import isthmus
+
+MEBIBYTE = 1 << 20
+
+
+def block(number: int, mebibytes: int = 2, log: str = "") -> Any:
+    """An array in which every position differs. Each run appends the number to the log."""
+    note(log, number)
+    return np.arange(mebibytes * MEBIBYTE // 8) + number
+
+
+def plus(value: Any, number: int, log: str = "") -> Any:
+    note(log, number)
+    return value + number
+
+
+def number_of(value: Any) -> int:
+    """The number of a `block`, after checking all of it."""
+    number = int(value[0])
+    assert np.array_equal(value, np.arange(len(value)) + number)
+    return number
+
+
+def note(log: str, number: int) -> None:
+    if log:
+        with open(log, "a") as file:
+            file.write(f"{number}\n")
+
+
+def runs(log: Path) -> list[int]:
+    return [int(line) for line in log.read_text().split()]
+
+
+def on(client: isthmus.Client, worker: str, **options: Any) -> Any:
+    """A view whose tasks run on a worker that `start_workers` has started."""
+    return client.options(affinity={"name": worker}, **options)
+
+
+def start_workers(cluster: Cluster, *names: str, arguments: tuple[str, ...] = ()) -> None:
+    for name in names:
+        cluster.worker("--label", f"name={name}", *arguments, name=name)
+
+
+def stores(client: isthmus.Client) -> dict[str, isthmus.StoreMemory]:
+    return {store.name: store for store in client.memory()}
+
+
+def wait_until_empty(client: isthmus.Client) -> None:
+    def is_empty() -> bool:
+        return not any(s.objects or s.memory_bytes or s.spilled_bytes or s.transfers for s in client.memory())
+
+    eventually(is_empty, "all stores are empty")
+
+
+def lose(cluster: Cluster, name: str) -> None:
+    """Kill a worker, and wait until the scheduler knows."""
+    cluster.kill(name)
+    eventually(lambda: all(node["name"] != name for node in cluster.nodes()), f"{name} is lost")
+
+
+def spill_file(pid: int, folder: Path) -> Path:
+    """The file of a process's store. It has no name, but can be opened through the process."""
+    descriptors = Path(f"/proc/{pid}/fd").iterdir()
+    return next(path for path in descriptors if os.path.realpath(path).startswith(f"{folder}/"))

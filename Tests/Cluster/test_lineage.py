@@ -1,0 +1,176 @@
+"""A large value comes back when its holders die: it is computed again, or it had a second copy."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import random
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import cluster_tasks as tasks
+import numpy as np
+import pytest
+from cluster_kit import Cluster, eventually
+from store_kit import block, lose, number_of, on, plus, runs, start_workers, stores, wait_until_empty
+
+import isthmus
+
+
+@pytest.fixture
+def client(cluster: Cluster) -> isthmus.Client:
+    cluster.scheduler("--worker-lease", "1")
+    start_workers(cluster, "first")
+    return cluster.client()
+
+
+def replace(cluster: Cluster, name: str = "first", by: str = "second") -> None:
+    lose(cluster, name)
+    start_workers(cluster, by)
+
+
+def test_only_what_is_needed_runs_again(cluster: Cluster, client: isthmus.Client, tmp_path: Path) -> None:
+    log = tmp_path / "log"
+    value = client.submit(block, 1, 2, str(log))
+    unused = client.submit(plus, value, 1_000, str(log))
+    step = client.submit(abs, -10)
+    for number in (step, 100):
+        value = client.submit(plus, value, number, str(log))
+    del step
+    concurrent.futures.wait([value, unused])
+    eventually(lambda: stores(client)["first"].objects == 2, "the values in between are freed")
+    log.write_text("")
+    replace(cluster)
+    assert client.submit(abs, 0).result(60) == 0
+    assert runs(log) == []
+    assert [client.submit(number_of, value).result(60) for _ in range(3)] == [111] * 3
+    assert runs(log) == [1, 10, 100]
+    del value, unused
+    wait_until_empty(client)
+    eventually(lambda: cluster.listing("status")["tasks"]["kept"] == 0, "the lineage is freed")
+
+
+def test_a_client_gets_a_value_that_was_lost(cluster: Cluster, client: isthmus.Client) -> None:
+    offset = 5
+    # Large arguments, a value that was put, and functions that the client has forgotten by then.
+    values = [client.submit(lambda a, b: a + b[0] + offset, block(1), client.put(block(n))) for n in range(4)]
+    concurrent.futures.wait(values)
+    offset = 6
+    replace(cluster)
+    assert [number_of(value.result(60)) for value in values] == [6, 7, 8, 9]
+
+
+def test_a_long_chain_runs_again_only_in_part(cluster: Cluster, client: isthmus.Client, tmp_path: Path) -> None:
+    log = tmp_path / "log"
+    value = client.submit(block, 0)
+    for _ in range(300):
+        value = client.submit(plus, value, 1, str(log))
+    concurrent.futures.wait([value])
+    replace(cluster)
+    assert number_of(value.result(60)) == 300
+    assert 300 < len(runs(log)) < 400
+
+
+@pytest.mark.parametrize("others", [(), ("other",)], ids=["at the scheduler", "at a worker"])
+@pytest.mark.parametrize("options", [{"idempotent": False}, {"replicas": 2}], ids=str)
+def test_a_second_copy_exists_when_the_task_is_done(
+    cluster: Cluster, client: isthmus.Client, tmp_path: Path, others: tuple[str, ...], options: dict[str, Any]
+) -> None:
+    log = tmp_path / "log"
+    start_workers(cluster, *others)
+    value = on(client, "first", **options).submit(block, 7, 32, str(log))
+    concurrent.futures.wait([value])
+    cluster.kill("first")
+    assert number_of(value.result(60)) == 7
+    assert runs(log) == [7]
+
+
+def test_a_copy_is_replaced_and_a_loss_is_named(cluster: Cluster, client: isthmus.Client) -> None:
+    start_workers(cluster, "second", "third")
+    value = on(client, "first", idempotent=False, name="precious").submit(block, 7)
+    concurrent.futures.wait([value])
+    lose(cluster, "first")
+    eventually(lambda: all(stores(client)[n].objects for n in ("second", "third")), "two copies again")
+    eventually(lambda: "second, third" in cluster.verb("explain", value.task_id).stdout.replace(
+        "third, second", "second, third"), "both are known")
+    for name in ("second", "third"):
+        cluster.processes[name].send_signal(signal.SIGSTOP)
+    lose(cluster, "second")
+    replace(cluster, "third", by="fourth")
+    for future in (client.submit(number_of, value), value):
+        with pytest.raises(isthmus.ValueLost, match=rf"{value.task_id} \(precious\).*idempotent=False"):
+            future.result(60)
+    assert client.submit(abs, -1).result(60) == 1
+
+
+def once(marker: str) -> Any:
+    Path(marker).touch(exist_ok=False)
+    return block(3)
+
+
+def test_a_failed_recomputation_is_reported_and_can_be_repeated(
+    cluster: Cluster, client: isthmus.Client, tmp_path: Path
+) -> None:
+    marker = tmp_path / "marker"
+    value = client.submit(plus, client.submit(once, str(marker)), 1)
+    concurrent.futures.wait([value])
+    replace(cluster)
+    with pytest.raises(isthmus.ValueLost, match=rf"{value.task_id}.*FileExistsError"):
+        client.submit(number_of, value).result(60)
+    marker.unlink()
+    assert client.submit(number_of, value).result(60) == 4
+
+
+@pytest.mark.parametrize("how", ["signal", "verb"])
+def test_a_worker_that_drains_hands_its_values_over(
+    cluster: Cluster, client: isthmus.Client, tmp_path: Path, how: str
+) -> None:
+    log = tmp_path / "log"
+    values = [client.submit(block, number, 2, str(log)) for number in range(20)]
+    concurrent.futures.wait(values)
+    cluster.expected_dead.add("first")
+    if how == "signal":
+        cluster.processes["first"].terminate()
+    else:
+        start_workers(cluster, "second")
+        assert cluster.verb("drain", stores(client)["first"].session).returncode == 0
+    assert cluster.processes["first"].wait(20) == 0
+    assert [number_of(value.result(60)) for value in values] == list(range(20))
+    assert len(runs(log)) == 20
+
+
+def test_the_values_of_a_killed_client_are_freed(cluster: Cluster, client: isthmus.Client) -> None:
+    program = f"""
+import sys, isthmus
+client = isthmus.Client({cluster.address!r})
+values = [client.put(bytes(1 << 22)), client.submit(bytes, 1 << 22)]
+sys.stdin.read()
+"""
+    with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE) as other:
+        eventually(lambda: sum(store.objects for store in client.memory()) == 2, "both are stored")
+        other.kill()
+    wait_until_empty(client)
+
+
+def mixed(left: Any, right: Any) -> Any:
+    return tasks.sleep_then(0.01, (left * 3 + right) % 1_000_003)
+
+
+def test_a_graph_survives_holders_that_die_at_any_time(cluster: Cluster, client: isthmus.Client) -> None:
+    start_workers(cluster, "0", "1", arguments=("--object-memory", "24MiB"))
+    chance = random.Random(1)
+    expected = [block(number) for number in range(6)]
+    layer = [client.put(value) for value in expected]
+    marks = []
+    for _ in range(20):
+        pairs = [chance.sample(range(6), 2) for _ in range(6)]
+        expected = [(expected[a] * 3 + expected[b]) % 1_000_003 for a, b in pairs]
+        layer = [client.submit(mixed, layer[a], layer[b]) for a, b in pairs]
+        marks.append(client.submit(len, layer[0]))
+    # A task that is on three dying workers is given up as their likely cause.
+    for victim, mark in enumerate((marks[4], marks[12])):
+        mark.result(60)
+        cluster.kill(str(victim))
+    assert all(np.array_equal(value.result(60), right) for value, right in zip(layer, expected, strict=True))
