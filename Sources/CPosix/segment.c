@@ -8,11 +8,24 @@
 #include <signal.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
+
+#ifndef MADV_COLLAPSE
+#define MADV_COLLAPSE 25
+#endif
+
+enum {
+    HUGE_PAGE = 2 << 20,
+    /// Huge pages are requested for so many bytes at a time. Each request waits for all processors, and the
+    /// cleared pages should still be in the cache when they are written.
+    FILL_STEP = 16 << 20,
+};
 
 static rlim_t limit_of(int resource) {
     struct rlimit limit;
@@ -58,23 +71,91 @@ void cposix_close_aside(int descriptor) {
     pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 
+static void *map_file(void *place, int descriptor, size_t count) {
+    int flags = MAP_PRIVATE | MAP_NORESERVE | (place ? MAP_FIXED : 0);
+    void *start = mmap(place, count, PROT_READ | PROT_WRITE, flags, descriptor, 0);
+    return start == MAP_FAILED ? NULL : start;
+}
+
+void *cposix_segment_map(int descriptor, size_t count) {
+    if (count < HUGE_PAGE) return map_file(NULL, descriptor, count);
+    // A huge page is only mapped as a whole at a multiple of its size.
+    size_t page = (size_t)getpagesize(), length = (count + page - 1) / page * page;
+    char *room = mmap(NULL, length + HUGE_PAGE, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (room == MAP_FAILED) return map_file(NULL, descriptor, count);
+    size_t before = -(uintptr_t)room % HUGE_PAGE;
+    if (before > 0) munmap(room, before);
+    munmap(room + before + length, HUGE_PAGE - before);
+    void *start = map_file(room + before, descriptor, count);
+    if (!start) munmap(room + before, length);
+    return start;
+}
+
+/// Requests huge pages for those that begin in a range of a file, which must not have been written yet. Most
+/// systems give none to shared memory unless they are requested in this way. A refusal only costs time.
+static void make_huge(int file, size_t position, size_t count) {
+    struct stat status;
+    if (fstat(file, &status) < 0) return;
+    size_t start = (position + HUGE_PAGE - 1) / HUGE_PAGE * HUGE_PAGE, end = start;
+    for (; end < position + count && end + HUGE_PAGE <= (size_t)status.st_size; end += HUGE_PAGE) {
+        // The system refuses a range without any page.
+        if (pwrite(file, "", 1, (off_t)end) < 0) return;
+    }
+    char *mapping = end > start ? cposix_segment_map(file, end) : NULL;
+    if (!mapping) return;
+    madvise(mapping + start, end - start, MADV_COLLAPSE);
+    munmap(mapping, end);
+}
+
+int cposix_segment_write(int descriptor, const void *bytes, size_t count, size_t position) {
+    for (size_t done = 0; done < count;) {
+        size_t step = count - done < FILL_STEP ? count - done : FILL_STEP;
+        make_huge(descriptor, position + done, step);
+        ssize_t written = pwrite(descriptor, (const char *)bytes + done, step, (off_t)(position + done));
+        if (written < 0 && errno != EINTR) return -1;
+        if (written > 0) done += (size_t)written;
+    }
+    return 0;
+}
+
 int cposix_segment_create(const void *bytes, size_t count, int descriptor_share) {
     int file = memfd_create("isthmus-value", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (file < 0) return -1;
     if (!cposix_descriptor_is_spare(file, descriptor_share)) return close_and_fail(file, EMFILE);
     // Writing beyond this limit would end the process with SIGXFSZ.
     if (count > limit_of(RLIMIT_FSIZE)) return close_and_fail(file, EFBIG);
-    for (size_t done = 0; done < count;) {
-        ssize_t written = write(file, (const char *)bytes + done, count - done);
-        if (written < 0 && errno != EINTR) return close_and_fail(file, errno);
-        if (written > 0) done += (size_t)written;
-    }
+    if (ftruncate(file, (off_t)count) < 0) return close_and_fail(file, errno);
+    if (cposix_segment_write(file, bytes, count, 0) < 0) return close_and_fail(file, errno);
     return fcntl(file, F_ADD_SEALS, SEALS) < 0 ? close_and_fail(file, errno) : file;
 }
 
-void *cposix_segment_map(int descriptor, size_t count) {
-    void *start = mmap(NULL, count, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_NORESERVE, descriptor, 0);
-    return start == MAP_FAILED ? NULL : start;
+/// `struct pm_scan_arg` of Linux 6.7, which older headers lack; see PAGEMAP_SCAN(2const).
+struct page_scan {
+    uint64_t size, flags, start, end, walk_end, found, found_max, pages_max;
+    uint64_t inverted, all_of, any_of, reported;
+};
+
+enum { PAGE_OF_FILE = 1 << 2, PAGE_PRESENT = 1 << 3, PAGE_SWAPPED = 1 << 4 };
+
+static int page_map = -1;
+
+static void open_page_map(void) { page_map = open("/proc/self/pagemap", O_RDONLY | O_CLOEXEC); }
+
+/// Whether it is certain that no page was written. A written page no longer belongs to the file.
+static bool is_unwritten(void *start, size_t count) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, open_page_map);
+    uint64_t region[3];
+    struct page_scan scan = {
+        .size = sizeof scan, .start = (uintptr_t)start, .end = (uintptr_t)start + count,
+        .found = (uintptr_t)region, .found_max = 1, .pages_max = 1, .inverted = PAGE_OF_FILE,
+        .all_of = PAGE_OF_FILE, .any_of = PAGE_PRESENT | PAGE_SWAPPED, .reported = PAGE_OF_FILE};
+    return ioctl(page_map, _IOWR('f', 16, struct page_scan), &scan) == 0;
+}
+
+bool cposix_segment_revert(void *start, size_t count) {
+    // Discarding also unmaps the pages that were only read, and each of them would fault again.
+    return is_unwritten(start, count) || madvise(start, count, MADV_DONTNEED) == 0;
 }
 
 union control {

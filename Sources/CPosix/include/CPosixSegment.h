@@ -8,6 +8,10 @@
 /// process uses more than one in `descriptor_share` of the descriptors that it may have.
 int cposix_segment_create(const void *bytes, size_t count, int descriptor_share);
 
+/// Writes bytes to a part of a memory file that has not been written yet; -1 and errno otherwise. If the file
+/// already has its final size, it gets huge pages, which are filled, mapped and freed several times faster.
+int cposix_segment_write(int descriptor, const void *bytes, size_t count, size_t position);
+
 /// Whether the process uses at most one in `share` of its descriptors, with this new one.
 bool cposix_descriptor_is_spare(int descriptor, int share);
 
@@ -19,6 +23,9 @@ void cposix_close_aside(int descriptor);
 
 /// Maps a file with copy on write; NULL and errno otherwise.
 void *cposix_segment_map(int descriptor, size_t count);
+
+/// Undoes all writes to a mapping of `cposix_segment_map`. Returns false if that is impossible.
+bool cposix_segment_revert(void *start, size_t count);
 
 /// Like send(2), and passes a descriptor with the first byte. Never raises SIGPIPE.
 ssize_t cposix_send_descriptor(int socket, const void *bytes, size_t count, int descriptor);

@@ -12,6 +12,9 @@ from isthmus_bridge import payload_limit
 PAYLOAD_BYTES_MAX: Final = payload_limit.PAYLOAD_BYTES_MAX
 #: Arguments from this size on are copied to shared memory. They would pass three sockets otherwise.
 SEGMENT_BYTES_MIN: Final = 1 << 20
+#: Huge pages are requested for so many bytes of a segment at a time. Each request waits for all processors,
+#: and the cleared pages should still be in the cache when they are written.
+SEGMENT_FILL_STEP_BYTES: Final = 16 << 20
 #: Segments take at most one in so many of the program's descriptors.
 SEGMENT_DESCRIPTOR_SHARE: Final = 4
 

@@ -20,10 +20,16 @@ from ._wire import Bytes
 # Constants of Linux, which not every build of Python has.
 _ADD_SEALS, _GET_SEALS, _SEALS = 1033, 1034, 0b1111
 _FIXED, _NORESERVE = 0x10, 0x4000
+_COLLAPSE = 25
+_HUGE_PAGE = 2 << 20
 
-_mmap: Final = ctypes.CDLL(None, use_errno=True).mmap
+_libc: Final = ctypes.CDLL(None, use_errno=True)
+_mmap: Final = _libc.mmap
 _mmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_long]
 _mmap.restype = ctypes.c_void_p
+# Unlike the method of `mmap`, this releases the GIL.
+_madvise: Final = _libc.madvise
+_madvise.argtypes = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int]
 
 
 class _Shared(mmap.mmap):
@@ -31,6 +37,8 @@ class _Shared(mmap.mmap):
 
     #: Only closes the descriptor when it is freed. A `__del__` would swallow a Ctrl-C, and a file would warn.
     owner: select.epoll
+    #: The size of the segment in bytes.
+    count: int
 
 
 def snapshot(data: Bytes) -> Bytes:
@@ -44,22 +52,37 @@ def snapshot(data: Bytes) -> Bytes:
 
 
 def _create(data: memoryview) -> memoryview:
-    pages = _Shared(-1, len(data), mmap.MAP_PRIVATE | _NORESERVE)
+    pages = _Shared(-1, _room(len(data)), mmap.MAP_PRIVATE | _NORESERVE)
+    pages.count = len(data)
     file = os.memfd_create("isthmus-value", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
     pages.owner = select.epoll.fromfd(file)
     # A new descriptor has the lowest free number.
     if file >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] // limits.SEGMENT_DESCRIPTOR_SHARE:
         raise OSError("the program needs the remaining descriptors")
-    while data:
-        data = data[os.write(file, data) :]
+    os.ftruncate(file, len(data))
+    view = _map(file, pages, len(data))
+    for start in range(0, len(data), limits.SEGMENT_FILL_STEP_BYTES):
+        rest = data[start : start + limits.SEGMENT_FILL_STEP_BYTES]
+        _make_huge(file, view, start, len(rest))
+        while rest:
+            rest = rest[os.write(file, rest) :]
     fcntl.fcntl(file, _ADD_SEALS, _SEALS)
-    return _map(file, pages).toreadonly()
+    return view.toreadonly()
+
+
+def _make_huge(file: int, mapping: memoryview, start: int, count: int) -> None:
+    """Request huge pages for a range of a file, like `segment.c`. A refusal only costs time."""
+    length = count - count % _HUGE_PAGE
+    # The system refuses a range without any page.
+    for offset in range(start, start + length, _HUGE_PAGE):
+        os.pwrite(file, b"\0", offset)
+    _madvise(_address(mapping) + start, length, _COLLAPSE)
 
 
 def descriptor_of(view: memoryview) -> int | None:
     """The descriptor of a `snapshot` in a segment. It is valid while the view exists."""
     pages = view.obj
-    return pages.owner.fileno() if isinstance(pages, _Shared) and len(pages) == len(view) else None
+    return pages.owner.fileno() if isinstance(pages, _Shared) and pages.count == len(view) else None
 
 
 def view_of(descriptor: int) -> memoryview | None:
@@ -67,17 +90,28 @@ def view_of(descriptor: int) -> memoryview | None:
     try:
         if fcntl.fcntl(descriptor, _GET_SEALS) & _SEALS != _SEALS:
             return None
-        return _map(descriptor, mmap.mmap(-1, os.fstat(descriptor).st_size, mmap.MAP_PRIVATE | _NORESERVE))
+        count = os.fstat(descriptor).st_size
+        return _map(descriptor, mmap.mmap(-1, _room(count), mmap.MAP_PRIVATE | _NORESERVE), count)
     except OSError:
         return None
     finally:
         os.close(descriptor)
 
 
-def _map(descriptor: int, pages: mmap.mmap) -> memoryview:
-    """Replace the pages by those of a file. Python's own `mmap` would keep a descriptor for each value."""
-    start = ctypes.addressof(ctypes.c_char.from_buffer(pages))
+def _room(count: int) -> int:
+    """The address space for a segment. A huge page is only mapped as a whole at a multiple of its size."""
+    return count if count < _HUGE_PAGE else count + _HUGE_PAGE
+
+
+def _map(descriptor: int, pages: mmap.mmap, count: int) -> memoryview:
+    """Replace pages by those of a file. Python's own `mmap` would keep a descriptor for each value."""
+    skipped = -_address(pages) % _HUGE_PAGE if len(pages) > count else 0
+    start = _address(pages) + skipped
     flags = mmap.MAP_PRIVATE | _NORESERVE | _FIXED
-    if _mmap(start, len(pages), mmap.PROT_READ | mmap.PROT_WRITE, flags, descriptor, 0) != start:
+    if _mmap(start, count, mmap.PROT_READ | mmap.PROT_WRITE, flags, descriptor, 0) != start:
         raise OSError(ctypes.get_errno(), "a segment cannot be mapped")
-    return memoryview(pages)
+    return memoryview(pages)[skipped : skipped + count]
+
+
+def _address(memory: mmap.mmap | memoryview) -> int:
+    return ctypes.addressof(ctypes.c_char.from_buffer(memory))
