@@ -1,4 +1,4 @@
-"""Arrays that are not contiguous are pickled without unnecessary copies."""
+"""Arrays that NumPy would copy into the pickle are pickled without unnecessary copies."""
 
 from __future__ import annotations
 
@@ -26,6 +26,9 @@ ARRAYS: dict[str, Any] = {
     "a column": np.broadcast_to(np.arange(1000).reshape(1000, 1), (1000, 1000)),
     "in the middle": np.broadcast_to(np.arange(50.0).reshape(5, 1, 10), (5, 2000, 10)),
     "moments": np.broadcast_to(MOMENT, (100, 10_000)),
+    "times": SQUARE.astype("datetime64[ms]"),
+    "durations in columns": SQUARE.astype(">m8[s]")[:, ::2],
+    "rotated axes": SQUARE.reshape(50, 100, 200).transpose(1, 2, 0),
     "objects": np.broadcast_to(np.array("text", dtype=object), (100, 1000)),
     "records": np.zeros(100_000, [("a", "u1"), ("b", "f8")])["b"],
 }
@@ -45,10 +48,13 @@ def test_arrays_are_preserved(name: str) -> None:
     assert np.array_equal(back.reshape(-1)[1:], array.reshape(-1)[1:])
 
 
-@pytest.mark.parametrize("name", ["columns", "every other row", "backwards", "overlapping", "records"])
-def test_array_data_is_sent_outside_the_pickle(name: str) -> None:
-    data, buffers = dump(ARRAYS[name])
-    assert len(data) < 1_000
+@pytest.mark.parametrize("beside", [None, lambda: None], ids=["by name", "by value"])
+@pytest.mark.parametrize(
+    "name", ["columns", "every other row", "backwards", "overlapping", "records", "times", "rotated axes"]
+)
+def test_array_data_is_sent_outside_the_pickle(name: str, beside: Any) -> None:
+    data, buffers = dump([ARRAYS[name], beside])
+    assert len(data) < 2_000
     assert sum(buffer.raw().nbytes for buffer in buffers) == ARRAYS[name].nbytes
 
 

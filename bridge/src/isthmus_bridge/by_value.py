@@ -28,7 +28,7 @@ from typing import TYPE_CHECKING, Any
 
 import cloudpickle.cloudpickle as base
 
-from isthmus_bridge import classes, identities, namespaces, per_process, typing_forms
+from isthmus_bridge import arrays, classes, identities, namespaces, per_process, typing_forms
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -59,6 +59,8 @@ class Pickler(base.Pickler):  # type: ignore[misc]
             reduced = reduce(value)
             if reduced is not NotImplemented:
                 return reduced
+        elif kind.__module__ in {"numpy", "torch"} and (reduce := arrays.reducers().get(kind)):
+            return reduce(value)
         elif kind.__module__ == "typing":
             reduced = typing_forms.reduced(value)
             if reduced is not NotImplemented:

@@ -7,7 +7,6 @@ pickle refers to the main module, which is a different one in the other process.
 from __future__ import annotations
 
 import pickle
-import sys
 from typing import Any
 
 from isthmus_bridge import arrays
@@ -30,9 +29,6 @@ def dump(value: Any) -> tuple[bytes, list[pickle.PickleBuffer]]:
     """
     if type(value) in _PLAIN:
         return pickle.dumps(value, 5), []
-    numpy = sys.modules.get("numpy")
-    if numpy is not None and type(value) is getattr(numpy, "ndarray", None):
-        value = arrays.dense(value)
     buffers: list[pickle.PickleBuffer] = []
 
     def keep_inside(buffer: pickle.PickleBuffer) -> bool:
@@ -42,7 +38,7 @@ def dump(value: Any) -> tuple[bytes, list[pickle.PickleBuffer]]:
         return True
 
     try:
-        data = pickle.dumps(value, 5, buffer_callback=keep_inside)
+        data = arrays.dumps(value, keep_inside)
         if MAIN not in data:
             return data, buffers
     except Exception:

@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 import cloudpickle
 
-from isthmus_bridge import by_value
+from isthmus_bridge import arrays, by_value
 from isthmus_bridge.dependencies import dependency
 from isthmus_bridge.graphs import Listing
 from isthmus_bridge.payload_limit import ADVICE
@@ -120,7 +120,7 @@ def pack(client: PickleOwner, value: Any, keep: Callable[[memoryview], Any] = by
     current.buffers = current.dependencies = None
     try:
         try:
-            data = MAIN if registered else _dumps(value, PROTOCOL, buffer_callback=_take_buffer)
+            data = MAIN if registered else arrays.dumps(value, _take_buffer)
         except Exception:
             data = MAIN
         if MAIN in data:
