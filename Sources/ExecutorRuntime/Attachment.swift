@@ -3,15 +3,20 @@ internal import Posix
 
 /// The bytes of an attachment, in their own memory: read directly from the socket, or mapped from a segment.
 ///
-/// Unchecked because it holds a pointer. One thread writes the bytes before the attachment is passed on;
-/// after that, only the attempt that received them uses them.
+/// Unchecked because it holds a pointer. One thread at a time writes or maps the bytes before the attachment
+/// is passed on; after that, only the attempt that received them uses them.
 @safe package final class Attachment: @unchecked Sendable {
-    private let memory: UnsafeMutableRawBufferPointer
+    private var memory: UnsafeMutableRawBufferPointer
     /// The owner of the memory, if it is not this object.
-    private let mapping: SegmentMapping?
+    private var mapping: SegmentMapping?
+    /// A kept segment is only mapped when its work begins, because the attempts in the queue can then use
+    /// the same mapping one after the other.
+    private var unmapped: KeptSegment?
+    /// Weak, so that a task that holds on to its argument does not hold on to a descriptor.
+    private weak var lender: KeptSegment?
     /// The size of the attachment if this process had no memory for it, otherwise 0. The bytes are then
     /// skipped, and tasks that need them fail.
-    package let missing: Int
+    package private(set) var missing: Int
 
     /// Allocates memory with an alignment for all numeric types and vector loads. Large attachments are not
     /// allocated on the heap, where they would leave holes among the allocations of tasks.
@@ -39,9 +44,25 @@ internal import Posix
         missing = mapping == nil ? count : 0
     }
 
+    convenience init(_ segment: KeptSegment) {
+        self.init(nil, count: segment.count)
+        unmapped = segment
+    }
+
+    /// If the bytes are in a kept segment, maps and returns it.
+    func mapKeptSegment() -> KeptSegment? {
+        guard let segment = unmapped.take(), let lent = segment.lend() else { return nil }
+        mapping = lent
+        unsafe memory = lent.memory
+        missing = 0
+        lender = segment
+        return segment
+    }
+
     deinit {
-        guard mapping == nil else { return }
-        if count >= LargeMemory.bytesMin {
+        if let mapping {
+            lender?.takeBack(mapping)
+        } else if count >= LargeMemory.bytesMin {
             unsafe LargeMemory.unmap(memory)
         } else {
             unsafe free(memory.baseAddress)

@@ -21,7 +21,7 @@ extension ReceivedRecord {
             try reader.skip(4, "zero")
             return .devices(try reader.string(count, "text"))
         case .shutdown: return .shutdown
-        case .retract, .stop: return nil
+        case .retract, .stop, .forgetSegment: return nil
         }
     }
 

@@ -21,6 +21,7 @@ package final class ExecutorChannel: Sendable {
         var running: Running?
         /// The values that the runner passes on to following attempts.
         var recent = RecentValues()
+        var mapped = MappedSegments()
         var onStop: (@Sendable (AttemptID, StopReason) -> Void)?
         var isOver = false
     }

@@ -21,7 +21,9 @@ struct RecordInput: ~Copyable, Sendable {
     private var filling: Attachment?
     private var filled = 0
     /// Segments that have arrived, and whose attachments are still in the buffer.
-    private var segments: [SegmentMapping?] = []
+    private var segments: [PassedSegment?] = []
+    /// The segments that the worker may name instead of passing them, by their numbers.
+    private var kept: [UInt64: KeptSegment] = [:]
     /// The size of the attachments received since the heap was last trimmed.
     private var untrimmed = 0
 
@@ -124,12 +126,22 @@ struct RecordInput: ~Copyable, Sendable {
         guard has(8) else { return nil }
         var reader = unsafe ByteReader(buffer.span.bytes, at: start)
         let length = try reader.uint64("attachment length")
-        let count = length & ~Record.segmentFlag
+        let count = length & ~(Record.segmentFlag | Record.keptSegmentFlag)
         guard count <= Limits.payloadBytesMax else {
             throw WireError("attachment of \(count) bytes, at most \(Limits.payloadBytesMax)")
         }
+        let isPassed = length & Record.segmentFlag != 0
+        if length & Record.keptSegmentFlag != 0 {
+            guard end - start >= 16 else {
+                wanted = 16
+                return nil
+            }
+            let number = try reader.uint64("segment")
+            start += 16
+            return try takeKeptSegment(number, count: Int(count), isPassed: isPassed)
+        }
         start += 8
-        if length & Record.segmentFlag != 0 { return try takeSegment(count: Int(count)) }
+        if isPassed { return try takeSegment(count: Int(count)) }
         let attachment = Attachment(count: Int(count))
         filling = attachment
         filled = 0
@@ -138,12 +150,32 @@ struct RecordInput: ~Copyable, Sendable {
     }
 
     private mutating func takeSegment(count: Int) throws(WireError) -> Attachment {
-        guard !segments.isEmpty, segments[0]?.count ?? count == count else {
+        let mapping = try passedSegment()?.map()
+        guard mapping?.count ?? count == count else {
             throw WireError("an attachment of \(count) bytes came without a segment of that size")
         }
         filled = count
-        return Attachment(segments.removeFirst(), count: count)
+        return Attachment(mapping, count: count)
     }
+
+    private mutating func takeKeptSegment(
+        _ number: UInt64, count: Int, isPassed: Bool
+    ) throws(WireError) -> Attachment {
+        if isPassed { kept[number] = KeptSegment(try passedSegment(), count: count) }
+        guard let segment = kept[number], segment.count == count else {
+            throw WireError("an attachment of \(count) bytes names segment \(number), which is not kept")
+        }
+        filled = count
+        return Attachment(segment)
+    }
+
+    private mutating func passedSegment() throws(WireError) -> PassedSegment? {
+        guard !segments.isEmpty else { throw WireError("an attachment came without its segment") }
+        return segments.removeFirst()
+    }
+
+    /// Attachments that have already named the segment can still use it.
+    mutating func forgetSegment(_ number: UInt64) { kept[number] = nil }
 
     private mutating func has(_ count: Int) -> Bool {
         wanted = end - start >= count ? 0 : count

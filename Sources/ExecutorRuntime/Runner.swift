@@ -19,6 +19,7 @@ extension ExecutorChannel {
         let now = MonotonicClock.now
         let work = state.withLock { state -> Work? in
             while let work = state.queue.popFirst() {
+                state.mapped.prepare(work)
                 guard case .attempt(let waiting) = work else { return work }
                 guard let attempt = waiting.complete(with: state.recent) else {
                     output.withLock { $0.attempts(.returned, [waiting.attempt]) }

@@ -16,6 +16,7 @@ extension ExecutorChannel {
                 // So at least one of the two threads sees the change of the other.
                 watcherSleeps.store(true, ordering: .sequentiallyConsistent)
                 if busySince.load(ordering: .sequentiallyConsistent) == 0 {
+                    state.withLock { $0.mapped.release() }
                     wake.wait(atMost: Interval(nanoseconds: .max))
                 }
                 watcherSleeps.store(false, ordering: .relaxed)
@@ -105,6 +106,10 @@ extension ExecutorChannel {
                 continue
             }
             var reader = unsafe ByteReader(record.body.span.bytes)
+            if record.type == .forgetSegment {
+                try state.input!.forgetSegment(reader.uint64("segment"))
+                continue
+            }
             let attempts = try reader.attempts()
             if record.type == .retract {
                 retract(attempts, &state)

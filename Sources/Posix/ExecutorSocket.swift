@@ -17,10 +17,10 @@ package struct ExecutorSocket: Sendable {
         if getpgrp() != getpid() { _ = setpgid(0, 0) }
     }
 
-    /// Reads into `buffer[start...]`. A segment that comes with the bytes is mapped and added to `segments`;
-    /// nil is added if the process has no memory or no descriptor left for it.
+    /// Reads into `buffer[start...]`. A segment that comes with the bytes is added to `segments`; nil is
+    /// added if the process has no descriptor left for it.
     package func read(
-        into buffer: inout [UInt8], at start: Int, waiting: Bool, segments: inout [SegmentMapping?]
+        into buffer: inout [UInt8], at start: Int, waiting: Bool, segments: inout [PassedSegment?]
     ) throws(PosixError) -> Transferred {
         var passed = Int32(CPOSIX_NO_DESCRIPTOR)
         let count = unsafe buffer.withUnsafeMutableBytes { bytes in
@@ -29,7 +29,7 @@ package struct ExecutorSocket: Sendable {
             return unsafe cposix_receive_descriptor(rawValue, rest.baseAddress, rest.count, flags, &passed)
         }
         if passed >= 0 {
-            segments.append(try? SegmentMapping(of: FileDescriptor(owning: passed)))
+            segments.append(PassedSegment(FileDescriptor(owning: passed)))
         } else if passed == CPOSIX_DROPPED_DESCRIPTOR {
             segments.append(nil)
         }

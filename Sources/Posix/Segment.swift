@@ -103,6 +103,16 @@ extension FileDescriptor {
     }
 }
 
+/// A segment that has arrived over a socket, and can be mapped any number of times.
+package final class PassedSegment: Sendable {
+    private let file: FileDescriptor
+
+    init(_ file: consuming FileDescriptor) { self.file = file }
+
+    /// A new private view; nil if the file is no segment, or the process has no memory for it.
+    package func map() -> SegmentMapping? { try? SegmentMapping(of: file) }
+}
+
 /// A private view of a segment. A page is copied when it is first written, so nobody else sees the change.
 ///
 /// Unchecked because it holds a pointer, which never changes. Only the one owner of a mapping writes to it.
@@ -122,6 +132,9 @@ extension FileDescriptor {
     deinit { unsafe cposix_unmap_memory(memory.baseAddress, memory.count) }
 
     package var count: Int { unsafe memory.count }
+
+    /// Undoes all writes, so that the mapping can have another owner. Returns false if that is impossible.
+    package func revert() -> Bool { unsafe cposix_segment_revert(memory.baseAddress, memory.count) }
 
     package func withBytes<Result, Failure>(
         _ body: (RawSpan) throws(Failure) -> Result

@@ -64,9 +64,9 @@ struct WorkTuple {
         let arguments = try main(attempt.arguments, attempt.record, python)
         let isPlain =
             isPlainPickle(attempt.arguments) && assignment.resultCodec == .pickle
-            && assignment.mode == .process && attempt.dependencies.allSatisfy(isPlainPickle)
+            && assignment.mode == .process && attempt.dependencies.allSatisfy { $0.codec == .pickle }
         if isPlain {
-            let values = try values(attempt, python)
+            let values = try attempt.dependencies.isEmpty ? python.none() : values(attempt, python)
             return try tuple(.plainCall, session, assignment.function, arguments, values, python)
         }
         let rest = try python.tuple(5)
@@ -74,6 +74,18 @@ struct WorkTuple {
         try python.set(rest, 1, python.int(Int(assignment.resultCodec.rawValue)))
         try python.set(rest, 2, python.int(Int(assignment.mode.rawValue)))
         try python.set(rest, 3, buffers(attempt.arguments, attempt.record, python))
+        try python.set(rest, 4, values(attempt, python))
+        return try tuple(.call, session, assignment.function, arguments, rest, python)
+    }
+
+    private func isPlainPickle(_ payload: ReceivedPayload) -> Bool {
+        payload.codec == .pickle && payload.view.buffers == 0
+    }
+
+    /// The values of other tasks, each as `(codec, main part, buffers)`.
+    private func values(
+        _ attempt: ReceivedAttempt, _ python: borrowing Interpreter
+    ) throws(PythonError) -> PyRef {
         let dependencies = try python.tuple(attempt.dependencies.count)
         for (index, dependency) in attempt.dependencies.enumerated() {
             let item = try python.tuple(3)
@@ -82,23 +94,7 @@ struct WorkTuple {
             try python.set(item, 2, buffers(dependency, attempt.record, python))
             try python.set(dependencies, index, item)
         }
-        try python.set(rest, 4, dependencies)
-        return try tuple(.call, session, assignment.function, arguments, rest, python)
-    }
-
-    private func isPlainPickle(_ payload: ReceivedPayload) -> Bool {
-        payload.codec == .pickle && payload.view.buffers == 0
-    }
-
-    private func values(
-        _ attempt: ReceivedAttempt, _ python: borrowing Interpreter
-    ) throws(PythonError) -> PyRef {
-        if attempt.dependencies.isEmpty { return try python.none() }
-        let tuple = try python.tuple(attempt.dependencies.count)
-        for (index, dependency) in attempt.dependencies.enumerated() {
-            try python.set(tuple, index, main(dependency, attempt.record, python))
-        }
-        return tuple
+        return dependencies
     }
 
     private func tuple(

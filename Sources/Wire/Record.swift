@@ -37,6 +37,7 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case failed = 66
     case shutdown = 67
     case devices = 68
+    case forgetSegment = 69
 }
 
 /// A record in a frame: the position of its body, and which attachments of the message belong to it.
@@ -44,6 +45,8 @@ package struct Record: Hashable, Sendable, BitwiseCopyable {
     package static let headerBytes = 8
     /// Set in the length of an attachment on an executor's socket: a segment is passed instead of the bytes.
     package static let segmentFlag: UInt64 = 1 << 63
+    /// Set in the length of an attachment for an executor: the number of a segment that it keeps follows.
+    package static let keptSegmentFlag: UInt64 = 1 << 62
     /// Flag of `stop`: the attempts exceeded their time limit; they were not cancelled.
     package static let stopIsTimeout: UInt8 = 1
     /// Flag of `blocked`: the attempts continue.

@@ -67,5 +67,6 @@ extension RecordType {
         case forgetWorkerFunction = 55
         case shutdown = 67
         case devices = 68
+        case forgetSegment = 69
     }
 }

@@ -13,8 +13,8 @@ struct ExecutorOutput: ~Copyable {
     private enum Piece {
         case bytes([UInt8])
         case part(MessagePart)
-        /// A whole attachment: its length, with which the segment is passed.
-        case segment(Segment)
+        /// A whole attachment: its length, with which the segment is passed, and its number if it is kept.
+        case segment(Segment, keptAs: UInt64?)
     }
 
     /// Copying attachments up to this size is cheaper than writing them separately.
@@ -25,14 +25,15 @@ struct ExecutorOutput: ~Copyable {
     private var written = 0
     /// The bytes after the last piece.
     var tail = ByteWriter(capacity: 16 << 10)
+    private var kept = KeptSegments()
 
-    var isEmpty: Bool { pieces.isEmpty && tail.count == 0 }
+    /// Whether `flush` has nothing to write. It also has if a segment that the executor keeps was freed.
+    var isEmpty: Bool { pieces.isEmpty && tail.count == 0 && !kept.hasObsolete }
 
     /// Appends an attachment: its length, followed by its bytes.
     mutating func attach(_ part: MessagePart) {
         if let segment = part.segment {
-            seal()
-            pieces.append(.segment(segment))
+            attach(segment)
             return
         }
         tail.uint64(UInt64(part.message.count))
@@ -42,6 +43,20 @@ struct ExecutorOutput: ~Copyable {
         }
         seal()
         pieces.append(.part(part))
+    }
+
+    private mutating func attach(_ segment: Segment) {
+        switch kept.use(segment) {
+        case .passed:
+            seal()
+            pieces.append(.segment(segment, keptAs: nil))
+        case .passedAndKept(let number):
+            seal()
+            pieces.append(.segment(segment, keptAs: number))
+        case .named(let number):
+            tail.uint64(UInt64(segment.mapping.count) | Record.keptSegmentFlag)
+            tail.uint64(number)
+        }
     }
 
     /// Turns the tail into a piece, so that a piece of another kind can follow.
@@ -54,23 +69,30 @@ struct ExecutorOutput: ~Copyable {
         pieces.removeAll()
         tail.removeAll()
         written = 0
+        kept = KeptSegments()
     }
 
     /// Writes as much as the socket accepts. Returns false if something is left.
     mutating func flush(into socket: borrowing FileDescriptor) throws(PosixError) -> Bool {
+        while let number = kept.takeObsolete() {
+            let body = tail.beginRecord(.forgetSegment)
+            tail.uint64(number)
+            tail.endRecord(body)
+        }
         var done = 0
         defer { if done > 0 { pieces.removeFirst(done) } }
         while done < pieces.count {
             switch pieces[done] {
             case .bytes(let bytes):
                 guard try unsafe write(bytes.span.bytes, into: socket) else { return false }
-            case .segment(let segment):
-                let header = Self.length(of: segment, flags: Record.segmentFlag)
-                guard let sent = segment.send(with: header, into: socket) else {
+            case .segment(let segment, let number):
+                let sent = segment.send(with: Self.header(of: segment, keptAs: number), into: socket)
+                if sent == .wouldBlock { return false }
+                if let number { kept.sent(number, asSegment: sent != nil) }
+                guard sent != nil else {
                     pieces[done...done] = [.bytes(Self.length(of: segment)), .part(MessagePart(segment))]
                     continue
                 }
-                if sent == .wouldBlock { return false }
             case .part(let part):
                 let complete = try part.message.withBytes { (bytes) throws(PosixError) in
                     try write(bytes, into: socket)
@@ -87,9 +109,17 @@ struct ExecutorOutput: ~Copyable {
         return true
     }
 
-    private static func length(of segment: Segment, flags: UInt64 = 0) -> [UInt8] {
+    private static func header(of segment: Segment, keptAs number: UInt64?) -> [UInt8] {
+        var header = ByteWriter(capacity: 16)
+        let flags = Record.segmentFlag | (number == nil ? 0 : Record.keptSegmentFlag)
+        header.uint64(UInt64(segment.mapping.count) | flags)
+        if let number { header.uint64(number) }
+        return header.take()
+    }
+
+    private static func length(of segment: Segment) -> [UInt8] {
         var length = ByteWriter(capacity: 8)
-        length.uint64(UInt64(segment.mapping.count) | flags)
+        length.uint64(UInt64(segment.mapping.count))
         return length.take()
     }
 

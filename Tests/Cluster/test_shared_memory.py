@@ -121,7 +121,8 @@ def test_values_are_copied_if_too_many_descriptors_are_in_sockets(cluster: Clust
     eventually(cluster.nodes, "the worker joins")
     client = cluster.client()
     value = client.put(np.arange(COUNT))
-    assert use(client, value)
+    # The second use would make the executor keep the segment.
+    assert use(client, value, times=1)
     resource.prlimit(worker.pid, resource.RLIMIT_NOFILE, (200, 200))
     sender, receiver = socket.socketpair()
     with sender, receiver, Path(os.devnull).open() as file:

@@ -406,7 +406,7 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
         try body.skip(4, "zero")
         _ = try body.fields(count: count)
     case .function, .setup, .workerSetup, .forgetFunction, .forgetSession, .forgetWorkerFunction, .accepted,
-        .cancel, .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices:
+        .cancel, .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .forgetSegment:
         break
     }
 }

@@ -127,7 +127,7 @@ extension RoundTrip {
         case .accepted: writer.uint64(try body.uint64("sequence"))
         case .backends: writer.backendNames(try body.backendNames())
         case .function, .setup, .workerSetup, .forgetFunction, .forgetSession, .forgetWorkerFunction, .cancel,
-            .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices:
+            .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .forgetSegment:
             break
         }
         // The receivers decide whether further bytes are allowed.

@@ -377,6 +377,7 @@ def executor_records() -> None:
     write("shutdown", [case("empty", record("shutdown", b""), {})])
     body = struct.pack("<II", 5, 0) + b"0,GPU"
     write("devices", [case("two", record("devices", body), {"text": "0,GPU"})])
+    write("forgetSegment", [case("one", record("forgetSegment", struct.pack("<Q", 7)), {"segment": 7})])
 
 
 def neutral() -> None:

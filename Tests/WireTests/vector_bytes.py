@@ -55,6 +55,7 @@ RECORDS = {
     "failed": 66,
     "shutdown": 67,
     "devices": 68,
+    "forgetSegment": 69,
 }
 SESSION = 0x0123456789ABCDEF
 OTHER = 0xFEDCBA9876543210

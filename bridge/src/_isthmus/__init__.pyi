@@ -14,8 +14,8 @@ def next() -> tuple[int, int, int, Any, Any] | None:
     """Wait, without the GIL, until there is something to do. None means that the executor has to exit.
 
     Returns `(kind, session, function, payload, rest)`; the kinds are in `executor`. In a plain call, `rest`
-    is None or a tuple with the pickled values of other tasks. Payloads and buffers are bytes, or writable
-    buffers whose memory was filled directly from the socket.
+    is None or a tuple with the values of other tasks, each as `(codec, payload, buffers)`. Payloads and
+    buffers are bytes, or writable buffers whose memory was filled from the socket or mapped from a segment.
     """
 
 def again() -> None:

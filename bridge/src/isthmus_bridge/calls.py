@@ -96,10 +96,10 @@ def load_arguments(
         dependencies.current.dependencies = before
 
 
-def load_linked(arguments: Buffer, values: Sequence[Buffer]) -> Any:
-    """Unpickle the arguments of a plain call, in which futures are replaced by pickled `values`."""
+def load_linked(arguments: Buffer, values: Sequence[Payload]) -> Any:
+    """Unpickle the arguments of a plain call, in which futures are replaced by `values`."""
     current = dependencies.current
-    found = dependencies.Dependencies([(PICKLE, value, ()) for value in values], _load_dependency)
+    found = dependencies.Dependencies(values, _load_dependency)
     before, current.dependencies = current.dependencies, found
     try:
         return pickle.loads(arguments)

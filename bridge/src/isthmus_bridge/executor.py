@@ -210,7 +210,7 @@ class Executor:
     def _call(self, kind: int, session: int, function: int, payload: Any, rest: Any) -> None:
         if kind == PLAIN_CALL:
             codec, result_codec, mode, buffers = calls.PICKLE, calls.PICKLE, 0, ()
-            dependencies = [(calls.PICKLE, value, ()) for value in rest or ()]
+            dependencies = rest or ()
         else:
             codec, result_codec, mode, buffers, dependencies = rest
         if session in self._setups.broken:
