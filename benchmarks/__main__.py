@@ -11,10 +11,10 @@ import json
 import os
 import subprocess
 import sys
-import uuid
 from pathlib import Path
 
 from . import accounting, backends, chunks, engines, measurements, report
+from .children import result_of
 
 #: These measurements run as separate programs. The memory of the first one is measured from outside.
 CHUNKS, BACKENDS, REGRET = "chunks", "backends", "regret"
@@ -93,22 +93,6 @@ def in_a_process(name: str, options: argparse.Namespace) -> dict[str, float]:
 def as_a_backend(name: str, slots: int) -> dict[str, float]:
     """Compare an engine's own client with Isthmus in front of the engine."""
     return result_of(["benchmarks.backends", name, str(slots)])
-
-
-def result_of(module: list[str]) -> dict[str, float]:
-    """Run a module with arguments, and return the figures that it prints."""
-    environment = os.environ | {accounting.MARK: uuid.uuid4().hex}
-    command = [sys.executable, "-m", *module]
-    done = subprocess.run(
-        command, env=environment, stdout=subprocess.PIPE, text=True, check=False, timeout=900
-    )
-    lines = [line for line in done.stdout.splitlines() if line.startswith("RESULT ")]
-    if done.returncode != 0 or not lines:
-        print(f"{' '.join(module)} ended with {done.returncode}", file=sys.stderr)
-    if not lines:
-        return {}
-    figures: dict[str, float] = json.loads(lines[-1].removeprefix("RESULT "))
-    return figures
 
 
 def over_chunks(name: str, slots: int) -> dict[str, float]:

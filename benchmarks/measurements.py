@@ -12,14 +12,13 @@ from typing import Any
 from . import accounting
 from .engines.base import Engine
 from .graphs import graphs
-from .work import add_one, echo, last, nothing, ones, report_speed, spin, total
+from .work import add_one, echo, nothing, report_speed, spin
 
 Figures = dict[str, float]
 
 #: The intended duration of a throughput sample. The number of tasks depends on the speed of the engine.
 SAMPLE_SECONDS = 1.5
 ARRAY_BYTES = 10_000_000
-SHARED_BYTES = 100_000_000
 #: The task durations for measuring efficiency, from long to short, as in Task Bench.
 GRANULARITIES = [0.1, 0.05, 0.02, 0.01, 0.005, 0.002, 0.001, 5e-4, 2e-4, 1e-4, 5e-5, 2e-5, 1e-5]
 METG_SECONDS = 0.5
@@ -121,37 +120,6 @@ def array(engine: Engine) -> Figures:
     return {"array_10mb_ms": 1e3 * statistics.median(samples[2:])}
 
 
-def gigabyte(engine: Engine) -> Figures:
-    """An array of 1 GB as an argument and as a result. The receiver reads all of it."""
-    import numpy as np
-
-    if not hasattr(engine, "put"):
-        # It is not made for large values.
-        return {}
-    count = 10**9 // 8
-    data, there, back = np.ones(count), [], []
-    for _ in range(3):
-        started = time.perf_counter()
-        assert engine.call(total, data) == count
-        between = time.perf_counter()
-        assert engine.call(ones, count).sum() == count
-        there.append(between - started)
-        back.append(time.perf_counter() - between)
-    return {"argument_1gb_s": statistics.median(there), "result_1gb_s": statistics.median(back)}
-
-
-def shared(engine: Engine) -> Figures:
-    """Tasks per second that each read an element of one large array, which was sent to the cluster once."""
-    import numpy as np
-
-    put = getattr(engine, "put", None)
-    if put is None:
-        return {}
-    reference = put(np.ones(SHARED_BYTES // 8))
-    assert engine.submit_and_gather(last, [reference] * 10) == [1] * 10
-    return {"shared_per_s": rate(lambda n: engine.submit_and_gather(last, [reference] * n), 100, 10_000)[0]}
-
-
 def efficiency(engine: Engine, seconds_per_task: float, speed: float) -> float:
     """The useful work, divided by the work that all slots could have done in the same time."""
     count = max(METG_TASKS_MIN, int(METG_SECONDS * engine.slots / seconds_per_task))
@@ -234,8 +202,6 @@ ALL: dict[str, Callable[[Engine], Figures]] = {
     "chain": chain,
     "roundtrip": round_trip,
     "array": array,
-    "gigabyte": gigabyte,
-    "shared": shared,
     "metg": granularity,
     "graphs": graphs,
 }

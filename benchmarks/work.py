@@ -55,9 +55,15 @@ def echo(array: Any) -> Any:
     return array
 
 
-def total(array: Any) -> float:
+def warm_up() -> None:
+    """Import NumPy, and take long enough that each worker gets one of several such tasks."""
+    ones(1)
+    time.sleep(0.5)
+
+
+def total(*arrays: Any) -> float:
     """The sum of all elements."""
-    return float(array.sum())
+    return float(sum(array.sum() for array in arrays))
 
 
 def ones(count: int) -> Any:
@@ -70,6 +76,23 @@ def ones(count: int) -> Any:
 def last(array: Any) -> float:
     """Return the last element."""
     return float(array[-1])
+
+
+def is_table(frame: Any) -> bool:
+    """Look at a data frame without doing any work."""
+    return bool(frame.ndim == 2)
+
+
+def numbered(number: int, count: int) -> Any:
+    """An array that has no element in common with one of another number."""
+    import numpy as np
+
+    return np.arange(number * count, (number + 1) * count)
+
+
+def is_numbered(array: Any, number: int, count: int) -> bool:
+    """Whether this is the array that `numbered` makes."""
+    return len(array) == count and bool((array == numbered(number, count)).all())
 
 
 def report_speed(together: Any, speeds: Any, seconds: float = 1.0) -> None:

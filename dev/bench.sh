@@ -15,5 +15,6 @@ fi
 cp --no-dereference --remove-destination .venv/bin/redis-server .venv-bench/bin
 if [ $# = 0 ]; then
     set -- --report docs/performance.md
+    .venv-bench/bin/python -m benchmarks.transfers "$@"
 fi
 exec .venv-bench/bin/python -m benchmarks "$@"

@@ -35,9 +35,6 @@ class DaskEngine:
     def call(self, function: Callable[..., Any], value: Any) -> Any:
         return self.client.submit(function, value, pure=False).result()
 
-    def put(self, value: Any) -> Any:
-        return self.client.scatter(value, broadcast=True)
-
     def graph(self, graph: Graph) -> int:
         futures: list[Any] = []
         for taken in graph:

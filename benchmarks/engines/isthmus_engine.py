@@ -39,9 +39,6 @@ class IsthmusEngine:
     def call(self, function: Callable[..., Any], value: Any) -> Any:
         return self.running().submit(function, value).result()
 
-    def put(self, value: Any) -> Any:
-        return self.running().put(value)
-
     def graph(self, graph: Graph) -> int:
         submit = self.running().submit
         futures: list[Future[int]] = []

@@ -45,9 +45,6 @@ class RayEngine:
     def call(self, function: Callable[..., Any], value: Any) -> Any:
         return ray.get(self.remote(function).remote(value))
 
-    def put(self, value: Any) -> Any:
-        return ray.put(value)
-
     def graph(self, graph: Graph) -> int:
         remote = self.remote(add_up)
         references: list[Any] = []

@@ -1,0 +1,1 @@
+"""Benchmarks of large values, beside Ray and Dask."""

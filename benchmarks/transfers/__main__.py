@@ -1,0 +1,88 @@
+"""`python -m benchmarks.transfers`: measure large values with every engine, and print a table with ratios.
+
+Each cluster runs under a separate process. The engines take turns for each layout of workers.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import sys
+from pathlib import Path
+
+from .. import work
+from ..children import result_of
+from ..measurements import Figures
+from . import measurements, programs, report
+from .clusters import ENGINES, LOCAL, TCP, UNIX, Layout
+
+MEASUREMENTS = {
+    "gigabyte": measurements.gigabyte,
+    "shared": measurements.shared,
+    "frame": measurements.frame,
+    "broadcast": measurements.broadcast,
+    "shuffle": measurements.shuffle,
+    "programs": programs.programs,
+}
+PLAN = [
+    (Layout(LOCAL, os.cpu_count() or 2), ["gigabyte", "shared", "frame"]),
+    (Layout(UNIX, 8), ["broadcast"]),
+    (Layout(TCP, 8), ["broadcast"]),
+    (Layout(UNIX, 4), ["shuffle", "programs"]),
+    (Layout(TCP, 4), ["shuffle"]),
+]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.transfers", description=__doc__)
+    parser.add_argument("--engines", default=",".join(ENGINES))
+    parser.add_argument("--only", default=",".join(MEASUREMENTS), help="some of: %(default)s")
+    parser.add_argument("--scale", type=float, default=1, help="a factor for the sizes of all values")
+    parser.add_argument("--report", type=Path, help="write the table between the two marks of this page")
+    parser.add_argument("--child", nargs=3, help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    wanted, engines = options.only.split(","), options.engines.split(",")
+    if unknown := (set(wanted) - MEASUREMENTS.keys()) | (set(engines) - ENGINES.keys()):
+        parser.error(f"unknown: {', '.join(sorted(unknown))}")
+    if options.child:
+        engine, kind, workers = options.child
+        measure(engine, Layout(kind, int(workers)), wanted, options.scale)
+        return
+    load = os.getloadavg()[0]
+    text = report.table(run(engines, wanted, options.scale), options.scale, load)
+    print(text)
+    if options.report:
+        report.write(options.report, text)
+        print(f"\nwritten to {options.report}")
+
+
+def run(engines: list[str], wanted: list[str], scale: float) -> dict[str, Figures]:
+    """The figures of each engine. Their keys begin with the kind of the layout."""
+    results: dict[str, Figures] = {engine: {} for engine in engines}
+    for layout, planned in PLAN:
+        for engine in engines:
+            names = [name for name in planned if name in wanted and (engine, name) != ("ray", "programs")]
+            # Dask has only one layout, so its figures count for both.
+            if not names or (engine, layout.kind) == ("dask", TCP):
+                continue
+            print(f"{engine}, {layout.workers} workers, {layout.kind}: {', '.join(names)}", file=sys.stderr)
+            command = ["benchmarks.transfers", "--child", engine, layout.kind, str(layout.workers)]
+            figures = result_of([*command, "--only", ",".join(names), "--scale", str(scale)])
+            for kind in [UNIX, TCP] if (engine, layout.kind) == ("dask", UNIX) else [layout.kind]:
+                results[engine] |= {f"{kind} {key}": value for key, value in figures.items()}
+    return results
+
+
+def measure(engine: str, layout: Layout, names: list[str], scale: float) -> None:
+    """Print the figures after each measurement, so that a failure does not lose the earlier ones."""
+    figures: Figures = {}
+    with ENGINES[engine](layout) as cluster:
+        cluster.everywhere(work.warm_up)
+        for name in names:
+            figures |= MEASUREMENTS[name](cluster, scale)
+            print("RESULT " + json.dumps(figures), flush=True)
+
+
+if __name__ == "__main__":
+    main()
