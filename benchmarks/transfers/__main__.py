@@ -9,6 +9,7 @@ import argparse
 import json
 import os
 import sys
+import time
 from pathlib import Path
 
 from .. import work
@@ -66,9 +67,11 @@ def run(engines: list[str], wanted: list[str], scale: float) -> dict[str, Figure
             # Dask has only one layout, so its figures count for both.
             if not names or (engine, layout.kind) == ("dask", TCP):
                 continue
-            print(f"{engine}, {layout.workers} workers, {layout.kind}: {', '.join(names)}", file=sys.stderr)
+            started = time.perf_counter()
             command = ["benchmarks.transfers", "--child", engine, layout.kind, str(layout.workers)]
             figures = result_of([*command, "--only", ",".join(names), "--scale", str(scale)])
+            what = f"{engine}, {layout.workers} workers, {layout.kind}: {', '.join(names)}"
+            print(f"{what} took {time.perf_counter() - started:.0f} s", file=sys.stderr)
             for kind in [UNIX, TCP] if (engine, layout.kind) == ("dask", UNIX) else [layout.kind]:
                 results[engine] |= {f"{kind} {key}": value for key, value in figures.items()}
     return results

@@ -17,6 +17,8 @@ from typing import Any, NamedTuple
 #: One node with a slot for each worker; separate workers that use Unix sockets; separate workers on TCP.
 LOCAL, UNIX, TCP = "local", "unix", "tcp"
 COMMAND = str(Path(sys.executable).with_name("isthmus"))
+#: The environment in which a worker finds the functions of the tasks.
+TASKS_IMPORTABLE = {"PYTHONPATH": str(Path(__file__).resolve().parents[2])}
 #: For all nodes of Ray together. It holds every value of a measurement, so that Ray does not spill.
 RAY_STORE_BYTES = 8 << 30
 
@@ -52,7 +54,8 @@ class Cluster:
 @contextlib.contextmanager
 def serving(*arguments: str) -> Iterator[dict[str, Any]]:
     """Run a command of Isthmus, and yield the line that it prints when it is ready."""
-    with subprocess.Popen([COMMAND, *arguments, "--log-level", "warning"], stdout=subprocess.PIPE) as process:
+    command = [COMMAND, *arguments, "--log-level", "warning"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, env=os.environ | TASKS_IMPORTABLE) as process:
         try:
             assert process.stdout is not None
             if not (line := process.stdout.readline()):
@@ -103,7 +106,7 @@ def _start_servers(layout: Layout, stack: contextlib.ExitStack) -> Any:
 def ray(layout: Layout) -> Iterator[Cluster]:
     """For TCP, a node with its own object store for each worker. Otherwise one node."""
     os.environ.setdefault("RAY_USAGE_STATS_ENABLED", "0")
-    os.environ["PYTHONPATH"] = os.getcwd()
+    os.environ.update(TASKS_IMPORTABLE)
     import ray
     from ray.cluster_utils import Cluster as Nodes
 

@@ -13,8 +13,10 @@ from .. import work
 from ..measurements import Figures
 from .clusters import Cluster
 
-#: Each figure is the median of so many samples. The first one also pays for memory that is new to the engine.
+#: The time of a small task is the median of so many samples.
 SAMPLES = 3
+#: A program that is timed as a whole runs so many times, with further runs only for so many seconds.
+RUNS_MIN, RUNS_MAX, RUNS_SECONDS = 2, 5, 6
 #: Engines that would need longer for a sample of many tasks get fewer tasks.
 SAMPLE_SECONDS = 1.5
 
@@ -25,14 +27,17 @@ def elements(size: float) -> int:
 
 
 def seconds(run: Callable[[], Any], expected: Any) -> float:
-    """The median time of a program, whose result is checked."""
-    samples = []
-    for _ in range(SAMPLES):
+    """The shortest time of a program, whose result is checked.
+
+    The first runs also pay for memory that is new to the engine, and noise can only make a run slower.
+    """
+    samples: list[float] = []
+    while len(samples) < RUNS_MIN or (len(samples) < RUNS_MAX and sum(samples) < RUNS_SECONDS):
         started = time.perf_counter()
         result = run()
         samples.append(time.perf_counter() - started)
         assert result == expected, f"{result} instead of {expected}"
-    return statistics.median(samples)
+    return min(samples)
 
 
 def gigabyte(cluster: Cluster, scale: float) -> Figures:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 from typing import Any
 
@@ -19,43 +20,55 @@ ELEMENTS = 64_000_000
 GROUPS = 100_000
 
 
-def partition(number: int, rows: int) -> Any:
+def partition(number: int, rows: int, seed: int) -> Any:
     """A part of a data frame. The column `id` is unique in the whole frame."""
     import pandas as pd
 
-    random = np.random.default_rng(number)
+    random = np.random.default_rng([seed, number])
     ids = random.permutation(rows) * PARTS + number
     return pd.DataFrame({"id": ids, "key": random.integers(GROUPS, size=rows), "x": np.ones(rows)})
 
 
-def total(frame: Any) -> float:
+def total(frame: Any) -> Any:
     """The sum of the column `x`. Dask's optimiser cannot look inside, so it keeps the steps before."""
-    return float(frame["x"].sum())
+    return frame[["x"]].sum().rename("x")
 
 
 def programs(cluster: Cluster, scale: float) -> Figures:
-    """The time of each program, from the call of `compute` to its result."""
+    """The time of each program, including the creation of its graph and its data."""
     import dask.array as da
     import dask.dataframe as dd
+
+    rows, side = int(ROWS * scale) // PARTS, math.isqrt(int(ELEMENTS * scale))
+    # Each run has other data, because `distributed` reuses the values of an equal graph while it has them.
+    seeds = itertools.count()
 
     def compute(collection: Any) -> Any:
         return collection.compute(scheduler=cluster.scheduler)
 
-    rows, side = int(ROWS * scale) // PARTS, math.isqrt(int(ELEMENTS * scale))
-    frame = dd.from_map(partition, range(PARTS), rows=rows, meta=partition(0, 1).iloc[:0])
-    square = da.random.default_rng(1).random((side, side), chunks=(side // PARTS, -1))
-    tall = da.random.default_rng(2).random((side * side // 64, 16), chunks=(side * side // 64 // PARTS, -1))
-    rechunked = square.rechunk((-1, side // PARTS)).mean()
-    grouped = frame.groupby("key")["x"].sum()
-    merged = frame.merge(frame.rename(columns={"x": "y"}), on="id").map_partitions(total, meta=float)
-    shuffled = frame.shuffle("key").map_partitions(total, meta=float)
-    left = (da.linalg.svd(tall)[0] ** 2).sum()
-    # This also imports the libraries in the workers.
-    compute(frame.map_partitions(total, meta=float))
+    def frame() -> Any:
+        return dd.from_map(partition, range(PARTS), rows=rows, seed=next(seeds), meta=partition(0, 0, 0))
+
+    def summed(frame: Any) -> Any:
+        return compute(frame.map_partitions(total, meta=("x", float))).sum()
+
+    def array(height: int, width: int) -> Any:
+        return da.random.default_rng(next(seeds)).random((height, width), chunks=(height // PARTS, -1))
+
+    def rechunk() -> Any:
+        return round(compute(array(side, side).rechunk((-1, side // PARTS)).mean()), 1)
+
+    def svd() -> Any:
+        left, _, _ = da.linalg.svd(array(side * side // 64, 16))
+        return round(compute((left**2).sum()), 3)
+
+    # This imports the libraries in the workers.
+    summed(frame())
+    count = rows * PARTS
     return {
-        "rechunk_s": seconds(lambda: round(compute(rechunked), 1), 0.5),
-        "groupby_s": seconds(lambda: compute(grouped).sum(), rows * PARTS),
-        "merge_s": seconds(lambda: compute(merged).sum(), rows * PARTS),
-        "frame_shuffle_s": seconds(lambda: compute(shuffled).sum(), rows * PARTS),
-        "svd_s": seconds(lambda: round(compute(left), 3), 16),
+        "rechunk_s": seconds(rechunk, 0.5),
+        "groupby_s": seconds(lambda: compute(frame().groupby("key")["x"].sum()).sum(), count),
+        "merge_s": seconds(lambda: summed(frame().merge(frame().drop(columns="x"), on="id")), count),
+        "frame_shuffle_s": seconds(lambda: summed(frame().shuffle("key")), count),
+        "svd_s": seconds(svd, 16),
     }

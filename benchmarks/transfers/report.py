@@ -36,7 +36,8 @@ LAYOUTS = (
     'machine" and the Dask programs, they use Unix sockets, and Ray has one node with one object store. For '
     '"TCP", they use the loopback interface with encryption, and Ray has a node with its own store for each '
     "worker. Dask always has a process for each worker and uses TCP. Ray and Dask do not encrypt. An engine "
-    "that would need several seconds for thousands of tasks gets fewer."
+    "that would need several seconds for thousands of tasks gets fewer. Times in seconds are the best "
+    "of two to five runs."
 )
 
 
