@@ -27,6 +27,8 @@ from .transfers.clusters import serving
 MIB, GIB = 1 << 20, 1 << 30
 #: The client also fetches one in so many values.
 FETCHED_SHARE = 50
+#: Smaller processes are the shells and probes with which a worker finds its Python.
+LISTED_BYTES_MIN = 16 * MIB
 
 
 def sizes(file: Path) -> dict[str, int]:
@@ -41,18 +43,18 @@ class Peaks:
 
     #: The shared memory of the whole system, beyond what it had at the start.
     shared: int = 0
-    #: By the name and id of a process: its resident memory, and the part that is not shared.
-    processes: dict[str, tuple[int, int]] = field(default_factory=dict)
+    #: By the id of a process: its name, its resident memory, and the part that is not shared.
+    processes: dict[str, tuple[str, int, int]] = field(default_factory=dict)
 
     def look(self, run: str, shared_before: int) -> None:
         """Take one sample of this process and of those that it has started."""
         self.shared = max(self.shared, sizes(Path("/proc/meminfo"))["Shmem"] - shared_before)
         for process in [Path(f"/proc/{os.getpid()}"), *accounting.marked_processes(run)]:
             with contextlib.suppress(OSError, KeyError):
-                name = f"{(process / 'exe').readlink().name} {process.name}"
-                status = sizes(process / "status")
-                private = max(self.processes.get(name, (0, 0))[1], status["RssAnon"])
-                self.processes[name] = status["VmHWM"], private
+                name, status = (process / "exe").readlink().name, sizes(process / "status")
+                private = max(self.processes.get(process.name, ("", 0, 0))[2], status["RssAnon"])
+                if status["VmHWM"] >= LISTED_BYTES_MIN:
+                    self.processes[process.name] = name, status["VmHWM"], private
 
 
 @contextlib.contextmanager
@@ -113,8 +115,8 @@ def main() -> None:
             values = round(options.total * GIB / (options.value * MIB))
             wrong = pass_through(client, values, int(options.value * MIB) // 8)
     print(f"\n{'peak memory in MiB':<32}{'resident':>10}{'not shared':>12}")
-    for name, (resident, private) in peaks.processes.items():
-        print(f"{name:<32}{resident // MIB:>10,}{private // MIB:>12,}")
+    for pid, (name, resident, private) in peaks.processes.items():
+        print(f"{name:<22}{pid:>10}{resident // MIB:>10,}{private // MIB:>12,}")
     share = peaks.shared / (options.store * MIB)
     print(f"{'shared memory of the system':<32}{peaks.shared // MIB:>10,}   {share:.2f} times the store")
     if wrong:

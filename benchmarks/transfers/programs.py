@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import itertools
 import math
 from typing import Any
@@ -36,9 +37,7 @@ def total(frame: Any) -> Any:
 
 def programs(cluster: Cluster, scale: float) -> Figures:
     """The time of each program, including the creation of its graph and its data."""
-    import dask.array as da
-    import dask.dataframe as dd
-
+    da, dd = importlib.import_module("dask.array"), importlib.import_module("dask.dataframe")
     rows, side = int(ROWS * scale) // PARTS, math.isqrt(int(ELEMENTS * scale))
     # Each run has other data, because `distributed` reuses the values of an equal graph while it has them.
     seeds = itertools.count()
