@@ -59,3 +59,11 @@ def test_a_value_is_a_writable_view(client: Client, name: str) -> None:
     result = future.result(60)
     assert is_view(result)
     assert np.array_equal(result, value) if isinstance(value, np.ndarray) else result.equals(value)
+
+
+def test_a_python_without_memfd_create_shares_arguments(
+    client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delattr("os.memfd_create")
+    maps = client.submit(lambda _: Path("/proc/self/maps").read_text(), NUMBERS)
+    assert "isthmus-value" in maps.result(60)

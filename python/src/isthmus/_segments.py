@@ -20,6 +20,7 @@ from ._wire import Bytes
 # Constants of Linux, which not every build of Python has.
 _ADD_SEALS, _GET_SEALS, _SEALS = 1033, 1034, 0b1111
 _FIXED, _NORESERVE = 0x10, 0x4000
+_CLOSE_ON_EXEC, _ALLOW_SEALING = 1, 2
 _COLLAPSE = 25
 _HUGE_PAGE = 2 << 20
 
@@ -43,7 +44,7 @@ class _Shared(mmap.mmap):
 
 def snapshot(data: Bytes) -> Bytes:
     """A copy that never changes. It is in a segment if it is large, unless the system refuses."""
-    if len(data) < limits.SEGMENT_BYTES_MIN or not hasattr(os, "memfd_create"):
+    if len(data) < limits.SEGMENT_BYTES_MIN or not hasattr(_libc, "memfd_create"):
         return bytes(data)
     try:
         return _create(memoryview(data))
@@ -54,7 +55,10 @@ def snapshot(data: Bytes) -> Bytes:
 def _create(data: memoryview) -> memoryview:
     pages = _Shared(-1, _room(len(data)), mmap.MAP_PRIVATE | _NORESERVE)
     pages.count = len(data)
-    file = os.memfd_create("isthmus-value", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
+    # The Python of conda-forge has no `os.memfd_create`.
+    file = _libc.memfd_create(b"isthmus-value", _CLOSE_ON_EXEC | _ALLOW_SEALING)
+    if file < 0:
+        raise OSError(ctypes.get_errno(), "a segment cannot be created")
     pages.owner = select.epoll.fromfd(file)
     # A new descriptor has the lowest free number.
     if file >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] // limits.SEGMENT_DESCRIPTOR_SHARE:
