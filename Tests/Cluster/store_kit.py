@@ -25,6 +25,16 @@ def plus(value: Any, number: int, log: str = "") -> Any:
     return value + number
 
 
+def mixed(left: Any, right: Any) -> Any:
+    return (left * 3 + right) % 1_000_003
+
+
+def once(marker: str) -> Any:
+    """A `block`, or an error if the file exists."""
+    Path(marker).touch(exist_ok=False)
+    return block(3)
+
+
 def number_of(value: Any) -> int:
     """The number of a `block`, after checking all of it."""
     number = int(value[0])

@@ -10,11 +10,10 @@ import sys
 from pathlib import Path
 from typing import Any
 
-import cluster_tasks as tasks
 import numpy as np
 import pytest
 from cluster_kit import Cluster, eventually
-from store_kit import block, lose, number_of, on, plus, runs, start_workers, stores, wait_until_empty
+from store_kit import block, lose, mixed, number_of, on, once, plus, runs, start_workers, stores, wait_until_empty
 
 import isthmus
 
@@ -105,11 +104,6 @@ def test_a_copy_is_replaced_and_a_loss_is_named(cluster: Cluster, client: isthmu
     assert client.submit(abs, -1).result(60) == 1
 
 
-def once(marker: str) -> Any:
-    Path(marker).touch(exist_ok=False)
-    return block(3)
-
-
 def test_a_failed_recomputation_is_reported_and_can_be_repeated(
     cluster: Cluster, client: isthmus.Client, tmp_path: Path
 ) -> None:
@@ -154,10 +148,6 @@ sys.stdin.read()
     wait_until_empty(client)
 
 
-def mixed(left: Any, right: Any) -> Any:
-    return tasks.sleep_then(0.01, (left * 3 + right) % 1_000_003)
-
-
 def test_a_graph_survives_holders_that_die_at_any_time(cluster: Cluster, client: isthmus.Client) -> None:
     start_workers(cluster, "0", "1", arguments=("--object-memory", "24MiB"))
     chance = random.Random(1)
@@ -166,7 +156,7 @@ def test_a_graph_survives_holders_that_die_at_any_time(cluster: Cluster, client:
     marks = []
     for _ in range(20):
         pairs = [chance.sample(range(6), 2) for _ in range(6)]
-        expected = [(expected[a] * 3 + expected[b]) % 1_000_003 for a, b in pairs]
+        expected = [mixed(expected[a], expected[b]) for a, b in pairs]
         layer = [client.submit(mixed, layer[a], layer[b]) for a, b in pairs]
         marks.append(client.submit(len, layer[0]))
     # A task that is on three dying workers is given up as their likely cause.
