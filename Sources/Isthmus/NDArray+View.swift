@@ -1,25 +1,41 @@
-public import FoundationEssentials
 import Wire
+
+/// A class, so that copying a view retains one object.
+private final class Owner {
+    let buffer: NeutralBuffer
+
+    init(_ buffer: NeutralBuffer) { self.buffer = buffer }
+}
 
 extension NDArray {
     /// The elements of an array in C order, read where they are.
     ///
     /// A received buffer is not aligned for its elements, so this is a collection and not a `Span`.
-    public struct View<Element: BitwiseCopyable>: RandomAccessCollection, Sendable {
-        @usableFromInline let data: Data
+    @safe public struct View<Element: BitwiseCopyable>: RandomAccessCollection, @unchecked Sendable {
+        // Unchecked because it holds a pointer. `owner` keeps the bytes, and nobody writes to them.
+        @usableFromInline let owner: AnyObject
+        @usableFromInline let memory: UnsafeRawBufferPointer
 
         /// Always 0.
         @inlinable public var startIndex: Int { 0 }
         /// The number of elements.
-        @inlinable public var endIndex: Int { data.count / MemoryLayout<Element>.stride }
+        @inlinable public var endIndex: Int { unsafe memory.count / MemoryLayout<Element>.stride }
+
+        fileprivate init(_ buffer: NeutralBuffer) {
+            // Received bytes and those of a shared array never move. Those of a short `Data` do.
+            let fixed: NeutralBuffer =
+                if case .view(is ReceivedBytes, _) = buffer { buffer } else { .array(buffer.array) }
+            owner = Owner(fixed)
+            unsafe memory = fixed.withBytes { bytes in unsafe bytes.withUnsafeBytes { unsafe $0 } }
+        }
 
         /// The element at a position. Traps if there is none.
         @inlinable public subscript(position: Int) -> Element {
             precondition(position >= 0 && position < endIndex, "the index is out of range")
-            let offset = position * MemoryLayout<Element>.stride
+            let offset = position &* MemoryLayout<Element>.stride
             // Safe: the bounds were checked, and every bit pattern is a valid number.
-            return unsafe data.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
-                unsafe bytes.loadUnaligned(fromByteOffset: offset, as: Element.self)
+            return withExtendedLifetime(owner) {
+                unsafe memory.loadUnaligned(fromByteOffset: offset, as: Element.self)
             }
         }
     }
@@ -46,6 +62,6 @@ extension NDArray {
         guard let element = try? ArrayElementType(dtype), element.kind == kind, !element.bigEndian,
             element.bytes == MemoryLayout<Element>.stride
         else { throw otherType(Element.self) }
-        return View(data: data)
+        return View(array.buffer)
     }
 }

@@ -49,6 +49,13 @@ import Testing
         #expect(try await client.submit(.swift("echo"), changed, as: NDArray.self).value == changed)
     }
 
+    @Test func `An array that was made here has a view too`() throws {
+        #expect(try Array(NDArray([1, -2] as [Int32]).view(as: Int32.self)) == [1, -2])
+        let short = try NDArray(dtype: "<u2", shape: [2], data: Data([9, 1, 0, 0, 1])[1...])
+        #expect(try Array(short.view(as: UInt16.self)) == [1, 256])
+        #expect(try NDArray([Double]()).view(as: Double.self).isEmpty)
+    }
+
     @Test func `Slices and large elements of a map arrive unchanged`() async throws {
         let client = try await SharedCluster.client
         let inputs = [Self.data[3...], Data(), Self.data[7..<9]] + (1...6).map { Data([$0]) }
