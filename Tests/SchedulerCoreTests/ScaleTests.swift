@@ -46,6 +46,7 @@ import Testing
                         // A task that follows a failed one must not run.
                         let verdict = scheduler.finish(report, now: .origin, into: &actions)
                         #expect(verdict == .committed || verdict == .dropped && status != .value)
+                    case .recompute, .discardValue, .deliverLoss: preconditionFailure("no value is stored")
                     case .accept, .retract, .stop, .conclude, .notifyStarted, .forget, .forgetSession, .drain,
                         .dropValue, .blame, .freeSlot, .supply, .runInside:
                         break

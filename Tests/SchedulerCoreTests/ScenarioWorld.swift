@@ -4,26 +4,26 @@ import TaskModel
 /// Runs a scheduler with text commands and describes its actions as text. This is the language of
 /// `Scenarios`.
 ///
-/// Tasks are named `c1:3` (session and sequence number), and the conversion of that task's value `c1:3'`.
-/// Commands that change a setting come first. The store confirms each record immediately, and without
-/// printing it, until the command `store manual`.
+/// Tasks are named `c1:3` (session and sequence number), the conversion of that task's value `c1:3'`, and its
+/// recomputation `c1:3*`. Commands that change a setting come first. The store confirms each record
+/// immediately, and without printing it, until the command `store manual`.
 struct ScenarioWorld: ~Copyable {
     private var settings = SchedulerSettings()
-    private var scheduler = Scheduler()
-    private var now = Instant.origin
-    private var actions: [Action] = []
-    private var output: [String] = []
+    var scheduler = Scheduler()
+    var now = Instant.origin
+    var actions: [Action] = []
+    var output: [String] = []
     private var sessions: [String: SessionHandle] = [:]
     private var workers: [String: WorkerHandle] = [:]
-    private var names: [SessionID: String] = [:]
-    private var taskNames: [TaskHandle: String] = [:]
-    private var requirements: [String] = []
+    var names: [SessionID: String] = [:]
+    var taskNames: [TaskHandle: String] = [:]
+    var requirements: [String] = []
     private var functions: [String] = []
     private var labels: [String] = []
-    private var storeIsManual = false
+    var storeIsManual = false
     private var recordedUpTo: UInt64 = 0
     /// The values for the next `assign`.
-    private var supplied: [String] = []
+    var supplied: [String] = []
 
     /// Runs one command. Returns what it printed.
     mutating func run(_ line: String) throws -> [String] {
@@ -58,28 +58,17 @@ struct ScenarioWorld: ~Copyable {
         case "tick":
             if let interval = try command.interval(at: 0) { now = now + interval }
             scheduler.decide(now: now, into: &actions)
-        case "drops":
-            settings.dropsPerTurnMax = Int(try command.number(0))
-            scheduler = Scheduler(settings)
+        case "drops", "room", "lineage", "strategy", "grace":
+            try configure(command)
+        case "put", "copied", "evicted", "lost", "want", "full", "stored":
+            try performStored(command)
         case "store":
             storeIsManual = true
         case "demand", "instead", "starting", "prefer", "forget":
             try define(command)
-        case "room":
-            settings.sentValueBytesMax = Int(try command.number(0))
-            scheduler = Scheduler(settings)
         case "held":
             let counts = scheduler.heldValueCounts
             output.append("\(counts.values) values, \(counts.copies) copies")
-        case "strategy":
-            guard let strategy = PlacementStrategy(rawValue: try command.first()) else {
-                throw ScenarioError("unknown strategy")
-            }
-            settings.strategy = strategy
-            scheduler = Scheduler(settings)
-        case "grace":
-            settings.unservableGrace = try command.first() == "never" ? nil : command.interval(at: 0)
-            scheduler = Scheduler(settings)
         case "expect":
             scheduler.expect(
                 ExpectedWorker(
@@ -98,6 +87,22 @@ struct ScenarioWorld: ~Copyable {
         default:
             throw ScenarioError("unknown command \(command.verb)")
         }
+    }
+
+    private mutating func configure(_ command: Command) throws {
+        switch command.verb {
+        case "drops": settings.dropsPerTurnMax = Int(try command.number(0))
+        case "room": settings.sentValueBytesMax = Int(try command.number(0))
+        case "lineage": settings.lineageBytesMax = Int(try command.number(0))
+        case "strategy":
+            guard let strategy = PlacementStrategy(rawValue: try command.first()) else {
+                throw ScenarioError("unknown strategy")
+            }
+            settings.strategy = strategy
+        default:
+            settings.unservableGrace = try command.first() == "never" ? nil : command.interval(at: 0)
+        }
+        scheduler = Scheduler(settings)
     }
 
     private mutating func define(_ command: Command) throws {
@@ -147,7 +152,7 @@ struct ScenarioWorld: ~Copyable {
                 }, resources: try resources(command, Resources(cpu: UInt64(slots) * 1_000)),
                 labels: words(command, "labels").map { label($0) },
                 backend: UInt8(command.value("backend") ?? "0") ?? 0,
-                byChoice: words(command, "choice").map { requirement($0) })
+                byChoice: words(command, "choice").map { requirement($0) }, hasStore: command.has("store"))
         case "lose":
             let departure: Departure = command.has("gone") ? .gone : command.has("closed") ? .closed : .silent
             scheduler.absorb(.workerLeft(try worker(name), departure), now: now, into: &actions)
@@ -188,7 +193,7 @@ struct ScenarioWorld: ~Copyable {
     }
 
     private mutating func finish(_ command: Command) throws {
-        for name in try command.tasks(besides: ["final", "held", "inside"]) {
+        for name in try command.tasks(besides: ["final", "held", "inside", "stored"]) {
             let task = try handle(name)
             let status = OutcomeStatus.allNamed[command.value("as") ?? "value"]
             let reason = OutcomeReason.allNamed[command.value("reason") ?? "none"]
@@ -203,11 +208,14 @@ struct ScenarioWorld: ~Copyable {
                 reason: reason, codec: codec, isRetryable: !command.has("final"),
                 ranMicroseconds: ran.wireMicroseconds,
                 valueBytes: UInt32(command.value("bytes") ?? "0") ?? 0, isHeld: command.has("held"))
+            let original = scheduler.original(of: task) ?? task
+            let storage = command.has("stored") ? storage(of: task) : .outcome
             let verdict =
                 command.has("inside")
                 ? scheduler.finishInside(report, now: now, into: &actions)
-                : scheduler.finish(report, now: now, into: &actions)
+                : scheduler.finish(report, storage: storage, now: now, into: &actions)
             if verdict != .committed { output.append("\(name): \(verdict)") }
+            if verdict == .committed, command.has("stored") { noteCopy(of: original, at: report.worker) }
         }
     }
 
@@ -285,18 +293,18 @@ struct ScenarioWorld: ~Copyable {
 // MARK: Names
 
 extension ScenarioWorld {
-    private func session(_ name: String) throws -> SessionHandle {
+    func session(_ name: String) throws -> SessionHandle {
         guard let handle = sessions[name] else { throw ScenarioError("unknown session \(name)") }
         return handle
     }
 
-    private func worker(_ name: String) throws -> WorkerHandle {
+    func worker(_ name: String) throws -> WorkerHandle {
         guard let handle = workers[name] else { throw ScenarioError("unknown worker \(name)") }
         return handle
     }
 
     /// The latest task with this name, even if the scheduler does not know it any more.
-    private func handle(_ name: String) throws -> TaskHandle {
+    func handle(_ name: String) throws -> TaskHandle {
         let handles = taskNames.filter { $0.value == name }.map(\.key)
         guard let handle = handles.max(by: { $0.generation < $1.generation }) else {
             throw ScenarioError("unknown task \(name)")
@@ -304,17 +312,17 @@ extension ScenarioWorld {
         return handle
     }
 
-    private func attempt(_ task: TaskHandle, _ command: Command) throws -> UInt32 {
+    func attempt(_ task: TaskHandle, _ command: Command) throws -> UInt32 {
         if let text = command.value("attempt"), let number = UInt32(text) { return number }
         return scheduler.snapshot(of: task)?.attempt ?? 0
     }
 
-    private func holder(_ task: TaskHandle, _ command: Command) throws -> WorkerHandle {
+    func holder(_ task: TaskHandle, _ command: Command) throws -> WorkerHandle {
         if let name = command.value("by") { return try worker(name) }
         return scheduler.snapshot(of: task)?.worker ?? WorkerHandle(index: .max, generation: 0)
     }
 
-    private mutating func requirement(_ name: String) -> RequirementID {
+    mutating func requirement(_ name: String) -> RequirementID {
         if let index = requirements.firstIndex(of: name) { return RequirementID(UInt32(index)) }
         requirements.append(name)
         return RequirementID(UInt32(requirements.count - 1))
@@ -348,13 +356,13 @@ extension ScenarioWorld {
         return resources
     }
 
-    private mutating func function(_ name: String) -> FunctionKey {
+    mutating func function(_ name: String) -> FunctionKey {
         if let index = functions.firstIndex(of: name) { return FunctionKey(UInt32(index)) }
         functions.append(name)
         return FunctionKey(UInt32(functions.count - 1))
     }
 
-    private mutating func name(_ task: TaskHandle) -> String {
+    mutating func name(_ task: TaskHandle) -> String {
         if let name = taskNames[task] { return name }
         guard scheduler.snapshot(of: task) != nil, let source = scheduler.conversionSource(of: task) else {
             return "?\(task.index)"
@@ -364,127 +372,13 @@ extension ScenarioWorld {
         return name
     }
 
-    private func name(_ worker: WorkerHandle) -> String {
+    func name(_ worker: WorkerHandle) -> String {
         for (name, handle) in workers where handle == worker { return name }
         return "?\(worker.index)"
     }
 
-    private func name(_ session: SessionHandle) -> String {
+    func name(_ session: SessionHandle) -> String {
         for (name, handle) in sessions where handle == session { return name }
         return "?\(session.index)"
-    }
-}
-
-// MARK: Words
-
-extension ScenarioWorld {
-    private mutating func text(_ action: Action) -> String? {
-        switch action {
-        case .record(let number, let entry):
-            guard storeIsManual else { return nil }
-            switch entry {
-            case .submitted(let task): return "record \(number) submitted \(name(task))"
-            case .dispatched(let task): return "record \(number) dispatched \(name(task))"
-            case .ended(let task): return "record \(number) ended \(name(task))"
-            case .sessionOpened, .sessionClosed, .cancelled, .released, .restarted: return nil
-            }
-        case .accept(let session, let sequence): return "accept \(name(session)) up to \(sequence)"
-        case .supply(let value, let route, _):
-            supplied.append(text(of: value, by: route))
-            return nil
-        case .assign(let task, let attempt, let worker, let rank, _):
-            let values = supplied.isEmpty ? "" : " with \(supplied.joined(separator: ","))"
-            supplied = []
-            return "assign \(name(task))/\(attempt) to \(name(worker))\(devices(of: task))" + values
-                + (rank == 0 ? "" : " rank \(rank)") + choice(of: task)
-        case .runInside(let task, let attempt, let worker):
-            let values = supplied.isEmpty ? "" : " with \(supplied.joined(separator: ","))"
-            supplied = []
-            return "run \(name(task))/\(attempt) inside another on \(name(worker))\(values)"
-                + choice(of: task)
-        case .retract(let task, let attempt, let worker):
-            return "retract \(name(task))/\(attempt) from \(name(worker))"
-        case .stop(let task, let attempt, let worker):
-            return "stop \(name(task))/\(attempt) on \(name(worker))"
-        case .freeSlot(let task, let attempt, let worker):
-            return "free the slot of \(name(task))/\(attempt) on \(name(worker))"
-        case .conclude(let task, let status, let reason, let cause):
-            return "conclude \(name(task)) \(status) \(reason)"
-                + (cause.map { " because of \(name($0))" } ?? "")
-        case .deliver(let task): return "deliver \(name(task))"
-        case .notifyStarted(let task): return "notify started \(name(task))"
-        case .forget(let task): return "forget \(name(task))"
-        case .dropValue(let task, let worker): return "drop value \(name(task)) on \(name(worker))"
-        case .blame(let task, let worker): return "blame \(name(task)) for \(name(worker))"
-        case .forgetSession(let worker, let session):
-            return "forget session \(names[session] ?? "?") on \(name(worker))"
-        case .drain(let worker): return "drain \(name(worker))"
-        }
-    }
-
-    /// Why the task was given to its backend, if there are several.
-    private func choice(of task: TaskHandle) -> String {
-        let (choice, _) = scheduler.placement(of: task)
-        guard choice != .native, let reason = choice.reason else { return "" }
-        return ", backend \(choice.backend) \(reason)"
-    }
-
-    private func devices(of task: TaskHandle) -> String {
-        let devices = scheduler.devices(of: task)
-        let names = (0..<64).filter { devices & 1 << UInt64($0) != 0 }.map { "\($0)" }
-        return names.isEmpty ? "" : " on \(names.joined(separator: ","))"
-    }
-
-    /// Values that the worker holds are marked `there`, those that are sent before the task `ahead`, and
-    /// those that its executor will produce `handed on`.
-    private mutating func text(of value: TaskHandle, by route: ValueRoute) -> String {
-        switch route {
-        case .withTask: name(value)
-        case .ahead: "\(name(value)) ahead"
-        case .reference: "\(name(value)) there"
-        case .fromAttempt: "\(name(value)) handed on"
-        }
-    }
-
-    private mutating func text(_ explanation: Explanation) -> String {
-        switch explanation {
-        case .waitsForDependencies(let missing, let first):
-            return "waits for \(missing) dependencies, first \(name(first))"
-        case .waitsForRetry(let attempt, let until):
-            return "waits until \(until.nanoseconds / 1_000_000) ms before attempt \(attempt)"
-        case .noWorkerProvides(let requirement, let workers, let draining, let refusedAt):
-            return "waits for a worker with \(requirements[Int(requirement.rawValue)]); "
-                + "\(workers) connected, \(draining) draining"
-                + (refusedAt.map { ", refused at \($0.nanoseconds / 1_000_000) ms" } ?? "")
-        case .waitsForBackend(let requirement, _, let until, let mayFallBack):
-            return "waits for \(requirements[Int(requirement.rawValue)]), then "
-                + "\(mayFallBack ? "runs elsewhere" : "is refused") at \(until.nanoseconds / 1_000_000) ms"
-        case .waitsForExpectedWorker(let requirement):
-            return "waits for an expected worker with \(requirements[Int(requirement.rawValue)])"
-        case .waitsForSlot(_, let wait):
-            return "waits for a slot; \(wait.workers) workers, \(wait.slots) slots, \(wait.held) held, "
-                + "\(wait.ahead) ahead, \(wait.moreUrgent) more urgent, \(wait.sessions) sessions"
-        case .waitsForResources(let requirement, let workers, let kept):
-            let free = kept.map { ", \(name($0)) is kept free" } ?? ""
-            return "waits for \(requirements[Int(requirement.rawValue)]); \(workers) workers have it\(free)"
-        case .recordsDispatch(let worker): return "records its dispatch to \(name(worker))"
-        case .held(let worker, let attempt, let since):
-            return "held by \(name(worker)), attempt \(attempt), since \(since.nanoseconds / 1_000_000) ms"
-        case .running(let worker, let attempt, let since):
-            return "runs on \(name(worker)), attempt \(attempt), since \(since.nanoseconds / 1_000_000) ms"
-        case .blocked(let worker, let attempt, let since, let awaited, let isLent):
-            return
-                "waits for \(awaited.map { name($0) } ?? "others") on \(name(worker)), attempt \(attempt), "
-                + "since \(since.nanoseconds / 1_000_000) ms\(isLent ? "" : ", and keeps its slot")"
-        case .inside(let parent, let attempt, let since):
-            return
-                "runs inside \(name(parent)), attempt \(attempt), since \(since.nanoseconds / 1_000_000) ms"
-        case .stopping(let worker, let attempt, let since):
-            return "stops on \(name(worker)), attempt \(attempt), since \(since.nanoseconds / 1_000_000) ms"
-        case .expiring(let worker, let attempt, let since):
-            return "expires on \(name(worker)), attempt \(attempt), since \(since.nanoseconds / 1_000_000) ms"
-        case .ended(let status, let reason, let cause):
-            return "ended as \(status) \(reason)" + (cause.map { " because of \(name($0))" } ?? "")
-        }
     }
 }

@@ -194,7 +194,8 @@ package struct VirtualCluster: ~Copyable {
             plan(.dropped, of: VirtualAttempt(task: task, number: 0), on: Int(handle.index), at: arrival)
         case .deliver(let task): if let id = works[task]?.id { release(id) }
         case .forget(let task): works[task] = nil
-        case .accept, .stop, .conclude, .notifyStarted, .forgetSession, .drain, .blame, .freeSlot, .runInside:
+        case .accept, .stop, .conclude, .notifyStarted, .forgetSession, .drain, .blame, .freeSlot, .runInside,
+            .recompute, .discardValue, .deliverLoss:
             break
         }
     }

@@ -84,6 +84,7 @@ struct ZeroWork: ~Copyable {
             guard let session = scheduler.session(id.session) else { return }
             events += 1
             scheduler.absorb(.released(session, first: id.sequence, count: 1), now: now, into: &actions)
+        case .recompute, .discardValue, .deliverLoss: preconditionFailure("no value is stored")
         case .accept, .retract, .stop, .conclude, .notifyStarted, .forget, .dropValue, .forgetSession, .drain,
             .blame, .freeSlot, .supply, .runInside:
             break
