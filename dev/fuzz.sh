@@ -8,7 +8,7 @@
 #               fixed seed.
 # --keep        minimise the inputs that the run found, and write them to Tests/Fuzz/Corpus
 #
-# Afterwards, Python decodes all inputs and must agree with Swift.
+# Afterwards, Python decodes all inputs and must agree with Swift. It has no decoder for `store`.
 #
 # An input that reveals a bug is stored in .build/fuzz/found. `.build/fuzz/DECODER FILE` reproduces the bug.
 # To add the input to the corpus after fixing the bug, copy it to .build/fuzz/inputs/DECODER and use --keep.
@@ -26,7 +26,7 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-[ "${#decoders[@]}" -gt 0 ] || decoders=(handshake frame record neutral column)
+[ "${#decoders[@]}" -gt 0 ] || decoders=(handshake frame record neutral column store)
 
 out=.build/fuzz
 python=${PYTHON:-.venv/bin/python}
@@ -53,7 +53,7 @@ if [ "$stamp" != "$(cat "$out/stamp" 2>/dev/null)" ]; then
     swiftc "${rules[@]}" -module-name Fuzz -import-objc-header Tests/Fuzz/Meter.h \
         -Xclang-linker -fuse-ld=lld -o "$out/fuzz" \
         Tests/Fuzz/Harness.swift Tests/WireTests/RoundTrips.swift "$out"/{TaskModel,Wire,Meter}.o
-    for decoder in handshake frame record neutral column; do ln -sf fuzz "$out/$decoder"; done
+    for decoder in handshake frame record neutral column store; do ln -sf fuzz "$out/$decoder"; done
     echo "$stamp" >"$out/stamp"
 fi
 
@@ -90,7 +90,8 @@ for decoder in "${decoders[@]}"; do
     edges=$(sed -nE 's/.*cov: ([0-9]+) ft:.*/\1/p' "$log" | tail -1)
     judge "$decoder" "$folder" >"$out/$decoder.txt"
     echo "$decoder: $executions executions, $edges edges, $(wc -l <"$out/$decoder.txt") inputs, seed $seed"
-    if ! "$python" Tests/Fuzz/agreement.py "$decoder" "$out/$decoder.txt" >"$out/agreement.log"; then
+    if [ "$decoder" != store ] &&
+        ! "$python" Tests/Fuzz/agreement.py "$decoder" "$out/$decoder.txt" >"$out/agreement.log"; then
         head -5 "$out/agreement.log" >&2
         echo "$decoder: Python and Swift decode some inputs differently; see $out/agreement.log" >&2
         exit 1

@@ -52,7 +52,7 @@ private func measure(_ bytes: [UInt8]) throws(BrokenPromise) {
     case .neutral: _ = try? NeutralValue(decoding: span)
     case .column: _ = try? PackedColumn(decoding: span)
     case .handshake: _ = try? Handshake(decoding: span)
-    case .record, .frame: _ = try decoder.rewritten(bytes)
+    case .record, .frame, .store: _ = try decoder.rewritten(bytes)
     }
     let peak = meter_peak()
     guard peak <= allocationBase + allocationFactor * bytes.count else {

@@ -9,13 +9,15 @@ from __future__ import annotations
 
 import hashlib
 import json
+import struct
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 VECTORS = HERE.parent / "WireTests" / "Vectors"
-DECODERS = ("handshake", "frame", "record", "neutral", "column")
+DECODERS = ("handshake", "frame", "record", "neutral", "column", "store")
+RECORD_HEADER_BYTES = 8
 DECODER_OF_FILE = {
     "hello": "handshake",
     "welcome": "handshake",
@@ -33,7 +35,12 @@ def inputs() -> Iterator[tuple[str, bytes]]:
         for case in json.loads(file.read_text()):
             decoder = case["of"] if file.stem == "malformed" else DECODER_OF_FILE.get(file.stem, "record")
             data = bytes.fromhex(case["hex"])
+            if file.stem == "stored":
+                # A payload, which becomes the body of a `value` record.
+                data = struct.pack("<BBHI16x", 57, 0, 0, 16 + len(data)) + data
             yield decoder, data
+            if file.stem == "store":
+                yield "store", data[RECORD_HEADER_BYTES:]
             if decoder == "record":
                 yield "frame", bytes((1, 4, 0, 0, 1, 0, 0, 0)) + bytes(32) + data
     # Nested lists that announce 4,096 elements each. A decoder must not allocate memory for all of them.

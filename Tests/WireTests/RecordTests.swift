@@ -359,7 +359,7 @@ import Wire
     }
 
     /// Reads and writes all cases of a file. `reading` returns the number of bytes that it left unread.
-    private func check<Value: Decodable & Sendable>(
+    func check<Value: Decodable & Sendable>(
         _ file: String, _ type: RecordType, writing write: (Value, inout ByteWriter) -> Void,
         reading read: (Value, RawSpan, Record) throws -> Int
     ) throws {
@@ -400,13 +400,17 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
     case .started, .workerStarted, .returned, .retract, .stop, .freeSlot, .blocked: _ = try body.attempts()
     case .value: _ = try SentValue(decoding: &body)
     case .forgetValues: _ = try body.taskIDs()
+    case .store: _ = try StoreMessage(decoding: &body)
+    case .memoryReport:
+        _ = try body.uint64("request")
+        _ = try body.payload()
     case .backends: _ = try body.backendNames()
     case .report, .greeting, .ready, .defineOptions:
         let count = try body.uint32("number of fields")
         try body.skip(4, "zero")
         _ = try body.fields(count: count)
     case .function, .setup, .workerSetup, .forgetFunction, .forgetSession, .forgetWorkerFunction, .accepted,
-        .cancel, .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices:
+        .cancel, .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .memory:
         break
     }
 }

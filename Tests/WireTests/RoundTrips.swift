@@ -16,6 +16,8 @@ enum RoundTrip: String, CaseIterable, Sendable {
     case record
     case neutral
     case column
+    /// The body of a `store` record.
+    case store
 
     /// Reads a value from the bytes and writes it again. Returns nil if the bytes are refused.
     func rewritten(_ bytes: [UInt8]) throws(BrokenPromise) -> [UInt8]? {
@@ -39,6 +41,7 @@ enum RoundTrip: String, CaseIterable, Sendable {
             case .record: return try Self.record(span)
             case .neutral: return try Self.neutral(span)
             case .column: return try Self.column(span)
+            case .store: return try Self.store(span)
             }
         } catch let broken as BrokenPromise {
             throw broken
@@ -124,10 +127,14 @@ extension RoundTrip {
             writer.uint32(UInt32(tasks.count))
             writer.uint32(0)
             for task in tasks { writer.taskID(task) }
+        case .store: try storeMessage(&body, &writer)
+        case .memoryReport:
+            writer.uint64(try body.uint64("request"))
+            try payload(try body.payload(), frame, &writer)
         case .accepted: writer.uint64(try body.uint64("sequence"))
         case .backends: writer.backendNames(try body.backendNames())
         case .function, .setup, .workerSetup, .forgetFunction, .forgetSession, .forgetWorkerFunction, .cancel,
-            .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices:
+            .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .memory:
             break
         }
         // The receivers decide whether further bytes are allowed.
@@ -190,6 +197,45 @@ extension RoundTrip {
         }
         writer.payloadHeader(view.codec, view.form, buffers: view.buffers, count: view.inlineCount)
         writer.raw(frame.copied(view.inline))
+        if view.form == .stored { try storedReference(view, frame) }
+    }
+}
+
+// MARK: Object stores
+
+extension RoundTrip {
+    private static func store(_ bytes: RawSpan) throws -> [UInt8] {
+        var body = ByteReader(bytes)
+        var writer = ByteWriter()
+        try storeMessage(&body, &writer)
+        return writer.take()
+    }
+
+    private static func storeMessage(_ body: inout ByteReader, _ writer: inout ByteWriter) throws {
+        let message = try StoreMessage(decoding: &body)
+        var own = ByteWriter()
+        message.encode(into: &own)
+        let written = own.take()
+        // Safe: the span does not outlive the array.
+        let span = unsafe written.span.bytes
+        var reader = ByteReader(span)
+        guard (try? StoreMessage(decoding: &reader)) == message, reader.remaining == 0 else {
+            throw BrokenPromise(description: "\(message) is read as another message than was written")
+        }
+        // A receiver adds up the sizes of the parts, which must not overflow.
+        if case .relayed(_, .offer(let offer)) = message { _ = offer.layout.byteCount }
+        writer.raw(written)
+    }
+
+    /// Only stores look into a reference, so one that they refuse does not make its record malformed.
+    private static func storedReference(_ view: PayloadView, _ frame: RawSpan) throws {
+        guard let reference = try? StoredReference(view, in: frame) else { return }
+        var writer = ByteWriter()
+        writer.stored(reference)
+        let content = frame.copied(view.inline)
+        guard Array(writer.bytes.dropFirst(PayloadView.headerBytes)) == content else {
+            throw BrokenPromise(description: "\(reference) is not written as it was read")
+        }
     }
 }
 

@@ -21,12 +21,14 @@ from pathlib import Path
 from assign_vectors import assignments, inner_assignments
 from column_vectors import columns
 from malformed_vectors import malformed
+from store_vectors import memory_reports, store_records, stored_values
 from vector_bytes import (
     DIGEST,
     NOTHING,
     OTHER,
     REFERENCE,
     SESSION,
+    STORED,
     Json,
     attached,
     attempt,
@@ -217,6 +219,8 @@ def client_records() -> None:
     write("release", [case("two ranges", record("release", body), {"ranges": ranges})])
     write("want", [case("one task", record("want", struct.pack("<Q", 78)), {"sequence": 78})])
     write("expect", [case("one task", record("expect", struct.pack("<Q", 79)), {"sequence": 79})])
+    write("memory", [case("one request", record("memory", struct.pack("<Q", 7)), {"request": 7})])
+    write("memoryReport", memory_reports())
     write("skip", [case("one task", record("skip", struct.pack("<Q", 80)), {"sequence": 80})])
     setup = {"function": 3, "arguments": inline("pickle", b"\x80\x05).")}
     body = struct.pack("<II", 3, 0) + payload(setup["arguments"])
@@ -272,6 +276,8 @@ def outcomes() -> None:
     }
     # Backend 2, because it was the cheapest.
     chosen = base | {"backend": 0x32, "estimate_us": 12_345}
+    stored = base | {"parts": [{"kind": "value", "payload": STORED}]}
+    gone = lost | {"reason": 18, "detail": "The value was lost with the stores that held it."}
     for kind in ("outcome", "workerFinished"):
         write(
             kind,
@@ -280,8 +286,9 @@ def outcomes() -> None:
                 case("of a backend", record(kind, outcome(chosen)), chosen),
                 case("exception", record(kind, outcome(failed), attachments=3), failed, attachments=3),
                 case("lost", record(kind, outcome(lost)), lost),
+                case("value lost", record(kind, outcome(gone)), gone),
                 *(
-                    [case("held", record(kind, outcome(base), flags=1), base, flags=1)]
+                    [case("held", record(kind, outcome(base), flags=1), base, flags=1), case("stored", record(kind, outcome(stored)), stored)]
                     if kind == "workerFinished"
                     else []
                 ),
@@ -321,6 +328,8 @@ def worker_records() -> None:
     write("assign", assignments())
     write("runInside", inner_assignments())
     values()
+    write("store", store_records())
+    write("stored", stored_values())
     setup = {"session": SESSION, "function": 3, "arguments": inline("pickle", b"\x80\x05).")}
     body = struct.pack("<QII", SESSION, 3, 0) + payload(setup["arguments"])
     write("workerSetup", [case("inline", record("workerSetup", body), setup)])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import struct
 
+from store_vectors import malformed_messages
 from vector_bytes import Json, field, frame, handshake
 
 
@@ -112,5 +113,6 @@ def malformed() -> list[Json]:
         ("column", "4 billion optionals", b"\6\xff\xff\xff\xff\0"),
         ("column", "optionals, too few elements", b"\6" + pack("<I", 2) + b"\1\1\2\1"),
         ("column", "optionals, presence of 2", b"\6" + pack("<I", 1) + b"\2\2\1"),
+        *malformed_messages(),
     ]
     return [{"of": of, "name": name, "hex": bytes(raw).hex()} for of, name, raw in refused]

@@ -29,6 +29,7 @@ RECORDS = {
     "want": 8,
     "expect": 10,
     "skip": 11,
+    "memory": 12,
     "release": 6,
     "setup": 7,
     "accepted": 17,
@@ -36,6 +37,7 @@ RECORDS = {
     "started": 20,
     "backends": 21,
     "runInside": 22,
+    "memoryReport": 23,
     "workerFinished": 33,
     "workerStarted": 34,
     "returned": 35,
@@ -50,6 +52,7 @@ RECORDS = {
     "drain": 56,
     "value": 57,
     "forgetValues": 58,
+    "store": 60,
     "greeting": 64,
     "ready": 65,
     "failed": 66,
@@ -118,15 +121,23 @@ REFERENCE = {
     "low": 2,
     "size": 1 << 33,
 }
+OBJECT = {"session": SESSION, "sequence": 2**63 | 9, "attempt": 3}
+STORED = {"codec": "pickle", "form": "stored", "buffers": 0, "object": OBJECT, "attachments": 2, "size": 3 << 20}
+
+
+def object_id(v: Json) -> bytes:
+    return struct.pack("<QQI", v["session"], v["sequence"], v["attempt"])
 
 
 def payload(p: Json) -> bytes:
-    form = {"nothing": 0, "inline": 1, "attached": 2, "reference": 3}[p["form"]]
+    form = {"nothing": 0, "inline": 1, "attached": 2, "reference": 3, "stored": 4}[p["form"]]
     data = b""
     if p["form"] == "inline":
         data = bytes.fromhex(p["bytes"])
     elif p["form"] == "reference":
         data = struct.pack("<QQQQ", p["owner"], p["high"], p["low"], p["size"])
+    elif p["form"] == "stored":
+        data = object_id(p["object"]) + struct.pack("<IQ", p["attachments"], p["size"])
     return struct.pack("<BBHI", CODECS[p["codec"]], form, p["buffers"], len(data)) + data
 
 

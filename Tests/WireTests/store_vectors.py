@@ -1,0 +1,120 @@
+"""The vectors for the records of object stores (see make_vectors.py)."""
+
+from __future__ import annotations
+
+import struct
+
+from vector_bytes import CODECS, OBJECT, OTHER, STORED, Json, case, field, field_bytes, inline, object_id, payload, record
+
+MESSAGES = ("keep", "free", "serve", "close", "requested", "stored", "dropped", "report", "relayed")
+TRANSFER_MESSAGES = ("offer", "read", "chunk")
+FIGURES = (
+    "memory_bytes", "memory_max", "spilled_bytes", "spill_max", "objects", "waiting", "transfers", "received_bytes", "sent_bytes", "relayed_bytes",
+)
+PERMIT = [0x0001020304050607, 0x08090A0B0C0D0E0F]
+OFFER: dict[str, Json] = {
+    "kind": "offer",
+    "transfer": 2**40,
+    "object": OBJECT,
+    "permit": PERMIT,
+    "codec": "pickle",
+    "inline": True,
+    "sizes": [150, 3 << 20, 0],
+    "address": "tcp://10.0.0.7:40123",
+    "key": "rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7",
+}
+READ: dict[str, Json] = {"kind": "read", "permit": PERMIT, "part": 1, "offset": 1 << 18}
+
+
+def transfer_message(v: Json) -> bytes:
+    out = bytes([1 + TRANSFER_MESSAGES.index(v["kind"])])
+    if v["kind"] != "offer":
+        return out + struct.pack("<QQIQ", *v["permit"], v["part"], v["offset"])
+    out += struct.pack("<Q", v["transfer"]) + object_id(v["object"]) + struct.pack("<QQ", *v["permit"])
+    out += struct.pack(f"<BBI{len(v['sizes'])}Q", CODECS[v["codec"]], v["inline"], len(v["sizes"]), *v["sizes"])
+    for text in (v["address"].encode(), v["key"].encode()):
+        out += struct.pack("<H", len(text)) + text
+    return out
+
+
+def store_message(v: Json) -> bytes:
+    kind = v["kind"]
+    if kind == "serve":
+        body = struct.pack("<Q", v["transfer"]) + object_id(v["object"]) + struct.pack("<QB", v["peer"], v["shared"])
+    elif kind == "close":
+        body = struct.pack("<Q", v["transfer"])
+    elif kind == "report":
+        body = struct.pack("<I", len(v["fields"])) + field_bytes(v["fields"])
+    elif kind == "relayed":
+        body = struct.pack("<Q", v["peer"]) + transfer_message(v["message"])
+    elif kind == "keep":
+        body = object_id(v["object"]) + struct.pack("<Q", v["size"])
+    elif kind == "stored":
+        body = object_id(v["object"]) + bytes([v["kept"]])
+    else:
+        body = object_id(v["object"])
+    return bytes([1 + MESSAGES.index(kind)]) + body
+
+
+def relayed(message: Json) -> Json:
+    return {"kind": "relayed", "peer": OTHER, "message": message}
+
+
+def store_records() -> list[Json]:
+    """The cases of store.json."""
+    serve = {"kind": "serve", "transfer": 2**40, "object": OBJECT, "peer": OTHER, "shared": False}
+    figures = [field(name, "unsigned", 1 << 30 + number) for number, name in enumerate(FIGURES)]
+    shared = OFFER | {"codec": "raw", "inline": False, "sizes": [2 << 20], "address": "", "key": ""}
+    values = [
+        ("keep", {"kind": "keep", "object": OBJECT, "size": 3 << 20}, 0),
+        ("serve", serve, 0),
+        ("serve the scheduler", serve | {"peer": 0, "shared": True}, 0),
+        ("close", {"kind": "close", "transfer": 2**64 - 1}, 0),
+        *((kind, {"kind": kind, "object": OBJECT}, 0) for kind in ("free", "requested", "dropped")),
+        ("kept", {"kind": "stored", "object": OBJECT, "kept": True}, 0),
+        ("cached", {"kind": "stored", "object": OBJECT, "kept": False}, 0),
+        ("report", {"kind": "report", "fields": [*figures, field("trouble", "string", "no room …")]}, 0),
+        ("offer", relayed(OFFER), 0),
+        ("offer of shared memory", relayed(shared), 1),
+        ("read", relayed(READ), 0),
+        ("chunk", relayed(READ | {"kind": "chunk"}), 1),
+    ]
+    return [
+        case(name, record("store", store_message(value), attachments=count), value, attachments=count)
+        for name, value, count in values
+    ]
+
+
+def stored_values() -> list[Json]:
+    """The cases of stored.json: a payload of the form `stored`, without a record around it."""
+    empty = STORED | {"codec": "neutral", "attachments": 0, "size": 0}
+    return [case("with buffers", payload(STORED), STORED), case("empty", payload(empty), empty)]
+
+
+def memory_reports() -> list[Json]:
+    """The cases of memoryReport.json."""
+    value: Json = {"request": 7, "stores": inline("neutral", b"\x91\x82\xa4name\xa1w\xa7objects\x02")}
+    body = struct.pack("<Q", value["request"]) + payload(value["stores"])
+    return [case("one store", record("memoryReport", body), value)]
+
+
+def malformed_messages() -> list[tuple[str, str, bytes]]:
+    """Bodies of `store` records that must be refused."""
+    values = [
+        ("object too large", {"kind": "keep", "object": OBJECT, "size": 2**63}),
+        ("offer without parts", relayed(OFFER | {"sizes": []})),
+        ("offer, part too large", relayed(OFFER | {"sizes": [1, 2**64 - 1]})),
+        ("offer, inline part larger than a frame", relayed(OFFER | {"sizes": [1 << 30]})),
+        ("read, no such part", relayed(READ | {"part": 2**32 - 1})),
+        ("read, offset too large", relayed(READ | {"offset": 2**63})),
+    ]
+    offer = store_message(relayed(OFFER))
+    before_count = offer[: offer.index(struct.pack("<IQ", 3, 150))]
+    return [
+        ("store", "empty", b""),
+        ("store", "unknown message", b"\x0a" + bytes(32)),
+        ("store", "unknown transfer message", b"\x09" + bytes(8) + b"\x04" + bytes(28)),
+        ("store", "offer of 4 billion parts", before_count + b"\xff" * 4 + bytes(16)),
+        ("store", "offer, key not UTF-8", offer[:-1] + b"\xff"),
+        *(("store", name, store_message(value)) for name, value in values),
+    ]
