@@ -9,7 +9,7 @@ struct EncodedCall: Sendable {
         case node(GraphNode)
     }
 
-    let bytes: [UInt8]
+    let encoding: NeutralEncoding
     let dependencies: [Dependency]
 
     /// The ids of the tasks that this call depends on. Throws for nodes, which only `compute` can submit.
@@ -55,6 +55,17 @@ struct CallEncoder {
         return try EncodedCall(call, dependencies)
     }
 
+    /// Encodes the value of `put`. Nil if it contains tasks, whose values only an executor can insert.
+    func value(_ value: some Encodable) throws(IsthmusError) -> NeutralEncoding? {
+        let neutral = try encode(value, "the value of put")
+        guard dependencies.tasks.isEmpty else { return nil }
+        do {
+            return try NeutralEncoding(neutral)
+        } catch {
+            throw .limit("the value of put cannot be sent: \(error)")
+        }
+    }
+
     private func encode(_ argument: some Encodable, _ place: String) throws(IsthmusError) -> NeutralValue {
         do {
             return try NeutralValue(encoding: argument, dependencies: dependencies)
@@ -73,10 +84,9 @@ extension EncodedCall {
                     + "\(Limits.dependenciesPerTaskMax) are allowed: gather them in several steps")
         }
         do {
-            bytes = try call.encoded()
+            encoding = try NeutralEncoding(call)
         } catch {
-            throw .limit(
-                "the arguments are too large: \(error); let a task read them from where they are")
+            throw .limit("the arguments cannot be sent: \(error)")
         }
         self.dependencies = dependencies.owners.map { owner in
             switch owner {

@@ -7,7 +7,8 @@ import Wire
 /// the loop. The loop takes all requests at once, and completes the tasks whose outcomes arrive.
 ///
 /// The outbox needs no limit of its own: every submission in it has taken credit, which is bounded, and
-/// each task is wanted, cancelled and released at most once.
+/// each task is wanted, cancelled and released at most once. A request for the state of the stores suspends
+/// its caller.
 final class ClientSession: Sendable {
     enum Phase {
         case opening
@@ -29,6 +30,7 @@ final class ClientSession: Sendable {
         var credit = Credit()
         var entries: [UInt64: Unfinished] = [:]
         var left = UnfetchedValues()
+        var memoryRequests = MemoryRequests()
         var functions: [TaskFunction: UInt32] = [:]
         var options: [TaskOptions: UInt32] = [:]
         /// How many tasks of this session each attempt awaits, for the attempts that run in this process.
@@ -64,8 +66,11 @@ final class ClientSession: Sendable {
 
     /// Prints the output of tasks; nil if that was not requested.
     private let forwarder: OutputForwarder?
+    /// Whether the scheduler is on this machine, and can be given shared memory.
+    private let isLocal: Bool
 
-    init(_ initializer: TaskInitializer?, _ forwarder: OutputForwarder?) throws(IsthmusError) {
+    init(_ initializer: TaskInitializer?, _ forwarder: OutputForwarder?, isLocal: Bool) throws(IsthmusError) {
+        self.isLocal = isLocal
         self.forwarder = forwarder
         state = Mutex(State(id: SessionID(randomUInt64())))
         do {
@@ -81,14 +86,19 @@ final class ClientSession: Sendable {
     var id: SessionID { state.withLock { $0.id } }
 
     /// Submits a task. Suspends first if there is no credit for it.
+    ///
+    /// - Parameter isValue: whether `arguments` is the value of the task instead.
     nonisolated(nonsending) func submit(
-        _ function: TaskFunction, _ options: TaskOptions, _ arguments: [UInt8], dependencies: [TaskID],
-        lease: SessionLease
+        _ function: TaskFunction, _ options: TaskOptions, _ arguments: NeutralEncoding,
+        dependencies: [TaskID], isValue: Bool = false, lease: SessionLease
     ) async throws -> TaskHandle {
         if let problem = options.problem { throw IsthmusError.invalidOptions(problem) }
         let definition = try function.definition()
-        if try !takeCredit(arguments.count) { try await waitForCredit(arguments.count) }
-        let entry = try post(function, options, definition, arguments, dependencies)
+        let counted = min(arguments.count, Limits.countedPayloadBytesMax)
+        if try !takeCredit(counted) { try await waitForCredit(counted) }
+        let payload = OutgoingPayload(arguments, isLocal: isLocal)
+        let entry = try post(
+            function, options, definition, payload, counted: counted, dependencies, isValue: isValue)
         return TaskHandle(entry: entry, session: self, lease: lease)
     }
 
@@ -130,8 +140,8 @@ final class ClientSession: Sendable {
 
     /// Numbers the task and appends it to the outbox. The caller must have taken credit for it.
     private func post(
-        _ function: TaskFunction, _ options: TaskOptions, _ definition: [UInt8], _ arguments: [UInt8],
-        _ dependencies: [TaskID]
+        _ function: TaskFunction, _ options: TaskOptions, _ definition: [UInt8], _ arguments: OutgoingPayload,
+        counted: Int, _ dependencies: [TaskID], isValue: Bool
     ) throws(IsthmusError) -> TaskEntry {
         let (entry, mustWake) = try state.withLock { state throws(IsthmusError) -> (TaskEntry, Bool) in
             do throws(IsthmusError) {
@@ -146,17 +156,17 @@ final class ClientSession: Sendable {
                 state.next += 1
                 let entry = TaskEntry(
                     id: TaskID(session: state.id, sequence: sequence), function: function, options: options)
-                state.entries[sequence] = Unfinished(entry: entry, bytes: arguments.count)
+                state.entries[sequence] = Unfinished(entry: entry, bytes: counted)
                 state.outbox.append(
                     .submit(
                         Submitted(
                             sequence: sequence, function: functionNumber, options: optionsNumber,
                             kind: function.kind, parent: TaskContext.current?.attemptID.task,
                             dependencies: dependencies.map(\.sequence),
-                            arguments: arguments)))
+                            arguments: arguments, isValue: isValue)))
                 return (entry, state.mustWake())
             } catch {
-                state.credit.giveBack(arguments.count)
+                state.credit.giveBack(counted)
                 throw error
             }
         }
@@ -248,7 +258,7 @@ extension ClientSession.State {
     /// Must be called before any task is submitted, because the initializer has to run first.
     fileprivate mutating func setUp(_ initializer: TaskInitializer) throws(IsthmusError) {
         let number = try number(of: initializer.function, try initializer.function.definition())
-        outbox.append(.setup(function: number, arguments: initializer.arguments.bytes))
+        outbox.append(.setup(function: number, arguments: initializer.arguments.encoding.joined()))
     }
 
     /// No task is unfinished, and no requested value is outstanding.
@@ -381,6 +391,7 @@ extension ClientSession {
             state.phase = .over(error)
             state.outbox = []
             state.credit.fail(error)
+            state.memoryRequests.fail(error)
             return (state.takeEntries(of), state.takeLeft("\(error)"), state.takeDrained())
         }
         for (entry, error) in lost { entry.finish(.failed(error)) }
