@@ -39,7 +39,9 @@ extension ScenarioWorld {
             try session(name), sequence: sequence, function: function("put"), requirement: requirement("py"),
             codec: .pickle, bytes: Int(command.value("bytes") ?? "0") ?? 0,
             storage: command.has("stored") ? .stored : .outcome, now: now, into: &actions)
-        guard case .admitted(let task) = admission else { return output.append("put \(sequence): \(admission)") }
+        guard case .admitted(let task) = admission else {
+            return output.append("put \(sequence): \(admission)")
+        }
         taskNames[task] = "\(name):\(sequence)"
     }
 }
