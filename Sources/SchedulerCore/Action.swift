@@ -55,8 +55,8 @@ package enum Action: Sendable, BitwiseCopyable {
     case forget(TaskHandle)
     /// Tell the worker that it can drop the value of this task.
     case dropValue(TaskHandle, on: WorkerHandle)
-    /// Give this internal task the function and the arguments of the other one, whose stored value is missing.
-    /// Its value replaces that one.
+    /// Give this internal task the function and the arguments of the other one, whose stored value is
+    /// missing. Its value replaces that one.
     case recompute(TaskHandle, of: TaskHandle)
     /// Free the stored value of the task. Keep what is needed to compute it again.
     case discardValue(TaskHandle)

@@ -13,7 +13,19 @@ from typing import Any
 import numpy as np
 import pytest
 from cluster_kit import Cluster, eventually
-from store_kit import block, lose, mixed, number_of, on, once, plus, runs, start_workers, stores, wait_until_empty
+from store_kit import (
+    block,
+    lose,
+    mixed,
+    number_of,
+    on,
+    once,
+    plus,
+    runs,
+    start_workers,
+    stores,
+    wait_until_empty,
+)
 
 import isthmus
 
@@ -61,7 +73,9 @@ def test_a_client_gets_a_value_that_was_lost(cluster: Cluster, client: isthmus.C
     assert [number_of(value.result(60)) for value in values] == [6, 7, 8, 9]
 
 
-def test_a_long_chain_runs_again_only_in_part(cluster: Cluster, client: isthmus.Client, tmp_path: Path) -> None:
+def test_a_long_chain_runs_again_only_in_part(
+    cluster: Cluster, client: isthmus.Client, tmp_path: Path
+) -> None:
     log = tmp_path / "log"
     value = client.submit(block, 0)
     for _ in range(300):
@@ -92,8 +106,13 @@ def test_a_copy_is_replaced_and_a_loss_is_named(cluster: Cluster, client: isthmu
     concurrent.futures.wait([value])
     lose(cluster, "first")
     eventually(lambda: all(stores(client)[n].objects for n in ("second", "third")), "two copies again")
-    eventually(lambda: "second, third" in cluster.verb("explain", value.task_id).stdout.replace(
-        "third, second", "second, third"), "both are known")
+    eventually(
+        lambda: (
+            "second, third"
+            in cluster.verb("explain", value.task_id).stdout.replace("third, second", "second, third")
+        ),
+        "both are known",
+    )
     for name in ("second", "third"):
         cluster.processes[name].send_signal(signal.SIGSTOP)
     lose(cluster, "second")

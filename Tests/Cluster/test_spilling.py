@@ -54,7 +54,9 @@ def test_ten_times_the_bound_passes_through_a_store(cluster: Cluster, tmp_path: 
     eventually(lambda: file.stat().st_blocks * 512 < MEBIBYTE, "the disk space is returned")
 
 
-def test_a_function_that_returned_small_values_may_return_large_ones(cluster: Cluster, tmp_path: Path) -> None:
+def test_a_function_that_returned_small_values_may_return_large_ones(
+    cluster: Cluster, tmp_path: Path
+) -> None:
     client = small_store(cluster, tmp_path, "--spill-max", "0")
     assert len(list(client.map(len, [client.submit(block, 0, 0) for _ in range(2_000)]))) == 2_000
     values = [client.submit(block, number, 2) for number in range(300)]

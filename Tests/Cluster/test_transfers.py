@@ -153,7 +153,16 @@ def test_small_tasks_pass_a_transfer_on_a_slow_link_with_loss(
 ) -> None:
     network = Network.start(cluster, "10.199.7.1")
     filter_packets(second_host, "numgen random mod 200 0 drop")
-    run("tc", "qdisc", "add", "dev", f"{second_host}a", "root", "tbf", *"rate 100mbit burst 64k limit 4m".split())
+    run(
+        "tc",
+        "qdisc",
+        "add",
+        "dev",
+        f"{second_host}a",
+        "root",
+        "tbf",
+        *"rate 100mbit burst 64k limit 4m".split(),
+    )
     network.workers("maker", arguments=("--transfer-listen", "none") if route == "relayed" else ())
     network.workers("user", host=second_host)
     client = cluster.client()

@@ -77,8 +77,8 @@ struct WorkerOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Where other workers fetch large values from this one: tcp://HOST:PORT, or none to relay them through "
-                + "the scheduler. Default: a free port on the interface that reaches a scheduler on tcp.",
+            "Where other workers fetch large values from this one: tcp://HOST:PORT, or none to relay them "
+                + "through the scheduler. Default: a free port, if the scheduler is reached over tcp.",
             valueName: "address"),
         transform: Self.transferAddress)
     var transferListen = TransferAddress.automatic

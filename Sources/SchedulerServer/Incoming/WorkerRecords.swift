@@ -136,7 +136,7 @@ extension SchedulerLoop {
         return peer
     }
 
-    /// Lets the core judge the report, and keeps the outcome if it is that of the task. Returns whether it is.
+    /// Keeps the outcome if the core commits it. Returns whether it does.
     @discardableResult mutating func commit(_ ended: EndedAttempt, storage: ValueStorage = .outcome) -> Bool {
         let (head, task) = (ended.head, ended.report.task)
         let submitted = core.isCurrent(task) ? core.submitted(task) : now

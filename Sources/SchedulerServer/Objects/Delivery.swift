@@ -35,7 +35,7 @@ extension SchedulerLoop {
         case .unavailable, .noRoom: deliver(task)
         case .tooLarge(let bytes):
             let why =
-                "it has \(ObjectStore.describe(bytes: bytes)), more than the object store of the scheduler, which "
+                "it has \(sizeText(bytes)), more than the object store of the scheduler, which "
                 + "passes it on; raise its --object-memory"
             sendLoss(of: task, .limitExceeded, "\(value): \(why)")
         case .noMemory(let bytes):
