@@ -83,7 +83,8 @@ extension Store {
         for wanted in claim.objects {
             let object = objects[wanted.id]
             if isUpload, object?.isComplete != true { return .refuse(.unavailable) }
-            if let object, object.isFreed, object.memory != .present { return .refuse(.unavailable) }
+            // It is removed when the disk is done with it, and can then be requested again.
+            if let object, object.isFreed, object.memory != .present { return .wait }
             if object?.memory ?? .absent == .absent { needed += wanted.bytes }
             if object?.claims.isEmpty ?? true { newlyPinned += wanted.bytes }
         }

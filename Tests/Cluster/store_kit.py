@@ -35,6 +35,14 @@ def once(marker: str) -> Any:
     return block(3)
 
 
+def nested_plus(value: Any, levels: int) -> Any:
+    """Add one on each level of a recursion through the cluster."""
+    if levels == 0:
+        return value
+    client = isthmus.get_client()
+    return client.submit(nested_plus, client.submit(plus, value, 1), levels - 1).result()
+
+
 def number_of(value: Any) -> int:
     """The number of a `block`, after checking all of it."""
     number = int(value[0])

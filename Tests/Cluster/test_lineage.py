@@ -12,7 +12,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from cluster_kit import Cluster, eventually
+from cluster_kit import RELEASE, Cluster, eventually
 from store_kit import (
     block,
     lose,
@@ -134,6 +134,19 @@ def test_a_failed_recomputation_is_reported_and_can_be_repeated(
         client.submit(number_of, value).result(60)
     marker.unlink()
     assert client.submit(number_of, value).result(60) == 4
+
+
+def test_values_of_both_languages_come_back(cluster: Cluster) -> None:
+    cluster.scheduler("--worker-lease", "1")
+    arguments = ("--swift", str(RELEASE / "TestFunctions"))
+    start_workers(cluster, "first", arguments=arguments)
+    client = cluster.client()
+    same = client.submit(isthmus.swift("sameData"), client.submit(bytes, 3 << 20))
+    unconverted = client.submit(bytes, 2 << 20)
+    concurrent.futures.wait([same, unconverted])
+    lose(cluster, "first")
+    start_workers(cluster, "second", arguments=arguments)
+    assert client.submit(isthmus.swift("countBytes"), [same, unconverted]).result(60) == 5 << 20
 
 
 @pytest.mark.parametrize("how", ["signal", "verb"])

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from cluster_kit import Cluster, eventually
-from store_kit import MEBIBYTE, block, number_of, runs, spill_file, stores, wait_until_empty
+from store_kit import MEBIBYTE, block, nested_plus, number_of, runs, spill_file, stores, wait_until_empty
 
 import isthmus
 
@@ -139,6 +139,11 @@ def test_a_damaged_value_is_computed_again(cluster: Cluster, tmp_path: Path, dam
     assert "cannot be read" in cluster.log("worker")
 
 
+def test_tasks_that_wait_for_tasks_do_not_keep_their_room(cluster: Cluster, tmp_path: Path) -> None:
+    client = small_store(cluster, tmp_path)
+    assert number_of(client.submit(nested_plus, block(0, 16), 6).result(60)) == 6
+
+
 def test_what_fits_nowhere_names_the_limit(cluster: Cluster, tmp_path: Path) -> None:
     cluster.scheduler("--object-memory", "32MiB", "--spill", str(tmp_path))
     cluster.worker("--object-memory", "48MiB", "--spill", str(tmp_path))
@@ -170,6 +175,16 @@ def test_the_default_bound_is_a_share_of_the_container(cluster: Cluster) -> None
     cluster.start("scheduler", *arguments, prefix=("unshare", "-rm", "sh", "-c", script, "sh"))
     eventually(cluster.control_answers, "the scheduler answers")
     assert stores(cluster.client())["scheduler"].memory_max == 400_000_000
+
+
+def test_an_embedded_cluster_takes_its_bounds_from_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("ISTHMUS_OBJECT_MEMORY", "64MiB")
+    monkeypatch.setenv("ISTHMUS_SPILL_MAX", "0")
+    with isthmus.Client(slots=1) as client:
+        assert (stores(client)["scheduler"].memory_max, stores(client)["scheduler"].spill_max) == (BOUND, 0)
+    monkeypatch.setenv("ISTHMUS_OBJECT_MEMORY", "plenty")
+    with pytest.raises(isthmus.ClusterError, match="ISTHMUS_OBJECT_MEMORY=plenty: give a size"):
+        isthmus.Client(slots=1)
 
 
 def test_a_killed_worker_leaves_nothing_on_the_disk(cluster: Cluster, tmp_path: Path) -> None:

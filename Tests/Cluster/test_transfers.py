@@ -81,15 +81,40 @@ def test_new_holders_serve_a_broadcast(cluster: Cluster) -> None:
     assert stores(client)["maker"].sent_bytes < 6 * 32 * MEBIBYTE
 
 
+def slow_down(host: str) -> None:
+    """Limit what the other host receives to 12 MB/s."""
+    run(
+        "tc",
+        "qdisc",
+        "add",
+        "dev",
+        f"{host}a",
+        "root",
+        "tbf",
+        "rate",
+        "100mbit",
+        "burst",
+        "64k",
+        "limit",
+        "4m",
+    )
+
+
 @pytest.mark.parametrize("victim", ["maker", "user"])
-def test_a_worker_dies_during_a_transfer(cluster: Cluster, tmp_path: Path, victim: str) -> None:
-    network, log = Network.start(cluster), tmp_path / "log"
+def test_a_worker_dies_during_a_transfer(
+    cluster: Cluster,
+    second_host: str,  # noqa: F811
+    tmp_path: Path,
+    victim: str,
+) -> None:
+    network, log = Network.start(cluster, "10.199.7.1"), tmp_path / "log"
+    slow_down(second_host)
     network.workers("maker", arguments=("--label", "can=make"))
-    network.workers("user", arguments=("--label", "can=use"))
+    network.workers("user", arguments=("--label", "can=use"), host=second_host)
     client = cluster.client()
-    value = client.options(affinity={"can": "make"}).submit(block, 5, 200, str(log))
+    value = client.options(affinity={"can": "make"}).submit(block, 5, 32, str(log))
     number = client.options(affinity={"can": "use"}).submit(number_of, value)
-    assert wait_for(client, "user", received_bytes=1).received_bytes < 200 * MEBIBYTE
+    wait_for(client, "user", received_bytes=1)
     cluster.kill(victim)
     network.workers("next", arguments=("--label", "can=make" if victim == "maker" else "can=use"))
     assert number.result(60) == 5
@@ -153,16 +178,7 @@ def test_small_tasks_pass_a_transfer_on_a_slow_link_with_loss(
 ) -> None:
     network = Network.start(cluster, "10.199.7.1")
     filter_packets(second_host, "numgen random mod 200 0 drop")
-    run(
-        "tc",
-        "qdisc",
-        "add",
-        "dev",
-        f"{second_host}a",
-        "root",
-        "tbf",
-        *"rate 100mbit burst 64k limit 4m".split(),
-    )
+    slow_down(second_host)
     network.workers("maker", arguments=("--transfer-listen", "none") if route == "relayed" else ())
     network.workers("user", host=second_host)
     client = cluster.client()

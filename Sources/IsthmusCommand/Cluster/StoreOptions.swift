@@ -10,7 +10,7 @@ struct StoreOptions: ParsableArguments {
         help: ArgumentHelp(
             "Memory for large values, for example 8GiB. Default: \(Limits.objectMemoryPercent) % of the "
                 + "machine or container.", valueName: "size"),
-        transform: ByteCount.parse)
+        transform: Self.memorySize)
     var objectMemory: ByteCount?
 
     @Option(
@@ -24,18 +24,38 @@ struct StoreOptions: ParsableArguments {
         help: ArgumentHelp(
             "Disk space for them; 0 for none. Default: half of what is free at the start.",
             valueName: "size"),
-        transform: { $0 == "0" ? ByteCount(bytes: 0) : try ByteCount.parse($0) })
+        transform: Self.diskSize)
     var spillMax: ByteCount?
 
-    func validate() throws {
-        try OptionChecks.text(spill, "--spill", "a folder")
-        if let objectMemory, objectMemory.bytes < Limits.objectMemoryMin {
-            throw ValidationError("--object-memory: give at least \(Limits.objectMemoryMin >> 20)MiB")
+    func validate() throws { try OptionChecks.text(spill, "--spill", "a folder") }
+
+    private static func memorySize(_ text: String) throws -> ByteCount {
+        let size = try ByteCount.parse(text)
+        guard size.bytes >= Limits.objectMemoryMin else {
+            throw ValidationError("give at least \(Limits.objectMemoryMin >> 20)MiB")
+        }
+        return size
+    }
+
+    private static func diskSize(_ text: String) throws -> ByteCount {
+        text == "0" ? ByteCount(bytes: 0) : try ByteCount.parse(text)
+    }
+
+    /// An embedded cluster has no command line, so each option has an environment variable too.
+    private static func variable<Value>(_ name: String, _ parse: (String) throws -> Value) throws -> Value? {
+        guard let text = environmentVariable(name), !text.isEmpty else { return nil }
+        do {
+            return try parse(text)
+        } catch {
+            throw CommandFailure("\(name)=\(text): \(error)", code: .usage)
         }
     }
 
     /// Also lets the process have the descriptors that its objects need.
     func settings() throws -> StoreSettings {
+        let objectMemory = try objectMemory ?? Self.variable("ISTHMUS_OBJECT_MEMORY", Self.memorySize)
+        let spillMax = try spillMax ?? Self.variable("ISTHMUS_SPILL_MAX", Self.diskSize)
+        let spill = try spill ?? Self.variable("ISTHMUS_SPILL") { $0 }
         let folder = spill.map(ClusterPlaces.absolute) ?? StoreSettings.defaultSpillFolder
         if spill != nil, (try? Machine.freeBytes(in: folder)) == nil {
             do throws(PosixError) {
