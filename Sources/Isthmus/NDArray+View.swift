@@ -33,10 +33,10 @@ extension NDArray {
         @inlinable public subscript(position: Int) -> Element {
             precondition(position >= 0 && position < endIndex, "the index is out of range")
             let offset = position &* MemoryLayout<Element>.stride
+            // `withExtendedLifetime` is not inlined here, and would cost a call for each element.
+            defer { extendLifetime(owner) }
             // Safe: the bounds were checked, and every bit pattern is a valid number.
-            return withExtendedLifetime(owner) {
-                unsafe memory.loadUnaligned(fromByteOffset: offset, as: Element.self)
-            }
+            return unsafe memory.loadUnaligned(fromByteOffset: offset, as: Element.self)
         }
     }
 
