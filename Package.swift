@@ -193,7 +193,7 @@ let package = Package(
             "WireTests", ["Wire", "TaskModel"],
             exclude: [
                 "Vectors", "assign_vectors.py", "column_vectors.py", "make_vectors.py",
-                "malformed_vectors.py", "vector_bytes.py",
+                "malformed_vectors.py", "store_vectors.py", "vector_bytes.py",
             ]),
         tests("IsthmusTests", ["Isthmus", "TestFunctions", "TestSupport"]),
         .executableTarget(

@@ -35,6 +35,8 @@ struct PayloadValue: Decodable, Sendable {
     let high: UInt64?
     let low: UInt64?
     let size: UInt64?
+    let object: AttemptValue?
+    let attachments: Int?
 
     var wireCodec: Codec { ["pickle": .pickle, "neutral": .neutral, "raw": .raw][codec]! }
 
@@ -43,12 +45,24 @@ struct PayloadValue: Decodable, Sendable {
         case "inline": writer.payloadHeader(wireCodec, .inline, buffers: buffers, count: content.count)
         case "attached": writer.payloadHeader(wireCodec, .attached, buffers: buffers, count: 0)
         case "reference": writer.payloadHeader(wireCodec, .reference, buffers: buffers, count: content.count)
+        case "stored": writer.payloadHeader(wireCodec, .stored, buffers: buffers, count: content.count)
         default: writer.emptyPayload()
         }
         writer.raw(content)
     }
 
+    var stored: StoredReference? {
+        guard let object, let attachments, let size else { return nil }
+        return StoredReference(
+            SizedObject(object.object, bytes: Int(size)), codec: wireCodec, attachments: attachments)
+    }
+
     private var content: [UInt8] {
+        if let stored {
+            var writer = ByteWriter()
+            writer.stored(stored)
+            return Array(writer.bytes.dropFirst(PayloadView.headerBytes))
+        }
         if let bytes { return [UInt8](hex: bytes) }
         guard let owner, let high, let low, let size else { return [] }
         var writer = ByteWriter()
@@ -59,6 +73,7 @@ struct PayloadValue: Decodable, Sendable {
     func matches(_ view: PayloadView, in frame: RawSpan) -> Bool {
         let forms: [String: PayloadForm] = [
             "nothing": .nothing, "inline": .inline, "attached": .attached, "reference": .reference,
+            "stored": .stored,
         ]
         return view.codec == wireCodec && view.form == forms[form] && view.buffers == buffers
             && frame.copied(view.inline) == content
@@ -73,6 +88,8 @@ struct AttemptValue: Decodable, Sendable {
     var id: AttemptID {
         AttemptID(task: TaskID(session: SessionID(session), sequence: sequence), number: attempt)
     }
+
+    var object: ObjectID { ObjectID(task: id.task, attempt: attempt) }
 }
 
 let executorKinds: [String: ExecutorKind] = ["python": .python, "swift": .swift]

@@ -288,7 +288,10 @@ def outcomes() -> None:
                 case("lost", record(kind, outcome(lost)), lost),
                 case("value lost", record(kind, outcome(gone)), gone),
                 *(
-                    [case("held", record(kind, outcome(base), flags=1), base, flags=1), case("stored", record(kind, outcome(stored)), stored)]
+                    [
+                        case("held", record(kind, outcome(base), flags=1), base, flags=1),
+                        case("stored", record(kind, outcome(stored)), stored),
+                    ]
                     if kind == "workerFinished"
                     else []
                 ),

@@ -4,12 +4,34 @@ from __future__ import annotations
 
 import struct
 
-from vector_bytes import CODECS, OBJECT, OTHER, STORED, Json, case, field, field_bytes, inline, object_id, payload, record
+from vector_bytes import (
+    CODECS,
+    OBJECT,
+    OTHER,
+    STORED,
+    Json,
+    case,
+    field,
+    field_bytes,
+    inline,
+    object_id,
+    payload,
+    record,
+)
 
 MESSAGES = ("keep", "free", "serve", "close", "requested", "stored", "dropped", "report", "relayed")
 TRANSFER_MESSAGES = ("offer", "read", "chunk")
 FIGURES = (
-    "memory_bytes", "memory_max", "spilled_bytes", "spill_max", "objects", "waiting", "transfers", "received_bytes", "sent_bytes", "relayed_bytes",
+    "memory_bytes",
+    "memory_max",
+    "spilled_bytes",
+    "spill_max",
+    "objects",
+    "waiting",
+    "transfers",
+    "received_bytes",
+    "sent_bytes",
+    "relayed_bytes",
 )
 PERMIT = [0x0001020304050607, 0x08090A0B0C0D0E0F]
 OFFER: dict[str, Json] = {
@@ -31,7 +53,9 @@ def transfer_message(v: Json) -> bytes:
     if v["kind"] != "offer":
         return out + struct.pack("<QQIQ", *v["permit"], v["part"], v["offset"])
     out += struct.pack("<Q", v["transfer"]) + object_id(v["object"]) + struct.pack("<QQ", *v["permit"])
-    out += struct.pack(f"<BBI{len(v['sizes'])}Q", CODECS[v["codec"]], v["inline"], len(v["sizes"]), *v["sizes"])
+    out += struct.pack(
+        f"<BBI{len(v['sizes'])}Q", CODECS[v["codec"]], v["inline"], len(v["sizes"]), *v["sizes"]
+    )
     for text in (v["address"].encode(), v["key"].encode()):
         out += struct.pack("<H", len(text)) + text
     return out
@@ -40,7 +64,11 @@ def transfer_message(v: Json) -> bytes:
 def store_message(v: Json) -> bytes:
     kind = v["kind"]
     if kind == "serve":
-        body = struct.pack("<Q", v["transfer"]) + object_id(v["object"]) + struct.pack("<QB", v["peer"], v["shared"])
+        body = (
+            struct.pack("<Q", v["transfer"])
+            + object_id(v["object"])
+            + struct.pack("<QB", v["peer"], v["shared"])
+        )
     elif kind == "close":
         body = struct.pack("<Q", v["transfer"])
     elif kind == "report":

@@ -122,7 +122,14 @@ REFERENCE = {
     "size": 1 << 33,
 }
 OBJECT = {"session": SESSION, "sequence": 2**63 | 9, "attempt": 3}
-STORED = {"codec": "pickle", "form": "stored", "buffers": 0, "object": OBJECT, "attachments": 2, "size": 3 << 20}
+STORED = {
+    "codec": "pickle",
+    "form": "stored",
+    "buffers": 0,
+    "object": OBJECT,
+    "attachments": 2,
+    "size": 3 << 20,
+}
 
 
 def object_id(v: Json) -> bytes:

@@ -240,7 +240,8 @@ def test_plain_outcome_is_equivalent() -> None:
     assert rest == [0, 0, 1, 0, 0, wire.NEUTRAL, wire.FORM_INLINE, 0, 1]
 
 
-VALUES = {"neutral", "column"}
+#: The bridge decodes values, and only Swift decodes the messages of stores.
+DECODED_ELSEWHERE = {"neutral", "column", "store"}
 """Kinds of malformed data that only the bridge decodes. Its own tests check them."""
 
 
@@ -254,7 +255,9 @@ def test_truncated_records_are_refused() -> None:
             wire.decode_parts(data, offset, head.parts, [])
 
 
-@pytest.mark.parametrize("case", [c for c in cases("malformed") if c.values[0]["of"] not in VALUES])
+@pytest.mark.parametrize(
+    "case", [c for c in cases("malformed") if c.values[0]["of"] not in DECODED_ELSEWHERE]
+)
 def test_malformed_bytes_are_refused(case: Case) -> None:
     read = {
         "frame": wire.decode_frame_header,

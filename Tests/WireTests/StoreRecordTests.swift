@@ -1,0 +1,134 @@
+import TaskModel
+import Testing
+import Wire
+
+/// The records of object stores. The vectors are from store_vectors.py.
+extension RecordTests {
+    struct TransferValue: Decodable, Sendable {
+        let kind: String
+        let permit: [UInt64]
+        let part, offset: Int?
+        let transfer: UInt64?
+        let object: AttemptValue?
+        let codec, address, key: String?
+        let inline: Bool?
+        let sizes: [Int]?
+
+        var message: TransferMessage {
+            let permit = Permit(high: self.permit[0], low: self.permit[1])
+            if let part, let offset {
+                let chunk = ChunkAddress(permit: permit, part: part, offset: offset)
+                return kind == "read" ? .read(chunk) : .chunk(chunk)
+            }
+            let layout = ObjectLayout(
+                codec: Codec.allCases.first { "\($0)" == codec }!, isMainInline: inline!, sizes: sizes!)
+            let endpoint = address == "" ? nil : StoreEndpoint(address: address!, key: key!)
+            return .offer(
+                TransferOffer(
+                    transfer: transfer!, object: object!.object, permit: permit, layout: layout,
+                    endpoint: endpoint))
+        }
+    }
+
+    struct StoreValue: Decodable, Sendable {
+        let kind: String
+        let object: AttemptValue?
+        let size: Int?
+        let transfer, peer: UInt64?
+        let shared, kept: Bool?
+        let fields: [FieldValue]?
+        let message: TransferValue?
+
+        var storeMessage: StoreMessage {
+            switch kind {
+            case "keep": .command(.keep(SizedObject(object!.object, bytes: size!)))
+            case "free": .command(.free(object!.object))
+            case "serve":
+                .command(
+                    .serve(
+                        Transfer(
+                            number: transfer!, object: object!.object, receiver: SessionID(peer!),
+                            isShared: shared!)))
+            case "close": .command(.close(transfer: transfer!))
+            case "requested": .notice(.requested(object!.object))
+            case "stored": .notice(.stored(object!.object, isKept: kept!))
+            case "dropped": .notice(.dropped(object!.object))
+            case "report": .report(report)
+            default: .relayed(SessionID(peer!), message!.message)
+            }
+        }
+
+        private var report: StoreReport {
+            func field(_ name: String) -> Field { fields!.first { $0.field.name == name }!.field }
+            func number(_ name: String) -> Int { Int(field(name).unsigned!) }
+            var report = StoreReport()
+            (report.memoryBytes, report.memoryMax) = (number("memory_bytes"), number("memory_max"))
+            (report.spilledBytes, report.spillMax) = (number("spilled_bytes"), number("spill_max"))
+            (report.objects, report.waiting) = (number("objects"), number("waiting"))
+            (report.transfers, report.relayedBytes) = (number("transfers"), number("relayed_bytes"))
+            (report.receivedBytes, report.sentBytes) = (number("received_bytes"), number("sent_bytes"))
+            report.trouble = field("trouble").string!
+            return report
+        }
+    }
+
+    @Test func `Messages of stores`() throws {
+        try check("store", .store) { (value: StoreValue, writer) in
+            value.storeMessage.encode(into: &writer)
+        } reading: { value, bytes, record in
+            var body = ByteReader(body: record, of: bytes)
+            try expectEqual(StoreMessage(decoding: &body), value.storeMessage)
+            return body.remaining
+        }
+    }
+
+    @Test func `Malformed messages of stores are refused`() throws {
+        let cases = try MalformedCase.all("store")
+        #expect(!cases.isEmpty)
+        for malformed in cases {
+            let written = try RoundTrip.store.rewritten([UInt8](hex: malformed.hex))
+            #expect(written == nil, "\(malformed.name)")
+        }
+    }
+
+    @Test func `References to objects`() throws {
+        for vector in try Vector<PayloadValue>.all("stored") {
+            let expected = try #require(vector.value.stored)
+            var writer = ByteWriter()
+            writer.stored(expected)
+            #expect(writer.bytes.hex == vector.hex, "\(vector.name)")
+            try withSpan(vector.bytes) { bytes in
+                var reader = ByteReader(bytes)
+                let view = try reader.payload()
+                try expectEqual(view.attachments, 0)
+                try expectEqual(StoredReference(view, in: bytes), expected)
+            }
+            expectNoHarm(vector.bytes, vector.name) { bytes in
+                var reader = ByteReader(bytes)
+                let view = try reader.payload()
+                if view.form == .stored { _ = try StoredReference(view, in: bytes) }
+            }
+        }
+    }
+
+    struct MemoryValue: Decodable, Sendable {
+        let request: UInt64
+        let stores: PayloadValue?
+    }
+
+    @Test(arguments: [RecordType.memory, .memoryReport])
+    func `Requests for the figures of stores, and their answers`(type: RecordType) throws {
+        try check("\(type)", type) { (value: MemoryValue, writer) in
+            writer.uint64(value.request)
+            value.stores?.write(&writer)
+        } reading: { value, bytes, record in
+            var body = ByteReader(body: record, of: bytes)
+            try expectEqual(body.uint64("request"), value.request)
+            if let stores = value.stores {
+                let view = try body.payload()
+                try expectMatch(stores, view, bytes)
+            }
+            return body.remaining
+        }
+    }
+}
