@@ -96,7 +96,7 @@ let package = Package(
         ours(
             "ControlServer",
             [
-                "ControlAPI", "SchedulerServer", "WorkerServer", "TaskModel", "Posix",
+                "ControlAPI", "SchedulerServer", "WorkerServer", "Wire", "TaskModel", "Posix",
                 .product(name: "GRPCCore", package: "grpc-swift-2"),
                 .product(name: "GRPCNIOTransportHTTP2", package: "grpc-swift-nio-transport"),
                 .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"),

@@ -1,6 +1,7 @@
 internal import ControlAPI
 internal import SchedulerServer
 internal import TaskModel
+internal import Wire
 
 // Conversion of the scheduler's values to messages of the API. All fields are filled in here only.
 
@@ -29,6 +30,9 @@ extension Isthmus_Control_V1_StatusResponse {
         tasks = .init(status.tasks)
         totals = .init(status.counters)
         resources = status.resources.map { .init($0) }
+        stores = status.stores.map { .init($0) }
+        valuesLost = status.counters.valuesLost
+        valuesRecomputed = status.counters.recomputed
         self.metrics = metrics.map { sample in
             var metric = Isthmus_Control_V1_Metric()
             metric.name = sample.name
@@ -95,6 +99,27 @@ extension Isthmus_Control_V1_Node {
         silentUs = node.silentFor.microseconds
         resources = node.resources.map { .init($0) }
         gpus = node.gpus.map { .init($0) }
+        if let own = node.store { store = .init(own) }
+    }
+}
+
+extension Isthmus_Control_V1_Store {
+    init(_ store: StoreStatus) {
+        self.init()
+        let report = store.report
+        node = store.session.description
+        name = store.name
+        memoryBytes = UInt64(clamping: report.memoryBytes)
+        memoryMaxBytes = UInt64(clamping: report.memoryMax)
+        spilledBytes = UInt64(clamping: report.spilledBytes)
+        spillMaxBytes = UInt64(clamping: report.spillMax)
+        objects = UInt64(clamping: report.objects)
+        waiting = UInt64(clamping: report.waiting)
+        transfers = UInt64(clamping: report.transfers)
+        receivedBytes = UInt64(clamping: report.receivedBytes)
+        sentBytes = UInt64(clamping: report.sentBytes)
+        relayedBytes = UInt64(clamping: report.relayedBytes)
+        trouble = report.trouble
     }
 }
 

@@ -36,18 +36,22 @@ struct Nodes: AsyncParsableCommand {
         }
         var table = Table([
             .text("WORKER"), .text("NAME"), .text("STATE"), .text("HOST"), .number("PID"), .text("PYTHON"),
-            .number("SLOTS"), .number("RUNNING"), .number("QUEUED"), .number("MEMORY"), .number("JOINED"),
+            .number("SLOTS"), .number("RUNNING"), .number("QUEUED"), .number("MEMORY"), .number("STORE"),
+            .number("SPILLED"), .text("TRANSFERS"), .number("JOINED"),
             .text("RESOURCES IN USE"), .text("LABELS"), .text("SWIFT FUNCTIONS"),
         ])
         for node in workers {
-            table.add([
+            let load = [
                 node.id, node.name, state(node), node.host, "\(node.pid)", node.python, "\(node.slots)",
                 "\(node.running)", "\(node.queued)",
                 node.residentBytes == 0 ? "" : Pretty.bytes(node.residentBytes),
+            ]
+            let offer = [
                 Pretty.duration(microseconds: node.connectedUs) + " ago",
                 Pretty.resources(node.resources, gpus: node.gpus), Pretty.labels(node.labels),
                 node.swiftFunctions.joined(separator: ","),
-            ])
+            ]
+            table.add(load + Pretty.storeCells(node) + offer)
         }
         try table.show()
     }
@@ -99,10 +103,12 @@ struct WorkerReport: Encodable {
     let silentUs: UInt64
     let resources: [ResourceReport]
     let gpus: [GpuReport]
+    let store: Nullable<StoreListing>
 
     init(_ node: Isthmus_Control_V1_Node) {
         resources = node.resources.map(ResourceReport.init)
         gpus = node.gpus.map { GpuReport(name: $0.name, taken: $0.taken) }
+        store = Nullable(value: node.hasStore ? StoreListing(node.store) : nil)
         id = node.id
         state = node.state.text
         name = node.name

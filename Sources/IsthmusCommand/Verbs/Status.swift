@@ -54,6 +54,7 @@ struct Status: AsyncParsableCommand {
                     + ", output of ended tasks \(Pretty.bytes(kept(status)))"
             ),
         ]
+        lines += Pretty.storeLines(status)
         if metrics { lines += status.metrics.map { (MetricReport($0).title, MetricReport.number($0.value)) } }
         let width = lines.map(\.0.count).max() ?? 0
         return lines.map { name, value in
@@ -86,6 +87,9 @@ struct StatusReport: Encodable {
     let resources: [ResourceReport]
     let tasks: Counts
     let totals: Totals
+    let stores: [StoreListing]
+    let valuesLost: UInt64
+    let valuesRecomputed: UInt64
     let metrics: [MetricReport]
 
     init(_ status: Isthmus_Control_V1_StatusResponse) {
@@ -113,6 +117,9 @@ struct StatusReport: Encodable {
             values: status.totals.values, exceptions: status.totals.exceptions,
             cancelled: status.totals.cancelled, lost: status.totals.lost,
             timedOut: status.totals.timedOut, refused: status.totals.refused)
+        stores = status.stores.map(StoreListing.init)
+        valuesLost = status.valuesLost
+        valuesRecomputed = status.valuesRecomputed
         metrics = status.metrics.map(MetricReport.init)
     }
 }

@@ -16,7 +16,8 @@ extension SchedulerLoop {
             addresses: acceptor.addresses.map(\.description), clients: peers.clientCount,
             workers: peers.workerCount, slots: status.slots, tasks: taskCounts(),
             payloadBytes: argumentBytes + tasks.outcomeBytes,
-            stopping: stop != .serving, counters: totals(), resources: allResources())
+            stopping: stop != .serving, counters: totals(), resources: allResources(),
+            stores: storeReports().map { StoreStatus(session: $0.session, name: $0.name, report: $0.report) })
     }
 
     func taskCounts() -> TaskCounts {
@@ -50,7 +51,10 @@ extension SchedulerLoop {
             running: running, queued: max(0, Int(held?.held ?? 0) - running),
             residentBytes: worker.residentBytes,
             memoryLimitBytes: worker.memoryLimit, tasks: 0, connectedFor: now - worker.about.connectedAt,
-            silentFor: now - worker.lastHeard, resources: resources(of: worker), gpus: gpus(of: worker))
+            silentFor: now - worker.lastHeard, resources: resources(of: worker), gpus: gpus(of: worker),
+            store: worker.store.map {
+                StoreStatus(session: worker.about.session, name: worker.about.name, report: $0)
+            })
     }
 
     private func node(_ client: ClientPeer) -> NodeStatus {

@@ -1,4 +1,5 @@
 package import TaskModel
+package import Wire
 
 /// The state of the cluster, as `isthmus status` shows it. `counters` are totals since the start of the
 /// process; all other numbers are current.
@@ -21,6 +22,16 @@ package struct ClusterStatus: Hashable, Sendable {
     package var counters: SchedulerCounters
     /// The sum over all workers that accept tasks.
     package var resources: [ResourceUse] = []
+    /// The object stores of the workers, and then the scheduler's own.
+    package var stores: [StoreStatus] = []
+}
+
+/// An object store with the figures that it reported last.
+package struct StoreStatus: Hashable, Sendable {
+    /// Those of its worker, or `SessionID.scheduler` and "scheduler".
+    package var session: SessionID
+    package var name: String
+    package var report: StoreReport
 }
 
 /// The number of tasks in each state.
@@ -129,6 +140,8 @@ package struct NodeStatus: Hashable, Sendable {
     package var resources: [ResourceUse] = []
     /// The GPUs of a worker, with the names that the worker gave them.
     package var gpus: [ResourceUse] = []
+    /// Nil for a client, and for a worker without an object store.
+    package var store: StoreStatus?
 }
 
 /// The state of a task. Ended tasks are known until `Limits.endedTasksKeptMax` others have ended after them.

@@ -276,11 +276,73 @@ package nonisolated struct Isthmus_Control_V1_StatusResponse: @unchecked Sendabl
     set {_uniqueStorage()._resources = newValue}
   }
 
+  /// The object stores of the workers, and then the scheduler's own.
+  package var stores: [Isthmus_Control_V1_Store] {
+    get {_storage._stores}
+    set {_uniqueStorage()._stores = newValue}
+  }
+
+  /// Since the start: large values whose last copy was lost, and tasks that ran again for a missing value.
+  package var valuesLost: UInt64 {
+    get {_storage._valuesLost}
+    set {_uniqueStorage()._valuesLost = newValue}
+  }
+
+  package var valuesRecomputed: UInt64 {
+    get {_storage._valuesRecomputed}
+    set {_uniqueStorage()._valuesRecomputed = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+/// The object store of a worker or of the scheduler, as last reported. It holds large values.
+package nonisolated struct Isthmus_Control_V1_Store: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// Id and name of its worker; all zeros and "scheduler" for the scheduler's own.
+  package var node: String = String()
+
+  package var name: String = String()
+
+  /// Includes the room that is reserved for results and for objects on their way.
+  package var memoryBytes: UInt64 = 0
+
+  package var memoryMaxBytes: UInt64 = 0
+
+  /// On its disk.
+  package var spilledBytes: UInt64 = 0
+
+  package var spillMaxBytes: UInt64 = 0
+
+  package var objects: UInt64 = 0
+
+  /// Attempts and transfers that wait for room.
+  package var waiting: UInt64 = 0
+
+  /// Objects that it sends or receives now.
+  package var transfers: UInt64 = 0
+
+  /// From and to other stores, since its start.
+  package var receivedBytes: UInt64 = 0
+
+  package var sentBytes: UInt64 = 0
+
+  /// Received through the scheduler, because the direct connection failed.
+  package var relayedBytes: UInt64 = 0
+
+  /// Why it cannot make room, and what to do; empty if it can.
+  package var trouble: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
 }
 
 /// How many tasks are in each phase now.
@@ -489,6 +551,16 @@ package nonisolated struct Isthmus_Control_V1_Node: @unchecked Sendable {
     get {_storage._gpus}
     set {_uniqueStorage()._gpus = newValue}
   }
+
+  /// Not set for a client, or for the worker of an engine.
+  package var store: Isthmus_Control_V1_Store {
+    get {_storage._store ?? Isthmus_Control_V1_Store()}
+    set {_uniqueStorage()._store = newValue}
+  }
+  /// Returns true if `store` has been explicitly set.
+  package var hasStore: Bool {_storage._store != nil}
+  /// Clears the value of `store`. Subsequent reads from it will return its default value.
+  package mutating func clearStore() {_uniqueStorage()._store = nil}
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1089,7 +1161,7 @@ nonisolated extension Isthmus_Control_V1_StatusRequest: SwiftProtobuf.Message, S
 
 nonisolated extension Isthmus_Control_V1_StatusResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".StatusResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}version\0\u{1}epoch\0\u{3}uptime_us\0\u{1}pid\0\u{1}addresses\0\u{3}resident_bytes\0\u{3}payload_bytes\0\u{1}stopping\0\u{1}clients\0\u{1}workers\0\u{1}slots\0\u{1}tasks\0\u{1}totals\0\u{1}metrics\0\u{1}resources\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}version\0\u{1}epoch\0\u{3}uptime_us\0\u{1}pid\0\u{1}addresses\0\u{3}resident_bytes\0\u{3}payload_bytes\0\u{1}stopping\0\u{1}clients\0\u{1}workers\0\u{1}slots\0\u{1}tasks\0\u{1}totals\0\u{1}metrics\0\u{1}resources\0\u{1}stores\0\u{3}values_lost\0\u{3}values_recomputed\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -1108,6 +1180,9 @@ nonisolated extension Isthmus_Control_V1_StatusResponse: SwiftProtobuf.Message, 
     var _totals: Isthmus_Control_V1_TaskTotals? = nil
     var _metrics: [Isthmus_Control_V1_Metric] = []
     var _resources: [Isthmus_Control_V1_Resource] = []
+    var _stores: [Isthmus_Control_V1_Store] = []
+    var _valuesLost: UInt64 = 0
+    var _valuesRecomputed: UInt64 = 0
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1134,6 +1209,9 @@ nonisolated extension Isthmus_Control_V1_StatusResponse: SwiftProtobuf.Message, 
       _totals = source._totals
       _metrics = source._metrics
       _resources = source._resources
+      _stores = source._stores
+      _valuesLost = source._valuesLost
+      _valuesRecomputed = source._valuesRecomputed
     }
   }
 
@@ -1168,6 +1246,9 @@ nonisolated extension Isthmus_Control_V1_StatusResponse: SwiftProtobuf.Message, 
         case 14: try { try decoder.decodeSingularMessageField(value: &_storage._totals) }()
         case 15: try { try decoder.decodeRepeatedMessageField(value: &_storage._metrics) }()
         case 16: try { try decoder.decodeRepeatedMessageField(value: &_storage._resources) }()
+        case 17: try { try decoder.decodeRepeatedMessageField(value: &_storage._stores) }()
+        case 18: try { try decoder.decodeSingularUInt64Field(value: &_storage._valuesLost) }()
+        case 19: try { try decoder.decodeSingularUInt64Field(value: &_storage._valuesRecomputed) }()
         default: break
         }
       }
@@ -1228,6 +1309,15 @@ nonisolated extension Isthmus_Control_V1_StatusResponse: SwiftProtobuf.Message, 
       if !_storage._resources.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._resources, fieldNumber: 16)
       }
+      if !_storage._stores.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._stores, fieldNumber: 17)
+      }
+      if _storage._valuesLost != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._valuesLost, fieldNumber: 18)
+      }
+      if _storage._valuesRecomputed != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._valuesRecomputed, fieldNumber: 19)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1253,10 +1343,103 @@ nonisolated extension Isthmus_Control_V1_StatusResponse: SwiftProtobuf.Message, 
         if _storage._totals != rhs_storage._totals {return false}
         if _storage._metrics != rhs_storage._metrics {return false}
         if _storage._resources != rhs_storage._resources {return false}
+        if _storage._stores != rhs_storage._stores {return false}
+        if _storage._valuesLost != rhs_storage._valuesLost {return false}
+        if _storage._valuesRecomputed != rhs_storage._valuesRecomputed {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Isthmus_Control_V1_Store: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".Store"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{1}name\0\u{3}memory_bytes\0\u{3}memory_max_bytes\0\u{3}spilled_bytes\0\u{3}spill_max_bytes\0\u{1}objects\0\u{1}waiting\0\u{1}transfers\0\u{3}received_bytes\0\u{3}sent_bytes\0\u{3}relayed_bytes\0\u{1}trouble\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.node) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.memoryBytes) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.memoryMaxBytes) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.spilledBytes) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.spillMaxBytes) }()
+      case 7: try { try decoder.decodeSingularUInt64Field(value: &self.objects) }()
+      case 8: try { try decoder.decodeSingularUInt64Field(value: &self.waiting) }()
+      case 9: try { try decoder.decodeSingularUInt64Field(value: &self.transfers) }()
+      case 10: try { try decoder.decodeSingularUInt64Field(value: &self.receivedBytes) }()
+      case 11: try { try decoder.decodeSingularUInt64Field(value: &self.sentBytes) }()
+      case 12: try { try decoder.decodeSingularUInt64Field(value: &self.relayedBytes) }()
+      case 13: try { try decoder.decodeSingularStringField(value: &self.trouble) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.node.isEmpty {
+      try visitor.visitSingularStringField(value: self.node, fieldNumber: 1)
+    }
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 2)
+    }
+    if self.memoryBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.memoryBytes, fieldNumber: 3)
+    }
+    if self.memoryMaxBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.memoryMaxBytes, fieldNumber: 4)
+    }
+    if self.spilledBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.spilledBytes, fieldNumber: 5)
+    }
+    if self.spillMaxBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.spillMaxBytes, fieldNumber: 6)
+    }
+    if self.objects != 0 {
+      try visitor.visitSingularUInt64Field(value: self.objects, fieldNumber: 7)
+    }
+    if self.waiting != 0 {
+      try visitor.visitSingularUInt64Field(value: self.waiting, fieldNumber: 8)
+    }
+    if self.transfers != 0 {
+      try visitor.visitSingularUInt64Field(value: self.transfers, fieldNumber: 9)
+    }
+    if self.receivedBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.receivedBytes, fieldNumber: 10)
+    }
+    if self.sentBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.sentBytes, fieldNumber: 11)
+    }
+    if self.relayedBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.relayedBytes, fieldNumber: 12)
+    }
+    if !self.trouble.isEmpty {
+      try visitor.visitSingularStringField(value: self.trouble, fieldNumber: 13)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: Isthmus_Control_V1_Store, rhs: Isthmus_Control_V1_Store) -> Bool {
+    if lhs.node != rhs.node {return false}
+    if lhs.name != rhs.name {return false}
+    if lhs.memoryBytes != rhs.memoryBytes {return false}
+    if lhs.memoryMaxBytes != rhs.memoryMaxBytes {return false}
+    if lhs.spilledBytes != rhs.spilledBytes {return false}
+    if lhs.spillMaxBytes != rhs.spillMaxBytes {return false}
+    if lhs.objects != rhs.objects {return false}
+    if lhs.waiting != rhs.waiting {return false}
+    if lhs.transfers != rhs.transfers {return false}
+    if lhs.receivedBytes != rhs.receivedBytes {return false}
+    if lhs.sentBytes != rhs.sentBytes {return false}
+    if lhs.relayedBytes != rhs.relayedBytes {return false}
+    if lhs.trouble != rhs.trouble {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1468,7 +1651,7 @@ nonisolated extension Isthmus_Control_V1_ListNodesResponse: SwiftProtobuf.Messag
 
 nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Node"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}kind\0\u{1}state\0\u{1}name\0\u{1}host\0\u{1}pid\0\u{1}python\0\u{3}python_executable\0\u{1}cloudpickle\0\u{3}swift_functions\0\u{1}labels\0\u{1}slots\0\u{1}running\0\u{1}queued\0\u{3}resident_bytes\0\u{3}memory_limit_bytes\0\u{1}tasks\0\u{3}connected_us\0\u{3}silent_us\0\u{1}resources\0\u{1}gpus\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}kind\0\u{1}state\0\u{1}name\0\u{1}host\0\u{1}pid\0\u{1}python\0\u{3}python_executable\0\u{1}cloudpickle\0\u{3}swift_functions\0\u{1}labels\0\u{1}slots\0\u{1}running\0\u{1}queued\0\u{3}resident_bytes\0\u{3}memory_limit_bytes\0\u{1}tasks\0\u{3}connected_us\0\u{3}silent_us\0\u{1}resources\0\u{1}gpus\0\u{1}store\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -1492,6 +1675,7 @@ nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProto
     var _silentUs: UInt64 = 0
     var _resources: [Isthmus_Control_V1_Resource] = []
     var _gpus: [Isthmus_Control_V1_Gpu] = []
+    var _store: Isthmus_Control_V1_Store? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1523,6 +1707,7 @@ nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProto
       _silentUs = source._silentUs
       _resources = source._resources
       _gpus = source._gpus
+      _store = source._store
     }
   }
 
@@ -1562,6 +1747,7 @@ nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProto
         case 19: try { try decoder.decodeSingularUInt64Field(value: &_storage._silentUs) }()
         case 20: try { try decoder.decodeRepeatedMessageField(value: &_storage._resources) }()
         case 21: try { try decoder.decodeRepeatedMessageField(value: &_storage._gpus) }()
+        case 22: try { try decoder.decodeSingularMessageField(value: &_storage._store) }()
         default: break
         }
       }
@@ -1570,6 +1756,10 @@ nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProto
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
     try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
       if !_storage._id.isEmpty {
         try visitor.visitSingularStringField(value: _storage._id, fieldNumber: 1)
       }
@@ -1633,6 +1823,9 @@ nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProto
       if !_storage._gpus.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._gpus, fieldNumber: 21)
       }
+      try { if let v = _storage._store {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 22)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1663,6 +1856,7 @@ nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProto
         if _storage._silentUs != rhs_storage._silentUs {return false}
         if _storage._resources != rhs_storage._resources {return false}
         if _storage._gpus != rhs_storage._gpus {return false}
+        if _storage._store != rhs_storage._store {return false}
         return true
       }
       if !storagesAreEqual {return false}
