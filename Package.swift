@@ -176,7 +176,7 @@ let package = Package(
         // MARK: Tests
         .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: settings),
         .target(
-            name: "VirtualCluster", dependencies: ["SchedulerCore", "TaskModel"],
+            name: "VirtualCluster", dependencies: ["SchedulerCore", "ObjectCore", "TaskModel"],
             path: "Tests/VirtualCluster", swiftSettings: settings),
         tests("ZeroMQTests", ["ZeroMQ", "Posix", "TaskModel", "TestSupport"]),
         tests("SessionTransportTests", ["SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),

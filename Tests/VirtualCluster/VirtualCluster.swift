@@ -1,8 +1,10 @@
-// Clients and workers in virtual time, around the production core of the scheduler.
+// Clients and workers in virtual time, around the production cores of the scheduler and of its directory of
+// objects.
 //
 // Nothing fails here, and no guarantees are checked; `Simulation` does that. This kit shows how good the
 // decisions are: how long graphs take, how much time each session gets, and where tasks run.
 
+import ObjectCore
 package import SchedulerCore
 package import TaskModel
 
@@ -11,7 +13,13 @@ package struct VirtualCluster: ~Copyable {
         let id: TaskID
         let run: Interval
         let bytes: UInt32
+
+        /// Nil if its value is not large enough for the stores.
+        var object: ObjectID? { bytes > Limits.objectBytesMin ? ObjectID(task: id, attempt: 0) : nil }
     }
+
+    /// The session of the first worker. The others follow.
+    private static var firstWorker: UInt64 { 0xe000 }
 
     /// What a session has used.
     package struct Usage {
@@ -38,6 +46,10 @@ package struct VirtualCluster: ~Copyable {
     private var planned: UInt64 = 0
     private var actions: [Action] = []
     private var recorded: UInt64 = 0
+    private var directory = Directory()
+    private var directoryActions: [DirectoryAction] = []
+    /// The tasks whose values are in the directory.
+    private var owners: [ObjectID: TaskHandle] = [:]
     /// The values for the next `assign`.
     private var supplied: [(value: TaskHandle, route: ValueRoute)] = []
 
@@ -55,9 +67,11 @@ package struct VirtualCluster: ~Copyable {
         slots: Int, provides: [RequirementID] = [RequirementID(0)], backend: UInt8 = 0,
         byChoice: [RequirementID] = []
     ) {
-        let id = SessionID(0xe000 + UInt64(workers.count))
+        let id = store(of: workers.count)
         let handle = scheduler.openWorker(
-            id, slots: UInt32(slots), provides: provides, backend: backend, byChoice: byChoice)
+            id, slots: UInt32(slots), provides: provides, backend: backend, byChoice: byChoice,
+            hasStore: true)
+        tellDirectory(.joined(id, .remote, memoryMax: .max))
         precondition(Int(handle.index) == workers.count)
         workers.append(VirtualWorker(handle: handle, slots: slots))
         network.join()
@@ -159,6 +173,7 @@ package struct VirtualCluster: ~Copyable {
     }
 
     private mutating func decide() {
+        if directory.wakeUp <= now { runDirectory() }
         timed {
             $0.perform()
             $0.scheduler.decide(now: $0.now, into: &$0.actions)
@@ -193,7 +208,9 @@ package struct VirtualCluster: ~Copyable {
             let arrival = network.send(0, toWorker: Int(handle.index), at: now)
             plan(.dropped, of: VirtualAttempt(task: task, number: 0), on: Int(handle.index), at: arrival)
         case .deliver(let task): if let id = works[task]?.id { release(id) }
-        case .forget(let task): works[task] = nil
+        case .forget(let task):
+            guard let object = works.removeValue(forKey: task)?.object else { return }
+            if owners.removeValue(forKey: object) != nil { tellDirectory(.removed(object)) }
         case .accept, .stop, .conclude, .notifyStarted, .forgetSession, .drain, .blame, .freeSlot, .runInside,
             .recompute, .discardValue, .deliverLoss:
             break
@@ -205,7 +222,7 @@ package struct VirtualCluster: ~Copyable {
         var bytes: UInt64 = 0
         for (value, route) in supplied {
             switch route {
-            case .reference: break
+            case .reference: if let object = works[value]?.object { attempt.objects.append(object) }
             case .fromAttempt: attempt.leader = value
             case .ahead, .withTask: bytes += UInt64(works[value]?.bytes ?? 0)
             }
@@ -221,8 +238,18 @@ package struct VirtualCluster: ~Copyable {
         let handle = workers[worker].handle
         switch event.kind {
         case .arrived:
-            if workers[worker].take(attempt) { start(worker) } else { giveBack([attempt], from: worker) }
+            guard workers[worker].take(attempt) else { return giveBack([attempt], from: worker) }
+            for object in workers[worker].request(for: attempt) {
+                plan(.noticed(.requested(object)), of: attempt, on: worker, at: now + network.latency)
+            }
+            start(worker)
+        case .fetched(let object):
+            workers[worker].objects.insert(object)
+            plan(.noticed(.stored(object, isKept: false)), of: attempt, on: worker, at: now + network.latency)
+            start(worker)
+        case .noticed(let notice): tellDirectory(.noticed(notice, by: store(of: worker)))
         case .ended:
+            if let object = works[attempt.task]?.object { workers[worker].objects.insert(object) }
             workers[worker].end(attempt)
             start(worker)
             report(attempt, of: worker)
@@ -261,7 +288,7 @@ package struct VirtualCluster: ~Copyable {
     }
 
     private mutating func report(_ attempt: VirtualAttempt, of worker: Int) {
-        let bytes = UInt64(works[attempt.task]?.bytes ?? 0)
+        let bytes = works[attempt.task].map { $0.object == nil ? UInt64($0.bytes) : 0 } ?? 0
         let isHeld = workers[worker].hold(attempt.task, bytes)
         let arrival = network.send(bytes, fromWorker: worker, at: now)
         plan(.reported(isHeld: isHeld), of: attempt, on: worker, at: arrival)
@@ -278,9 +305,48 @@ package struct VirtualCluster: ~Copyable {
             task: attempt.task, attempt: attempt.number, worker: workers[worker].handle, status: .value,
             reason: .none, codec: .pickle, ranMicroseconds: run.wireMicroseconds,
             valueBytes: works[attempt.task]?.bytes ?? 0, isHeld: isHeld)
+        let object = works[attempt.task]?.object
         let begun = ContinuousClock.now
-        let verdict = scheduler.finish(report, now: now, into: &actions)
+        let verdict = scheduler.finish(
+            report, storage: object == nil ? .outcome : .stored, now: now, into: &actions)
         coreTime += ContinuousClock.now - begun
         precondition(verdict == .committed, "each attempt is reported once")
+        guard let object else { return }
+        owners[object] = attempt.task
+        // Nothing fails here, so one copy is enough.
+        let protection = Protection(replicas: 1, isRecomputable: true)
+        tellDirectory(
+            .added(SizedObject(object, bytes: Int(report.valueBytes)), by: store(of: worker), protection))
+        absorb(.value(.copied(attempt.task, to: report.worker)))
+    }
+
+    // MARK: The stores
+
+    private func store(of worker: Int) -> SessionID { SessionID(Self.firstWorker + UInt64(worker)) }
+    private func worker(of store: SessionID) -> Int { Int(store.rawValue - Self.firstWorker) }
+
+    private mutating func tellDirectory(_ event: DirectoryEvent) {
+        directory.absorb(event, now: now, into: &directoryActions)
+    }
+
+    private mutating func runDirectory() {
+        directory.decide(now: now, into: &directoryActions)
+        let batch = directoryActions
+        directoryActions.removeAll(keepingCapacity: true)
+        for action in batch {
+            switch action {
+            case .command(.serve(let transfer), let holder):
+                guard let task = owners[transfer.object], let bytes = works[task]?.bytes else { continue }
+                let receiver = worker(of: transfer.receiver)
+                let arrival = network.copy(UInt64(bytes), from: worker(of: holder), to: receiver, at: now)
+                plan(
+                    .fetched(transfer.object), of: VirtualAttempt(task: task, number: 0), on: receiver,
+                    at: arrival)
+            case .addHolder(let object, let store):
+                guard let task = owners[object] else { continue }
+                absorb(.value(.copied(task, to: workers[worker(of: store)].handle)))
+            case .command, .removeHolder, .reportLoss: break
+            }
+        }
     }
 }

@@ -10,6 +10,10 @@ struct VirtualEvent: Comparable {
         case asked
         /// The worker is told that nobody needs its value any more.
         case dropped
+        /// The worker's store has received a copy of an object.
+        case fetched(ObjectID)
+        /// The scheduler hears from the worker's store.
+        case noticed(StoreNotice)
         /// The scheduler learns about it.
         case started, returned, reported(isHeld: Bool)
     }

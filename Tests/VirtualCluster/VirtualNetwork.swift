@@ -1,11 +1,11 @@
 import TaskModel
 
-/// The connections between the scheduler and its workers.
+/// The connections between the scheduler and its workers, and among the workers.
 ///
-/// Values are sent from the worker that produced them to the scheduler, and from there to the workers that
-/// need them, as in production. Each machine has one connection with `bytesPerSecond` in each direction.
+/// Objects go from worker to worker. Smaller values are sent to the scheduler, and from there to the workers
+/// that need them, as in production. Each machine has one connection with `bytesPerSecond` in each direction.
 /// Large messages use it one after the other. Small ones overtake them, unless both have the same sender and
-/// receiver.
+/// receiver. Objects are sent in chunks, so they only hold up other objects.
 package struct VirtualNetwork {
     /// Messages take no time.
     package static var instant: Self { Self(bytesPerSecond: .infinity, latency: .zero) }
@@ -22,6 +22,8 @@ package struct VirtualNetwork {
     private var schedulerIn = Instant.origin
     private var workerOut: [Instant] = []
     private var workerIn: [Instant] = []
+    private var storeOut: [Instant] = []
+    private var storeIn: [Instant] = []
     /// When the last message between two machines arrives. A connection preserves the order of messages.
     private var lastToWorker: [Instant] = []
     private var lastToScheduler: [Instant] = []
@@ -35,6 +37,8 @@ package struct VirtualNetwork {
     mutating func join() {
         workerOut.append(.origin)
         workerIn.append(.origin)
+        storeOut.append(.origin)
+        storeIn.append(.origin)
         lastToWorker.append(.origin)
         lastToScheduler.append(.origin)
     }
@@ -54,6 +58,18 @@ package struct VirtualNetwork {
             bytes + Self.headBytes, bytesPerSecond, now, &workerOut[worker], &schedulerIn)
         lastToScheduler[worker] = max(lastToScheduler[worker], end + latency)
         return lastToScheduler[worker]
+    }
+
+    /// Returns when an object has arrived whose transfer the scheduler orders now.
+    mutating func copy(_ bytes: UInt64, from holder: Int, to receiver: Int, at now: Instant) -> Instant {
+        bytesToWorkers += bytes
+        // The order, the offer by way of the scheduler, and the first read.
+        let start = now + latency * 4
+        let takes = Interval(nanoseconds: Int64(Double(bytes) / bytesPerSecond * 1e9))
+        // An end that waits for the other one uses the time for its other transfers.
+        storeOut[holder] = max(start, storeOut[holder]) + takes
+        storeIn[receiver] = max(start, storeIn[receiver]) + takes
+        return max(storeOut[holder], storeIn[receiver]) + latency
     }
 
     private static func transfer(

@@ -7,6 +7,8 @@ struct VirtualAttempt {
     var rank: Int8 = 0
     /// The task that it follows, whose value the executor passes on.
     var leader: TaskHandle?
+    /// The objects that must be in the worker's store before it can start.
+    var objects: [ObjectID] = []
     var overtaken: UInt8 = 0
 
     func isOvertaken(by other: Int8) -> Bool { rank < other && overtaken < Limits.overtakenMax }
@@ -30,6 +32,9 @@ package struct VirtualWorker {
     /// The sizes of the values that were produced here and are held.
     private var made: [TaskHandle: UInt64] = [:]
     private var madeBytes: UInt64 = 0
+    /// Its store has no bound, and so never spills or evicts.
+    var objects: Set<ObjectID> = []
+    private var requested: Set<ObjectID> = []
 
     init(handle: WorkerHandle, slots: Int) {
         self.handle = handle
@@ -54,11 +59,18 @@ package struct VirtualWorker {
         return true
     }
 
-    /// The next attempt, if a slot is free.
+    /// The objects of an attempt that the store neither has nor has requested before.
+    mutating func request(for attempt: VirtualAttempt) -> [ObjectID] {
+        attempt.objects.filter { !objects.contains($0) && requested.insert($0).inserted }
+    }
+
+    /// The next attempt that has its objects, if a slot is free.
     mutating func startNext() -> VirtualAttempt? {
-        guard running < slots, !queue.isEmpty else { return nil }
+        guard running < slots,
+            let place = queue.firstIndex(where: { $0.objects.allSatisfy(objects.contains) })
+        else { return nil }
         running += 1
-        return queue.removeFirst()
+        return queue.remove(at: place)
     }
 
     mutating func end(_ attempt: VirtualAttempt) {
