@@ -247,7 +247,7 @@ package final class LocalStore {
         switch core.trouble {
         case .limitReached:
             report.trouble =
-                "it may spill at most \(describe(bytes: settings.spillMax)); release values, or raise "
+                "it may spill at most \(sizeText(settings.spillMax)); release values, or raise "
                 + "--spill-max or --object-memory"
         case .writeFailed:
             report.trouble =

@@ -70,5 +70,6 @@ extension RecordType {
         case forgetWorkerFunction = 55
         case shutdown = 67
         case devices = 68
+        case forgetSegment = 69
     }
 }

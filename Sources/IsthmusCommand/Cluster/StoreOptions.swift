@@ -8,8 +8,8 @@ struct StoreOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Memory for large values, for example 8GiB. Default: \(Limits.objectMemoryPercent) % of the machine "
-                + "or container.", valueName: "size"),
+            "Memory for large values, for example 8GiB. Default: \(Limits.objectMemoryPercent) % of the "
+                + "machine or container.", valueName: "size"),
         transform: ByteCount.parse)
     var objectMemory: ByteCount?
 
@@ -22,7 +22,8 @@ struct StoreOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Disk space for them; 0 for none. Default: half of what is free at the start.", valueName: "size"),
+            "Disk space for them; 0 for none. Default: half of what is free at the start.",
+            valueName: "size"),
         transform: { $0 == "0" ? ByteCount(bytes: 0) : try ByteCount.parse($0) })
     var spillMax: ByteCount?
 

@@ -254,8 +254,8 @@ extension SchedulerLoop {
             throw SubmitRefusal(
                 reason: .limitExceeded,
                 message:
-                    "it has \(ObjectStore.describe(bytes: size)), more than the object store of the scheduler "
-                    + "(\(ObjectStore.describe(bytes: configuration.objects.memoryMax))); raise --object-memory"
+                    "it has \(sizeText(size)), more than the object store of the scheduler "
+                    + "(\(sizeText(configuration.objects.memoryMax))); raise --object-memory"
             )
         }
         guard client.payloadBytes + min(size, Limits.countedPayloadBytesMax) <= configuration.sessionBytes

@@ -174,7 +174,7 @@ extension SchedulerLoop {
             details.append("its function has returned; the value is being copied to another store")
         }
         if objects[task].hasValue {
-            let size = describe(bytes: objects[task].valueBytes)
+            let size = sizeText(objects[task].valueBytes)
             let holders = objects[task].value.map { objects.directory.holders(of: $0.object.id) } ?? []
             let names = storeReports().filter { holders.contains($0.session) }.map(\.name)
             details.append(
@@ -188,12 +188,11 @@ extension SchedulerLoop {
                 details.append("the object store of \(name) cannot make room: \(report.trouble)")
             } else if report.waiting > 0 {
                 details.append(
-                    "the object store of \(name) is full: \(report.waiting) wait for its disk or for running tasks"
+                    "the object store of \(name) is full: \(report.waiting) attempts and transfers wait"
                 )
             }
         }
         return details
     }
 
-    private func describe(bytes: Int) -> String { ObjectStore.describe(bytes: bytes) }
 }
