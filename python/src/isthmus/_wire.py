@@ -37,7 +37,7 @@ FINISHED, WORKER_STARTED, RETURNED, REPORT = range(33, 37)
 FUNCTION, ASSIGN, RETRACT, STOP, WORKER_SETUP, FORGET_SESSION, FORGET_WORKER_FUNCTION, DRAIN = range(49, 57)
 VALUE, FORGET_VALUES, FREE_SLOT = 57, 58, 59
 _KNOWN_RECORDS: Final = frozenset(
-    (*range(1, 13), 17, 18, *range(20, 24), *range(33, 37), *range(49, 61), *range(64, 69))
+    (*range(1, 13), 17, 18, *range(20, 24), *range(33, 37), *range(49, 61), *range(64, 70))
 )
 
 KIND_PYTHON, KIND_SWIFT = 1, 2
