@@ -96,7 +96,7 @@ let package = Package(
         ours(
             "ControlServer",
             [
-                "ControlAPI", "SchedulerServer", "WorkerServer", "TaskModel", "Posix",
+                "ControlAPI", "SchedulerServer", "WorkerServer", "Wire", "TaskModel", "Posix",
                 .product(name: "GRPCCore", package: "grpc-swift-2"),
                 .product(name: "GRPCNIOTransportHTTP2", package: "grpc-swift-nio-transport"),
                 .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"),
@@ -176,7 +176,7 @@ let package = Package(
         // MARK: Tests
         .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: settings),
         .target(
-            name: "VirtualCluster", dependencies: ["SchedulerCore", "TaskModel"],
+            name: "VirtualCluster", dependencies: ["SchedulerCore", "ObjectCore", "TaskModel"],
             path: "Tests/VirtualCluster", swiftSettings: settings),
         tests("ZeroMQTests", ["ZeroMQ", "Posix", "TaskModel", "TestSupport"]),
         tests("SessionTransportTests", ["SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
@@ -193,7 +193,7 @@ let package = Package(
             "WireTests", ["Wire", "TaskModel"],
             exclude: [
                 "Vectors", "assign_vectors.py", "column_vectors.py", "make_vectors.py",
-                "malformed_vectors.py", "vector_bytes.py",
+                "malformed_vectors.py", "store_vectors.py", "vector_bytes.py",
             ]),
         tests("IsthmusTests", ["Isthmus", "TestFunctions", "TestSupport"]),
         .executableTarget(
