@@ -67,8 +67,7 @@ let package = Package(
             "Simulation",
             [
                 "SchedulerServer", "SchedulerCore", "WorkerCore", "SessionCore", "SessionTransport",
-                "StateStore",
-                "Wire", "TaskModel", "ZeroMQ",
+                "StateStore", "ObjectCore", "ObjectStore", "Wire", "TaskModel", "ZeroMQ",
             ]),
 
         // MARK: Doing

@@ -56,7 +56,7 @@ extension Campaign {
     package var traceHashText: String { hexadecimal(traceHash) }
 }
 
-private func hexadecimal(_ value: UInt64) -> String {
+func hexadecimal(_ value: UInt64) -> String {
     let digits = String(value, radix: 16)
     return String(repeating: "0", count: 16 - digits.count) + digits
 }

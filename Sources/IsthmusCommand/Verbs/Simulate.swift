@@ -26,6 +26,7 @@ struct Simulate: ParsableCommand {
     var steps: Int?
     @Option(help: ArgumentHelp("Write everything that happens in the (last) run here.", valueName: "file"))
     var trace: String?
+    @Flag(help: "Simulate large values instead: stores, transfers, spilling and lineage.") var objects = false
     @Option(help: "Printed with a failure: which build this is.") var commit = ProductVersion.text
 
     func validate() throws {
@@ -34,6 +35,7 @@ struct Simulate: ParsableCommand {
         }
         guard seeds >= 1 else { throw ValidationError("--seeds \(seeds): it begins at 1") }
         if let steps, steps < 1 { throw ValidationError("--steps \(steps): it begins at 1") }
+        if objects, steps != nil { throw ValidationError("--steps: a run with --objects has no such length") }
         try OptionChecks.text(trace, "--trace", "a file")
     }
 
@@ -42,6 +44,7 @@ struct Simulate: ParsableCommand {
         if let trace, !FileManager.default.createFile(atPath: trace, contents: nil) {
             throw CommandFailure("--trace \(trace): the file cannot be written")
         }
+        if objects { return try runObjects() }
         let begun = MonotonicClock.now
         var campaign = Campaign()
         for number in 0..<seeds {
@@ -57,6 +60,27 @@ struct Simulate: ParsableCommand {
         try writeTrace(
             SimulationOptions(seed: seed &+ (seeds - 1), nodes: nodes, faults: faults, steps: steps))
         try report(campaign, took: MonotonicClock.now - begun)
+    }
+
+    private func runObjects() throws {
+        let begun = MonotonicClock.now
+        var campaign = ObjectCampaign()
+        for number in 0..<seeds {
+            let options = SimulationOptions(seed: seed &+ number, nodes: nodes, faults: faults)
+            unsafe SeedOnTrap.current = options.seed
+            let failure = campaign.run(options, commit: commit)
+            if failure != nil || number == seeds - 1 { try writeTrace(options) }
+            guard let failure else { continue }
+            try Screen.show(failure + "\n")
+            throw CommandFailure("seed \(options.seed) breaks a promise")
+        }
+        let milliseconds = (MonotonicClock.now - begun).nanoseconds / 1_000_000
+        let counts = campaign.table.map { "\($0.name) \($0.count)" }.joined(separator: ", ")
+        try Screen.show(
+            "\(campaign.seeds) seeds, \(campaign.steps) steps, \(campaign.tasks) tasks in \(milliseconds) ms: "
+                + "every promise kept\ntrace hash: \(campaign.traceHashText)\nsituations: \(counts)\n")
+        let missing = campaign.missing(faults)
+        if !missing.isEmpty { throw CommandFailure("never came up: \(missing.joined(separator: ", "))") }
     }
 
     private func report(_ campaign: Campaign, took: Interval) throws {
@@ -80,7 +104,8 @@ struct Simulate: ParsableCommand {
 
     private func writeTrace(_ options: SimulationOptions) throws {
         guard let trace else { return }
-        let text = Simulator.story(options, of: nil).joined(separator: "\n") + "\n"
+        let story = objects ? ObjectCampaign.story(options) : Simulator.story(options, of: nil)
+        let text = story.joined(separator: "\n") + "\n"
         guard FileManager.default.createFile(atPath: trace, contents: Data(text.utf8)) else {
             throw CommandFailure("the trace cannot be written to \(trace)")
         }

@@ -2,7 +2,7 @@ import TaskModel
 
 /// The planned events, ordered by instant, and by the order of planning within one instant. This is a binary
 /// heap of small entries. The events themselves stay in place in a pool.
-struct EventQueue {
+struct EventQueue<Event> {
     private struct Entry: BitwiseCopyable {
         let instant: Int64
         let order: UInt64
@@ -14,7 +14,7 @@ struct EventQueue {
     }
 
     private var heap: [Entry] = []
-    private var pool: [SimulatedEvent?] = []
+    private var pool: [Event?] = []
     private var free: [Int] = []
     private var planned: UInt64 = 0
 
@@ -23,7 +23,7 @@ struct EventQueue {
         heap.isEmpty ? .distantFuture : Instant(nanoseconds: heap[0].instant)
     }
 
-    mutating func plan(_ event: SimulatedEvent, at instant: Instant) {
+    mutating func plan(_ event: Event, at instant: Instant) {
         let place: Int
         if let reused = free.popLast() {
             place = reused
@@ -37,7 +37,7 @@ struct EventQueue {
         rise(from: heap.count - 1)
     }
 
-    mutating func takeNext() -> (Instant, SimulatedEvent)? {
+    mutating func takeNext() -> (Instant, Event)? {
         guard let first = heap.first, let event = pool[first.place] else { return nil }
         pool[first.place] = nil
         free.append(first.place)

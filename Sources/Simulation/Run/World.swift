@@ -11,7 +11,7 @@ final class World {
     var random: RandomNumbers
     var faults: FaultPlan
     let setting: Setting
-    var queue = EventQueue()
+    var queue = EventQueue<SimulatedEvent>()
     private(set) var now = Instant.origin
     var coverage = Coverage()
     private(set) var hash = TraceHash()

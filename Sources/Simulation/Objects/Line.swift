@@ -1,0 +1,133 @@
+import ObjectStore
+import SessionTransport
+import TaskModel
+import Wire
+import ZeroMQ
+
+/// A record that a peer has received, or that the auditor reads on its way.
+struct LineRecord {
+    let record: Wire.Record
+    let frame: ReceivedFrame
+
+    static func all(in frame: ReceivedFrame) throws -> [LineRecord] {
+        try frame.withBytes(of: 0) { bytes in
+            var reader = ByteReader(bytes, at: FrameHeader.bytes)
+            var (records, attachments) = ([LineRecord](), 0)
+            for _ in 0..<frame.header.records {
+                let record = try reader.record(attachmentsBefore: attachments)
+                attachments += record.attachments
+                records.append(LineRecord(record: record, frame: frame))
+            }
+            return records
+        }
+    }
+
+    func read<Result>(_ body: (inout ByteReader, RawSpan) throws -> Result) throws -> Result {
+        try frame.withBytes(of: 0) { bytes in
+            var reader = ByteReader(body: record, of: bytes)
+            return try body(&reader, bytes)
+        }
+    }
+
+    /// - Parameter skipped: the attachments of the record's earlier payloads.
+    func value(_ payload: PayloadView, skipped: Int = 0) -> StoredValue {
+        StoredValue(payload, of: frame, firstAttachment: record.firstAttachment + skipped)
+    }
+}
+
+/// One session of a client or worker. Frames are delayed, but arrive once and in order: the first world
+/// proves that sessions achieve this. There are no heartbeats, whose turns would hide a missing wake-up.
+final class Line {
+    let session: SessionID
+    /// Records are written here, and then passed to `endRecord`.
+    let link = OutgoingLink()
+    /// Called with the records of each frame, the first time with none. Nil when the peer is gone.
+    var receiver: (([LineRecord]) -> Void)?
+    var onRefusal: (() -> Void)?
+    /// The scheduler has ended the session.
+    private(set) var isCut = false
+
+    private unowned let world: ObjectWorld
+    private var pending: [(bytes: [UInt8], attachments: [MessagePart])] = []
+    private var (sent, arrived, received, acknowledged) = (UInt64(0), UInt64(0), UInt64(0), UInt64(0))
+    private var (lastUp, lastDown) = (Instant.origin, Instant.origin)
+
+    init(_ role: Role, fields: [Field], world: ObjectWorld) {
+        self.world = world
+        session = SessionID(UInt64(world.lines.count + 1))
+        world.lines.append(self)
+        let hello = Handshake(
+            kind: .hello, role: role, session: session, epoch: Epoch(0), received: 0, fields: fields)
+        send(hello.encoded(), [])
+    }
+
+    func write(_ type: RecordType, flags: UInt8 = 0, _ body: (OutgoingLink) -> Void) {
+        link.beginRecord(type, flags: flags)
+        body(link)
+        link.endRecord()
+        endRecord()
+    }
+
+    func endRecord() { pending.append(link.lastRecord) }
+
+    func flush() {
+        if pending.isEmpty, acknowledged == received { return }
+        if !pending.isEmpty { sent += 1 }
+        var writer = header(pending.isEmpty ? .acknowledge : .data, number: sent, records: pending.count)
+        for record in pending { writer.raw(record.bytes) }
+        send(writer.bytes, pending.flatMap(\.attachments))
+        (pending, acknowledged) = ([], received)
+    }
+
+    func sayGoodbye() {
+        flush()
+        send(header(.goodbye, number: 0, records: 0).bytes, [])
+        (receiver, onRefusal) = (nil, nil)
+    }
+
+    /// Ends the session as the end of its lease does. The scheduler treats a record that the peer must not
+    /// send in the same way, so this needs no clock.
+    func cut() {
+        if isCut { return }
+        var writer = header(.data, number: arrived + 1, records: 1)
+        writer.endRecord(writer.beginRecord(.shutdown))
+        world.scheduler.arrive(writer.bytes, [], from: session)
+        isCut = true
+    }
+
+    /// Takes a frame from the scheduler; nil stands for a welcome.
+    func deliver(_ records: [LineRecord], number: UInt64?) {
+        down { [self] in
+            if let number {
+                guard number == received + 1 else { return }
+                received = number
+            }
+            receiver?(records)
+        }
+    }
+
+    func refuse() { down { [self] in onRefusal?() } }
+
+    private func down(_ event: @escaping () -> Void) {
+        lastDown = max(lastDown, world.now + world.linkDelay())
+        world.plan(at: lastDown, event)
+    }
+
+    private func header(_ kind: FrameHeader.Kind, number: UInt64, records: Int) -> ByteWriter {
+        var writer = ByteWriter()
+        writer.frameHeader(
+            FrameHeader(
+                kind: kind, records: UInt32(records), session: session, epoch: Epoch(1), number: number,
+                acknowledged: kind == .goodbye ? 0 : received))
+        return writer
+    }
+
+    private func send(_ bytes: [UInt8], _ attachments: [MessagePart]) {
+        lastUp = max(lastUp, world.now + world.linkDelay())
+        world.plan(at: lastUp) { [self, sent] in
+            if isCut { return }
+            arrived = sent
+            world.scheduler.arrive(bytes, attachments, from: session)
+        }
+    }
+}

@@ -1,0 +1,224 @@
+// Checks the promises about large values. It knows what clients asked for, what workers did and which faults
+// happened. It does not know how the scheduler or the stores decide. `ObjectLosses.swift` has the promises
+// about losses and recomputations.
+
+import ObjectStore
+import SchedulerCore
+import SchedulerServer
+import SessionTransport
+import TaskModel
+import Wire
+
+final class ObjectAuditor {
+    unowned let world: ObjectWorld
+    private(set) var tasks: [TaskID: ObjectTask] = [:]
+    private(set) var ordered: [ObjectTask] = []
+    private var byLabel: [Int: ObjectTask] = [:]
+    var byHandle: [TaskHandle: ObjectTask] = [:]
+    /// The tasks whose values are computed again, by the id of the recomputation.
+    var originals: [TaskID: ObjectTask] = [:]
+    var sizes: [ObjectID: Int] = [:]
+    var returnedBytes: [AttemptID: Int] = [:]
+    var turn = 0
+
+    /// The turn in which the scheduler accepted each session.
+    var joined: [SessionID: Int] = [:]
+    var draining: Set<SessionID> = []
+    var lostWorkers: Set<SessionID> = []
+    /// The failures since the world was last at rest.
+    var failures = 0
+    /// Objects of which a failure has destroyed a copy.
+    var harmed: Set<ObjectID> = []
+    /// The workers that made each object or have fetched it, at any time.
+    var holders: [ObjectID: Set<SessionID>] = [:]
+    /// The worker that has made each object, until it gives it up or is told to.
+    var keepers: [ObjectID: Set<SessionID>] = [:]
+    var damaged: Set<ObjectID> = []
+    var isConversionLost = false
+    private var freed: Set<ObjectID> = []
+    private var lastRuns: [TaskID: (attempt: AttemptID, worker: SessionID)] = [:]
+    private var assigned: [TaskID: [SessionID]] = [:]
+    /// For a broadcast: the round in which each store got the object, and how often it has served it.
+    private var rounds: [SessionID: (round: Int, served: Int)] = [:]
+
+    init(world: ObjectWorld) { self.world = world }
+
+    func add(_ task: ObjectTask, payloadBytes: Int) {
+        world.note("the client submits \(task.summary)")
+        (tasks[task.id], byLabel[task.label]) = (task, task)
+        ordered.append(task)
+        for input in task.inputs {
+            input.consumers.append(task.number)
+            if task.kind == .swift { input.hasSwiftConsumer = true }
+        }
+        guard payloadBytes > world.setting.objectBytesMin else { return }
+        let id = ObjectID(task: task.id, attempt: 0)
+        sizes[id] = payloadBytes
+        world.count(task.isPut ? .put : .largeArguments)
+        if task.isPut { task.object = id }
+    }
+
+    func isFreed(_ id: ObjectID) -> Bool { freed.contains(id) }
+
+    /// Whether an attempt of the task was sent to a worker that was lost.
+    func wasOnLostWorker(_ task: ObjectTask) -> Bool {
+        let ids = [task.id] + originals.filter { $0.value === task }.keys
+        return (task.workers + ids.flatMap { assigned[$0] ?? [] }).contains(where: lostWorkers.contains)
+            || harmed.contains { ids.contains($0.task) }
+    }
+
+    // MARK: Workers
+
+    /// Checks what an attempt has got. Returns the task whose value it computes or converts.
+    func starts(_ attempt: StoreWorker.Attempt, on line: Line) -> ObjectTask? {
+        let (id, isConversion) = (attempt.id, attempt.head.function == .max)
+        world.note("worker \(line.session) starts \(id)\(isConversion ? ", a conversion" : "")")
+        let labels = attempt.payloads.dropFirst(isConversion ? 1 : 0).map { $0.flatMap(Contents.label) }
+        let task = labels[0].flatMap { isConversion ? byLabel[$0] : $0 < ordered.count ? ordered[$0] : nil }
+        guard let task else {
+            world.expect(false, "\(id) gets wrong arguments", id.task)
+            return nil
+        }
+        task.workers.append(line.session)
+        if isConversion {
+            world.count(.converted)
+            return task
+        }
+        world.expect(id.task == task.id || originals[id.task] === task, "\(id) is not \(task.id)", id.task)
+        world.expect(attempt.function == task.function, "\(id) gets the wrong function", id.task)
+        world.expect(Array(labels.dropFirst()) == task.inputs.map(\.label), "\(id) gets wrong values", id.task)
+        world.expect(
+            task.kind == .python || attempt.payloads.allSatisfy { $0?.codec == .neutral },
+            "\(id) is a Swift task, and gets a pickle", id.task)
+        world.expect(attempt.head.resultCodec == task.codec, "\(id) has the wrong codec", id.task)
+        if attempt.objects.isEmpty, task.inputs.contains(where: { $0.object != nil }) { world.count(.staged) }
+        checkRepetition(id, of: task, on: line)
+        return task
+    }
+
+    private func checkRepetition(_ attempt: AttemptID, of task: ObjectTask, on line: Line) {
+        if line.isCut, task.isIdempotent { return }
+        guard let last = lastRuns.updateValue((attempt, line.session), forKey: attempt.task) else { return }
+        world.expect(task.isIdempotent, "a task that is not idempotent runs twice", task.id)
+        let result = ObjectID(task: attempt.task, attempt: last.attempt.number)
+        world.expect(
+            lostWorkers.contains(last.worker) || harmed.contains(result),
+            "\(attempt) runs although nothing happened to \(last.attempt)", attempt.task)
+    }
+
+    func made(_ object: SizedObject, by worker: SessionID) {
+        sizes[object.id] = object.bytes
+        (holders[object.id], keepers[object.id]) = ([worker], [worker])
+        if lostWorkers.contains(worker) { harmed.insert(object.id) }
+    }
+
+    func workerSends(_ message: StoreMessage, from worker: SessionID) {
+        guard case .notice(let notice) = message else { return }
+        world.note("worker \(worker) says \(notice)")
+        switch notice {
+        case .requested: break
+        case .dropped(let id): keepers[id]?.remove(worker)
+        case .stored(let id, _): holders[id, default: []].insert(worker)
+        }
+    }
+
+    // MARK: The scheduler
+
+    func schedulerSends(_ sent: LineRecord, to session: SessionID) throws {
+        world.hash.add(UInt64(world.now.nanoseconds) ^ session.rawValue << 48)
+        world.hash.add(UInt64(sent.record.type.rawValue) << 32 | UInt64(sent.record.bodyCount))
+        switch sent.record.type {
+        case .assign:
+            let head = try sent.read { body, _ in try Wire.Assignment(decoding: &body, flags: sent.record.flags) }
+            let leader = head.leader.map { ", after \($0.attempt)" } ?? ""
+            world.note("the scheduler assigns \(head.attempt) to \(session)\(leader)")
+            assigned[head.attempt.task, default: []].append(session)
+        case .outcome:
+            let (head, detail) = try sent.read { body, bytes -> (OutcomeHead, String) in
+                let head = try OutcomeHead(decoding: &body)
+                return (head, String(decoding: bytes.copied(head.detail), as: UTF8.self))
+            }
+            world.note("the scheduler sends the outcome of \(head.attempt.task): \(head.status) \(detail)")
+            if let task = tasks[head.attempt.task] { judge(head, detail, of: task) }
+        case .store:
+            guard case .command(let command) = try sent.frame.storeMessage(sent.record).0 else { return }
+            world.note("the scheduler tells \(session) to \(command)")
+            switch command {
+            case .keep: world.count(.replicated)
+            case .free(let id):
+                freed.insert(id)
+                keepers[id]?.remove(session)
+            case .serve(let transfer): serves(transfer, from: session)
+            case .close: break
+            }
+        case _: break
+        }
+    }
+
+    private func serves(_ transfer: Transfer, from source: SessionID) {
+        world.count(transfer.isShared ? .shared : .relayed)
+        guard world.setting.isBroadcast, transfer.receiver != .scheduler else { return }
+        let (since, served) = rounds[source] ?? (0, 0)
+        let round = since + 1 + served / Limits.uploadsPerStoreMax
+        (rounds[source], rounds[transfer.receiver]) = ((since, served + 1), (round, 0))
+        if rounds.count == world.setting.workers / 2 { world.count(.broadcast) }
+        let logarithm = Int.bitWidth - world.setting.workers.leadingZeroBitCount
+        world.expect(round <= logarithm, "a broadcast to \(world.setting.workers) stores takes \(round) rounds")
+    }
+}
+
+extension ObjectAuditor: SchedulerObserver {
+    func accepted(_ session: SessionID, _ link: OutgoingLink) { joined[session] = turn }
+    func lost(_ session: SessionID, _ departure: Departure) {}
+    func closes(_ session: SessionID, _ departure: Departure) { world.note("session \(session) ends") }
+    func takes(record: Int, ofFrame number: UInt64, from session: SessionID) {}
+    func refused(_ task: TaskID) {}
+
+    func expels(_ session: SessionID, _ reason: String) {
+        world.expect(world.lines[Int(session.rawValue) - 1].isCut, "\(session) is expelled: \(reason)")
+    }
+
+    func submitted(_ task: TaskID, _ admission: Admission) {
+        tasks[task]?.submittedIn = turn
+        if case .admitted(let handle) = admission { byHandle[handle] = tasks[task] }
+    }
+
+    func finished(_ attempt: AttemptID, _ status: OutcomeStatus, _ verdict: Verdict) {
+        world.note("the scheduler judges \(attempt): \(status), \(verdict)")
+        guard verdict == .committed, let task = tasks[attempt.task] ?? originals[attempt.task] else { return }
+        if status != .value, task.id == attempt.task { task.hasFailed = true }
+        guard status == .value else { return }
+        var id = ObjectID(task: attempt.task, attempt: attempt.number)
+        if task.id != attempt.task, let bytes = returnedBytes[attempt] {
+            id = ObjectID(task: attempt.task, attempt: 0)
+            sizes[id] = bytes
+            world.count(.recomputedSmall)
+        }
+        if sizes[id] != nil { (task.object, task.isMissing) = (id, false) }
+    }
+
+    func absorbs(_ event: Event) {
+        if case .value(.lost(let handle)) = event { declaresLost(byHandle[handle]) }
+    }
+
+    func performs(_ action: Action, on id: TaskID?) {
+        guard let id else { return }
+        switch action {
+        case .recompute(_, let original): if let task = byHandle[original] { recomputes(task, as: id) }
+        case .discardValue:
+            world.note("the scheduler discards the value of \(id)")
+            world.count(.discarded)
+            guard let task = tasks[id] else { return }
+            world.expect(task.isReleased, "a value is discarded that its client holds", id)
+            (task.object, task.isMissing, task.wasMissing) = (nil, true, true)
+        case .conclude(_, let status, let reason, _):
+            world.note("the scheduler concludes \(id): \(status), \(reason)")
+            tasks[id]?.hasFailed = true
+        case .deliver: if tasks[id]?.endedIn == nil { tasks[id]?.endedIn = turn }
+        case .forget:
+            if tasks[id]?.endedIn == nil { tasks[id]?.endedIn = turn }
+            originals[id]?.recomputedUntil = turn
+        case _: break
+        }
+    }
+}

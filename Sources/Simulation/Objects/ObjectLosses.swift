@@ -1,0 +1,148 @@
+// When a value may be lost, when a function may run again, and which outcomes a task may have.
+
+import ObjectStore
+import TaskModel
+import Wire
+
+extension ObjectAuditor {
+    /// - Parameter inSafeStore: a copy in the scheduler's process needs no second one, so damage to it is
+    ///   beyond what was promised.
+    func noteDamage(to object: ObjectID, inSafeStore: Bool) {
+        failures += inSafeStore ? 2 : 1
+        harmed.insert(object)
+        damaged.insert(object)
+    }
+
+    func noteLoss(of worker: SessionID, _ store: AuditedStore?) {
+        guard lostWorkers.insert(worker).inserted else { return }
+        failures += 1
+        harmed.formUnion(sizes.keys.filter { holders[$0]?.contains(worker) == true || store?.has($0) == true })
+    }
+
+    func declaresLost(_ task: ObjectTask?) {
+        world.count(.lost)
+        let isBeyondProtection = failures > 1 || world.setting.mayLackRoom
+        guard let task else {
+            isConversionLost = true
+            return world.expect(isBeyondProtection, "a converted value is lost by a single failure")
+        }
+        world.note("the scheduler declares the value of \(task.id) lost")
+        guard let object = task.object.take() else { return world.expect(false, "no object is lost", task.id) }
+        (task.isMissing, task.wasMissing) = (true, true)
+        world.expect(harmed.contains(object), "\(object) is lost, and no failure has touched it", task.id)
+        let keepers = (keepers[object] ?? []).subtracting(lostWorkers)
+        world.expect(
+            keepers.isEmpty || damaged.contains(object), "\(object) is lost while a worker keeps it", task.id)
+        // A task that is stopped, and a recomputation, do not wait for the second copy.
+        if isBeyondProtection || task.isCancelled || task.hasDeadline || task.recomputedInWave == world.wave {
+            task.wasLostBeyondProtection = true
+        } else {
+            world.expect(!task.isProtected, "a value with a second copy is lost by a single failure", task.id)
+        }
+    }
+
+    func recomputes(_ task: ObjectTask, as id: TaskID) {
+        world.note("the scheduler computes \(task.id) again as \(id)")
+        originals[id] = task
+        world.expect(task.isIdempotent && !task.isPut, "a task runs again that must not", task.id)
+        world.expect(task.isMissing, "a value is computed again that is not missing", task.id)
+        world.expect(task.recomputedUntil != .max, "a value is computed again twice at once", task.id)
+        let consumers = task.consumers.map { ordered[$0] }
+        let isNeeded =
+            task.isWanted || !task.isAnswered && !task.isOutcomeSent || task.hasSwiftConsumer
+            || consumers.contains { $0.endedIn ?? .max >= turn || $0.recomputedUntil >= turn }
+        world.expect(isNeeded, "a value is computed again that nobody needs", task.id)
+        let above = consumers.filter { $0.recomputedUntil == .max }.map(\.recomputationDepth).max() ?? 0
+        (task.recomputedUntil, task.recomputedInWave, task.recomputationDepth) = (.max, world.wave, above + 1)
+        world.count(above >= 2 ? .recomputedAtDepth3 : .recomputed)
+    }
+
+    // MARK: Outcomes
+
+    func judge(_ head: OutcomeHead, _ detail: String, of task: ObjectTask) {
+        defer { task.isOutcomeSent = true }
+        if head.status == .value {
+            if !task.isOutcomeSent { checkCopies(of: task) }
+            return
+        }
+        if !task.isOutcomeSent, task.object == nil, !task.wasMissing { task.hasFailed = true }
+        if head.reason == .valueLost { world.count(.valueLost) }
+        if head.status == .refused { world.count(.refused) }
+        world.expect(
+            mayFail(task, head.status, head.reason),
+            "a task ends as \(head.status), \(head.reason) without a cause: \(detail)", task.id)
+    }
+
+    private func mayFail(_ task: ObjectTask, _ status: OutcomeStatus, _ reason: OutcomeReason) -> Bool {
+        if reason == .dependencyFailed {
+            // Those of released tasks are not sent, so a failure may be known only by its cause.
+            return task.inputs.contains { $0.hasFailed || isTooLarge($0) || lacksArguments($0) }
+                || mayLackConversion(task)
+        }
+        switch status {
+        case .value: return true
+        case .exception: return task.hasRaised
+        case .cancelled: return task.isCancelled
+        case .timedOut: return task.hasDeadline
+        case .refused: return reason == .limitExceeded && isTooLarge(task)
+        case .lost:
+            if reason == .valueLost { return mayStayMissing(task) || mayLackInput(task) }
+            if reason == .limitExceeded { return task.bytesMax > world.scheduler.store.local.settings.memoryMax }
+            return (reason == .workerLost || reason == .notIdempotent) && mayEndWithWorker(task)
+        }
+    }
+
+    private func mayEndWithWorker(_ task: ObjectTask) -> Bool {
+        // An attempt that waits in the scheduler for its objects has a worker too.
+        (wasOnLostWorker(task) || world.setting.hasStoreless && !lostWorkers.isEmpty)
+            && (!task.isIdempotent || lostWorkers.count >= Limits.workerLossesMax)
+            || !task.isIdempotent && wasOnLostWorker(task)
+    }
+
+    private func isTooLarge(_ task: ObjectTask) -> Bool {
+        let bytes = task.inputs.reduce(task.argumentBytes) { $0 + $1.bytesMax }
+        return bytes > world.setting.memorySizes.min() ?? 0
+    }
+
+    private func lacksArguments(_ task: ObjectTask) -> Bool {
+        harmed.contains(ObjectID(task: task.id, attempt: 0))
+    }
+
+    private func mayLackConversion(_ task: ObjectTask) -> Bool {
+        task.kind == .swift
+            && (isConversionLost || lostWorkers.count >= Limits.workerLossesMax
+                || task.inputs.contains { mayStayMissing($0) || $0.bytesMax > ObjectSetting.ordinaryBytesMax })
+    }
+
+    private func mayLackInput(_ task: ObjectTask) -> Bool {
+        lacksArguments(task) || task.inputs.contains(where: mayStayMissing) || mayLackConversion(task)
+    }
+
+    /// Whether the value was missing, and there is a reason why it cannot be computed again.
+    private func mayStayMissing(_ task: ObjectTask) -> Bool {
+        guard task.wasMissing else { return false }
+        let mayLackLineage = world.setting.lineageBytesMax < Limits.lineageBytesMax
+        if task.wasLostBeyondProtection, task.isPut || !task.isIdempotent || mayLackLineage { return true }
+        guard task.recomputedInWave >= 0 else { return false }
+        return task.hasRaised || isTooLarge(task) || mayEndWithWorker(task) || mayLackInput(task)
+    }
+
+    /// The second copy exists before the outcome is sent, if there was a store for it all the time.
+    private func checkCopies(of task: ObjectTask) {
+        guard task.isProtected, let object = task.object, let bytes = sizes[object], !harmed.contains(object),
+            !task.isCancelled, !task.hasDeadline, !task.wasMissing
+        else { return }
+        let workers = world.workers.filter { worker in
+            let session = worker.line.session
+            return joined[session] ?? .max < task.submittedIn && !worker.isGone && !draining.contains(session)
+                && !lostWorkers.contains(session)
+        }
+        let possible = workers.compactMap(\.store) + (world.setting.hasEmbedded ? [] : [world.scheduler.store])
+        let copies = (world.workers.compactMap(\.store) + [world.scheduler.store]).filter { $0.has(object) }
+        let needed = task.replicas == 1 && copies.contains(where: \.isSafe) ? 1 : 2
+        if needed == 2 { world.count(.secondCopyAwaited) }
+        world.expect(
+            copies.count >= min(needed, possible.count { $0.local.settings.memoryMax >= bytes }),
+            "the outcome is sent while \(object) has \(copies.count) copies", task.id)
+    }
+}

@@ -1,0 +1,74 @@
+import ObjectStore
+import SchedulerCore
+import TaskModel
+
+/// What a seed draws for a whole run of the world of objects. Sizes are in bytes.
+struct ObjectSetting {
+    enum Shape: CaseIterable {
+        case chains, diamonds, shuffle, fan, random
+    }
+
+    /// The largest object that fits into every store, and a size that fits only into some.
+    static let ordinaryBytesMax = 12_000
+    static let giantBytes = 30_000
+    /// A store of this size never has to evict anything.
+    static let ampleBytes = 64 << 20
+
+    /// One value goes to many equal workers over equal links, and nothing else happens.
+    let isBroadcast: Bool
+    let workers: Int
+    let objectBytesMin: Int
+    let chunkBytes: Int
+    let memorySizes: [Int]
+    /// The disks are small or missing, so tasks may have to wait until the client releases values.
+    let isTight: Bool
+    let hasGiants: Bool
+    let hasEmbedded: Bool
+    let hasStoreless: Bool
+    let lineageBytesMax: Int
+    let strategy: PlacementStrategy
+    let delayMax: Interval
+    let diskDelayMax: Interval
+    let runTimeMax: Interval
+    /// Whether links are blocked after a few frames.
+    let hasShortWindow: Bool
+    /// In thousandths: how many tasks have special options, and how often a client interferes.
+    let oddness: Int
+
+    init(_ options: SimulationOptions, _ random: inout RandomNumbers) {
+        isBroadcast = random.happens(20)
+        let isPlain = isBroadcast
+        workers = isPlain ? 24 : options.nodes > 8 ? options.nodes : random.number(1...options.nodes)
+        objectBytesMin = random.element(of: [4_096, 4_096, 6_000])
+        chunkBytes = random.element(of: [2_500, 4_096, 64_000])
+        let ample = Self.ampleBytes
+        memorySizes =
+            isPlain
+            ? [ample]
+            : random.element(of: [[ample], [100_000], [40_000], [16_000, 40_000], [16_000, 60_000, ample]])
+        isTight = !isPlain && random.happens(150)
+        hasGiants = !isPlain && random.happens(100)
+        hasEmbedded = !isPlain && random.happens(200)
+        hasStoreless = !isPlain && random.happens(250)
+        lineageBytesMax = random.happens(250) ? random.element(of: [0, 15_000, 60_000]) : Limits.lineageBytesMax
+        strategy = random.happens(600) ? .combined : random.element(of: PlacementStrategy.allCases)
+        delayMax = .microseconds(random.element(of: [100, 2_000, 30_000]))
+        diskDelayMax = .microseconds(random.element(of: [100, 5_000, 100_000]))
+        runTimeMax = .microseconds(random.element(of: [50, 5_000, 200_000]))
+        hasShortWindow = !isPlain && random.happens(150)
+        oddness = random.element(of: [0, 40, 150])
+    }
+
+    /// Whether a store may be unable to take an object, however long one waits.
+    var mayLackRoom: Bool { isTight || hasGiants }
+
+    func store(_ random: inout RandomNumbers) -> StoreSettings {
+        var settings = StoreSettings(
+            memoryMax: random.element(of: memorySizes), spillFolder: "disk",
+            spillMax: isTight ? random.element(of: [0, 30_000, 100_000]) : 1 << 30)
+        (settings.objectBytesMin, settings.chunkBytes) = (objectBytesMin, chunkBytes)
+        return settings
+    }
+
+    var summary: String { "\(self)" }
+}

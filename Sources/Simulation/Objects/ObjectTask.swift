@@ -1,0 +1,73 @@
+import TaskModel
+
+/// A task of the world of objects: what its client asked for, and what the auditor has seen of it.
+final class ObjectTask {
+    /// Its place among all tasks of the run, and the label of its arguments.
+    let number: Int
+    let id: TaskID
+    let inputs: [ObjectTask]
+    /// The label of its value.
+    let label: Int
+    var kind = ExecutorKind.python
+    /// Identifies the definition of its function. The numbers on the wire are used again.
+    var function = 0
+    var argumentBytes = Contents.bytesMin
+    var resultBytes = Contents.bytesMin
+    /// The size of the result when it is computed again.
+    var laterResultBytes = Contents.bytesMin
+    var isPut = false
+    var isIdempotent = true
+    var replicas = 1
+    var hasDeadline = false
+    var raises = false
+    var raisesLater = false
+    var hasSwiftConsumer = false
+    var consumers: [Int] = []
+
+    // What the client has done and received.
+    var isCancelled = false
+    var isReleased = false
+    var isWanted = false
+    var hasOutcome = false
+    /// It has the value, or knows that there is none.
+    var isAnswered = false
+
+    // What the auditor has seen.
+    /// The turns of the scheduler in which it was submitted, and in which it ended.
+    var submittedIn = 0
+    var endedIn: Int?
+    /// The turn in which its last recomputation ended; `.max` while there is one.
+    var recomputedUntil = -1
+    var recomputedInWave = -1
+    var recomputationDepth = 0
+    var hasFailed = false
+    var isOutcomeSent = false
+    /// Its value, while that is an object.
+    var object: ObjectID?
+    var isMissing = false
+    var wasMissing = false
+    /// Its value was lost when a second copy would not have been enough, or was not possible.
+    var wasLostBeyondProtection = false
+    /// A worker has reported that an attempt failed.
+    var hasRaised = false
+    /// The workers that got an attempt of it, of a recomputation or of a conversion.
+    var workers: [SessionID] = []
+
+    init(number: Int, id: TaskID, inputs: [ObjectTask]) {
+        self.number = number
+        self.id = id
+        self.inputs = inputs
+        label = Contents.label(of: number, inputs: inputs.map(\.label))
+    }
+
+    var codec: Codec { kind == .swift ? .neutral : .pickle }
+    var bytesMax: Int { max(resultBytes, laterResultBytes) }
+    /// Whether it was promised a second copy.
+    var isProtected: Bool { isPut || !isIdempotent || replicas > 1 }
+
+    var summary: String {
+        "\(id) \(isPut ? "put" : "\(kind)") of \(inputs.map(\.id.sequence)), arguments \(argumentBytes), result "
+            + "\(resultBytes) then \(laterResultBytes), idempotent \(isIdempotent), replicas \(replicas), "
+            + "deadline \(hasDeadline), raises \(raises) then \(raisesLater)"
+    }
+}

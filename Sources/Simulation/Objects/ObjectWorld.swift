@@ -1,0 +1,220 @@
+// The second simulated world: the production scheduler and one production store per worker, with real bytes.
+//
+// A run has several waves. In each, clients and faults act at random. Then the faults end, and the world must
+// come to rest with every task ended and every request answered. Values stay from one wave to the next. In the
+// end the clients let go of everything, and nothing may be left.
+
+import ObjectStore
+import TaskModel
+import Wire
+
+final class ObjectWorld {
+    /// Longer than any run.
+    static let never = Interval.seconds(100_000)
+    /// Far more events than a run has that ends.
+    private static let stepsMax = 400_000
+
+    let options: SimulationOptions
+    let setting: ObjectSetting
+    var random: RandomNumbers
+    var hash = TraceHash()
+    private(set) var now = Instant.origin
+    private(set) var steps = 0
+    private(set) var wave = 0
+    private(set) var violation: Violation?
+    private(set) var situations = Tally<ObjectSituation>()
+    /// Nil unless the run is traced.
+    private(set) var story: [String]?
+    private var queue = EventQueue<() -> Void>()
+
+    private(set) lazy var auditor = ObjectAuditor(world: self)
+    private(set) lazy var scheduler = ObjectScheduler(world: self)
+    private(set) var workers: [StoreWorker] = []
+    private var clients: [ObjectClient] = []
+    /// By session, from 1.
+    var lines: [Line] = []
+    var functionsDefined = 0
+    private(set) var hasDiskFailed = false
+
+    init(_ options: SimulationOptions, isTraced: Bool) {
+        self.options = options
+        var random = RandomNumbers(seed: options.seed)
+        setting = ObjectSetting(options, &random)
+        self.random = random
+        story = isTraced ? [] : nil
+    }
+
+    // MARK: For the nodes
+
+    func plan(at instant: Instant, _ event: @escaping () -> Void) { queue.plan(event, at: instant) }
+    func plan(after time: Interval, _ event: @escaping () -> Void) { plan(at: now + time, event) }
+    func count(_ situation: ObjectSituation) { situations.count(situation) }
+
+    func linkDelay() -> Interval {
+        setting.isBroadcast ? .milliseconds(1) : random.interval(.microseconds(1), setting.delayMax)
+    }
+
+    func note(_ text: @autoclosure () -> String) {
+        if story != nil, violation == nil { story?.append("\(now.nanoseconds / 1_000) us: \(text())") }
+    }
+
+    func expect(_ holds: Bool, _ promise: @autoclosure () -> String, _ task: TaskID? = nil) {
+        if !holds, violation == nil { violation = Violation(promise: promise(), task: task) }
+    }
+
+    func attempt(_ body: () throws -> Void) {
+        do { try body() } catch { expect(false, "the scheduler sends what makes no sense: \(error)") }
+    }
+
+    // MARK: The run
+
+    func play() {
+        note("the scheduler has a store of \(scheduler.store.local.settings.memoryMax)")
+        for number in 0..<setting.workers { addWorker(isEmbedded: number == 0 && setting.hasEmbedded) }
+        clients = (0..<random.number(1...2)).map { _ in ObjectClient(world: self) }
+        run(for: .seconds(1))
+        if setting.isBroadcast {
+            clients[0].submitBroadcast(to: setting.workers)
+            clients[0].line.flush()
+            settle()
+        } else {
+            for _ in 0..<random.number(2...3) where violation == nil { playWave() }
+        }
+        finish()
+    }
+
+    private func playWave() {
+        wave += 1
+        note("wave \(wave) begins")
+        let length = (setting.delayMax * 8 + setting.runTimeMax + setting.diskDelayMax) * 4
+        func sometime(_ event: @escaping () -> Void) { plan(after: random.interval(.zero, length), event) }
+        for _ in 0..<random.number(1...3) { sometime { [unowned self] in act { $0.submitGraph() } } }
+        for _ in 0..<random.number(0...10) { sometime { [unowned self] in act(interfere) } }
+        if random.happens(300) { sometime { [unowned self] in addWorker() } }
+        if random.happens(300) { sometime { [unowned self] in drainWorker() } }
+        let faults = options.faults == .none ? 0 : options.faults == .light ? 1 : random.number(1...4)
+        for _ in 0..<faults { sometime { [unowned self] in injectFault(lasting: length) } }
+        run(for: length * 2 + .microseconds(1))
+        note("the faults end")
+        for store in stores { store.disk.heal() }
+        if !workers.contains(where: { !$0.isGone && !$0.isDraining && !auditor.draining.contains($0.line.session) }) {
+            addWorker()
+        }
+        settle()
+    }
+
+    private func finish() {
+        for client in clients where !client.hasLeft && random.happens(700) {
+            for task in client.held { client.want(task) }
+            client.line.flush()
+        }
+        let hasEnded = settle()
+        for client in clients where !client.hasLeft {
+            // Tasks that wait for room in vain go on after their release.
+            if !hasEnded || random.happens(300) {
+                client.leave()
+            } else {
+                for task in client.held { client.release(task) }
+                client.line.flush()
+            }
+        }
+        run(for: .seconds(600))
+        expect(isAtRest, "the world does not come to rest in the end")
+        scheduler.checkInvariants()
+        scheduler.checkEmpty()
+        for worker in workers where !worker.isGone {
+            worker.store?.checkEmpty()
+            expect(worker.attempts.isEmpty, "worker \(worker.line.session) ends with attempts")
+            expect(worker.heldValues.isEmpty, "worker \(worker.line.session) ends with held values")
+        }
+    }
+
+    /// Returns whether everything has ended. It need not if a store says that it cannot make room.
+    @discardableResult private func settle() -> Bool {
+        run(for: .seconds(setting.isTight ? 30 : 300))
+        scheduler.checkInvariants()
+        let open = auditor.ordered.first { !$0.isReleased && (!$0.hasOutcome || $0.isWanted && !$0.isAnswered) }
+        if open != nil || !isAtRest, setting.isTight, stores.contains(where: { !$0.local.report.trouble.isEmpty }) {
+            count(.stalled)
+            return false
+        }
+        expect(open == nil, open?.hasOutcome == true ? "a want is not answered" : "a task does not end", open?.id)
+        expect(isAtRest, "the world does not come to rest")
+        for store in stores { store.checkAtRest() }
+        (auditor.failures, hasDiskFailed) = (0, false)
+        return !setting.isTight
+    }
+
+    private var isAtRest: Bool { queue.nextInstant > now + .seconds(10_000) }
+
+    private var stores: [AuditedStore] { [scheduler.store] + workers.filter { !$0.isGone }.compactMap(\.store) }
+
+    private func run(for time: Interval) {
+        let end = now + time
+        while violation == nil, queue.nextInstant <= end, let (instant, event) = queue.takeNext() {
+            now = max(now, instant)
+            steps += 1
+            expect(steps < Self.stepsMax * max(1, setting.workers / 8), "the run does not end")
+            event()
+        }
+        now = end
+    }
+
+    // MARK: What happens in a wave
+
+    private func act(_ action: (ObjectClient) -> Void) {
+        let client = random.element(of: clients)
+        if client.hasLeft { return }
+        action(client)
+        if !client.hasLeft { client.line.flush() }
+    }
+
+    private func interfere(_ client: ObjectClient) {
+        client.forgetIdleFunction()
+        guard !client.held.isEmpty else { return }
+        let task = random.element(of: client.held)
+        if random.happens(setting.oddness) {
+            count(.cancelled)
+            client.cancel(task)
+        } else if random.happens(setting.oddness / 5) {
+            count(.clientLeft)
+            client.leave()
+        } else if random.happens(500) {
+            client.want(task)
+        } else {
+            client.release(task)
+        }
+    }
+
+    private func addWorker(isEmbedded: Bool = false) {
+        let transport = isEmbedded ? "inproc" : setting.isBroadcast || random.happens(600) ? "tcp" : "ipc"
+        let hasStore = isEmbedded || !setting.hasStoreless || random.happens(600)
+        workers.append(StoreWorker(transport: transport, hasStore: hasStore, world: self))
+    }
+
+    /// An embedded worker only ends with its scheduler.
+    private func mortalWorker() -> StoreWorker? {
+        let mortal = workers.filter { !$0.isGone && !$0.isEmbedded && $0.isWelcome && !$0.line.isCut }
+        return mortal.isEmpty ? nil : random.element(of: mortal)
+    }
+
+    private func drainWorker() {
+        guard let worker = mortalWorker() else { return }
+        note("worker \(worker.line.session) is to drain")
+        auditor.draining.insert(worker.line.session)
+        if random.happens(500) { scheduler.drain(worker.line.session) } else { worker.perform { worker.drain() } }
+    }
+
+    private func injectFault(lasting length: Interval) {
+        let disk = random.element(of: stores).disk
+        switch random.below(10) {
+        case 0...3:
+            count(.killed)
+            mortalWorker()?.kill()
+        case 4, 5: mortalWorker()?.pause(for: random.interval(.zero, length), beyondLease: random.happens(700))
+        case 6: (disk.failsWrites, hasDiskFailed) = (true, true)
+        case 7: disk.lacksMemory = true
+        case _: disk.damagesNextRead = true
+        }
+    }
+}

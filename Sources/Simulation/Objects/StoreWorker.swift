@@ -1,0 +1,200 @@
+import ObjectCore
+import ObjectStore
+import SessionTransport
+import TaskModel
+import Wire
+
+/// A worker that uses a production store as `WorkerServer/Objects` does. Its executors are only slots.
+final class StoreWorker {
+    final class Attempt {
+        enum State { case waiting, queued, running }
+
+        let head: Wire.Assignment
+        /// The arguments, and then the inputs. Nil for those that are in the store, or come from the leader.
+        var payloads: [StoredValue?] = []
+        var objects: [(position: Int, object: SizedObject)] = []
+        /// The identity of its function's definition.
+        var function = 0
+        var state = State.waiting
+        var claim: ClaimID?
+        var resultBytes = 0
+        var awaitsLeader: Bool
+
+        init(_ head: Wire.Assignment) {
+            self.head = head
+            awaitsLeader = head.leader != nil
+        }
+
+        var id: AttemptID { head.attempt }
+    }
+
+    unowned let world: ObjectWorld
+    /// Nil for a worker that gets bytes, as engines do.
+    let store: AuditedStore?
+    let slots: Int
+    private let transport: String
+    private(set) var line: Line
+    private(set) var isWelcome = false
+    private(set) var isGone = false
+    private(set) var isDraining = false
+    /// What has happened during a pause; nil while it runs.
+    private var backlog: [() -> Void]?
+    private var planned = Instant.distantFuture
+
+    var attempts: [Attempt] = []
+    /// By session and number, in the form of a task's id.
+    var functions: [TaskID: Int] = [:]
+    var heldValues: [TaskID: StoredValue] = [:]
+    /// The size of the next result of each function.
+    var resultSizes: [Int: Int] = [:]
+
+    init(transport: String, hasStore: Bool, world: ObjectWorld) {
+        self.world = world
+        self.transport = transport
+        slots = world.setting.isBroadcast ? 1 : world.random.number(1...3)
+        let settings = world.setting.store(&world.random)
+        store =
+            hasStore ? AuditedStore(settings, isSafe: transport == "inproc", cachesCopies: true, world: world) : nil
+        line = Self.join(transport, slots, store, world)
+        listen()
+        store?.disk.onResult = { [unowned self] in perform { [self] in store?.local.noteInput() } }
+    }
+
+    private static func join(
+        _ transport: String, _ slots: Int, _ store: AuditedStore?, _ world: ObjectWorld
+    ) -> Line {
+        var fields = [
+            Field("slots", .unsigned(UInt64(slots))), Field("python", .string("3.11")),
+            Field("swift", .string(WrittenFrames.functionName)), Field("transport", .string(transport)),
+        ]
+        let memory = store?.local.settings.memoryMax
+        if let memory { fields.append(Field("object_memory", .unsigned(UInt64(memory)))) }
+        let line = Line(.worker, fields: fields, world: world)
+        world.note("worker \(line.session) joins: \(transport), \(slots) slots, store of \(memory ?? 0)")
+        return line
+    }
+
+    private func listen() {
+        line.receiver = { [unowned self] records in
+            perform { [self] in
+                isWelcome = true
+                for record in records { world.attempt { try take(record) } }
+            }
+        }
+        line.onRefusal = { [unowned self] in perform { [self] in beginAnew() } }
+    }
+
+    var isEmbedded: Bool { transport == "inproc" }
+
+    // MARK: Turns
+
+    /// Handles an event and takes a turn, now or after the pause.
+    func perform(_ event: @escaping () -> Void) {
+        if isGone { return }
+        guard backlog == nil else { return backlog?.append(event) ?? () }
+        event()
+        if isGone { return }
+        if let store, world.now >= store.local.wakeUp { tendStore() }
+        startAttempts()
+        if isWelcome { line.flush() }
+        if isDraining, attempts.isEmpty, store?.local.keepsObjects != true {
+            world.note("worker \(line.session) has drained")
+            world.count(.drained)
+            isGone = true
+            return line.sayGoodbye()
+        }
+        guard let due = store.map({ max($0.local.wakeUp, world.now) }), due < planned else { return }
+        planned = due
+        world.plan(at: due) { [self] in if planned == due { perform { [self] in planned = .distantFuture } } }
+    }
+
+    func tendStore() {
+        guard let store else { return }
+        store.turn()
+        while let output = store.local.nextOutput() {
+            switch output {
+            case .message(let message, let attachments):
+                guard isWelcome else { continue }
+                store.sends(message)
+                world.auditor.workerSends(message, from: line.session)
+                line.link.write(message, attachments)
+                line.endRecord()
+            case .warning: break
+            case .ready(let claim):
+                guard let attempt = attempts.first(where: { $0.claim == claim }) else { continue }
+                for (position, object) in attempt.objects {
+                    attempt.payloads[position] = store.local.value(object.id)
+                }
+                admit(attempt)
+            case .failed(let claim, let failure):
+                guard let attempt = attempts.first(where: { $0.claim == claim }) else { continue }
+                fail(attempt, failure)
+            }
+        }
+    }
+
+    private func fail(_ attempt: Attempt, _ failure: ClaimFailure) {
+        world.note("worker \(line.session) cannot claim for \(attempt.id): \(failure)")
+        switch failure {
+        case .unavailable: world.count(.unavailable)
+        case .noRoom: world.count(.noRoom)
+        case .tooLarge: world.count(.tooLarge)
+        case .noMemory: world.expect(false, "a transfer has failed", attempt.id.task)
+        }
+        giveBack(attempt, flags: failure == .unavailable ? 0 : Wire.Record.lacksRoom)
+    }
+
+    // MARK: Leaving
+
+    func drain() {
+        if isDraining { return }
+        isDraining = true
+        world.auditor.draining.insert(line.session)
+        if store?.local.keepsObjects == true { world.count(.handedOver) }
+        line.write(.report) { link in
+            link.writer.uint32(1)
+            link.writer.uint32(0)
+            link.writer.fields([Field("draining", .flag(true))])
+        }
+        for attempt in attempts where attempt.state != .running { giveBack(attempt) }
+        world.plan(after: .seconds(world.setting.mayLackRoom ? 10 : 200)) { [self] in
+            if isGone { return }
+            world.expect(world.setting.mayLackRoom, "worker \(line.session) does not finish its drain")
+            kill()
+        }
+    }
+
+    func kill() {
+        world.note("worker \(line.session) is killed")
+        isGone = true
+        store?.disk.heal()
+        world.auditor.noteLoss(of: line.session, store)
+        world.plan(after: world.random.interval(.zero, world.setting.delayMax * 20)) { [line] in line.cut() }
+    }
+
+    func pause(for time: Interval, beyondLease: Bool) {
+        guard backlog == nil else { return }
+        world.note("worker \(line.session) pauses, beyond its lease: \(beyondLease)")
+        backlog = []
+        world.plan(after: time) { [self] in
+            if beyondLease, !isGone {
+                world.auditor.noteLoss(of: line.session, store)
+                line.cut()
+            }
+            for event in backlog.take() ?? [] { perform(event) }
+        }
+    }
+
+    private func beginAnew() {
+        world.expect(line.isCut, "the scheduler refuses worker \(line.session)")
+        (line.receiver, line.onRefusal, isWelcome) = (nil, nil, false)
+        if isDraining { return isGone = true }
+        world.count(.expelled)
+        for attempt in attempts where attempt.state == .waiting { remove(attempt) }
+        store?.expel()
+        for attempt in attempts { remove(attempt) }
+        (functions, heldValues) = ([:], [:])
+        line = Self.join(transport, slots, store, world)
+        listen()
+    }
+}

@@ -1,0 +1,202 @@
+// The attempts of a `StoreWorker`, from the scheduler's record to their outcome.
+
+import ObjectCore
+import ObjectStore
+import SessionTransport
+import TaskModel
+import Wire
+
+extension StoreWorker {
+    func take(_ received: LineRecord) throws {
+        switch received.record.type {
+        case .assign: try assign(received)
+        case .store:
+            let (message, attachments) = try received.frame.storeMessage(received.record)
+            store?.willTake(message)
+            store?.local.take(message, attachments, now: world.now)
+        case .function:
+            try received.read { body, _ in
+                let session = SessionID(try body.uint64("session"))
+                let definition = try FunctionDefinition(decoding: &body)
+                functions[TaskID(session: session, sequence: UInt64(definition.function))] =
+                    Int(definition.digest[0]) << 8 | Int(definition.digest[1])
+            }
+        case .forgetWorkerFunction:
+            try received.read { body, _ in
+                let session = SessionID(try body.uint64("session"))
+                functions[TaskID(session: session, sequence: UInt64(try body.uint32("function")))] = nil
+            }
+        case .retract, .stop:
+            for id in try received.read({ body, _ in try body.attempts() }) {
+                guard let attempt = attempts.first(where: { $0.id == id }) else { continue }
+                if attempt.state != .running {
+                    giveBack(attempt)
+                } else if received.record.type == .stop, world.random.happens(700) {
+                    finish(attempt, .cancelled, .clientRequest)
+                }
+            }
+        case .value:
+            let sent = try received.read { body, _ in try SentValue(decoding: &body) }
+            heldValues[sent.task] = received.value(sent.payload)
+        case .forgetValues:
+            for task in try received.read({ body, _ in try body.taskIDs() }) { heldValues[task] = nil }
+        case .forgetSession:
+            let session = SessionID(try received.read { body, _ in try body.uint64("session") })
+            for attempt in attempts where attempt.id.task.session == session { remove(attempt) }
+            functions = functions.filter { $0.key.session != session }
+            heldValues = heldValues.filter { $0.key.session != session }
+        case .drain: drain()
+        case let type: throw WireError("a worker gets a record of type \(type)")
+        }
+    }
+
+    private func assign(_ received: LineRecord) throws {
+        let attempt = try decode(received)
+        let key = TaskID(session: attempt.id.task.session, sequence: UInt64(attempt.head.function))
+        guard let function = functions[key] else { throw WireError("\(attempt.id) has no function") }
+        (attempt.function, attempt.resultBytes) = (function, resultSizes[function] ?? 0)
+        attempts.append(attempt)
+        if isDraining { return giveBack(attempt) }
+        let needsObjects = received.record.flags & Wire.Record.needsObjects != 0
+        guard attempt.objects.isEmpty || (needsObjects && store != nil) else {
+            throw WireError("\(attempt.id) refers to objects that its worker does not fetch")
+        }
+        guard let store, needsObjects || attempt.resultBytes > 0 else { return admit(attempt) }
+        attempt.claim = store.local.claim(
+            attempt.objects.map(\.object), resultBytes: attempt.resultBytes, now: world.now)
+        if attempts.count(where: { $0.state == .waiting }) == 1 { tendStore() }
+    }
+
+    private func decode(_ received: LineRecord) throws -> Attempt {
+        try received.read { body, bytes in
+            let attempt = Attempt(try Wire.Assignment(decoding: &body, flags: received.record.flags))
+            var skipped = 0
+            for position in 0...attempt.head.dependencies {
+                let payload = try body.payload()
+                var value: StoredValue?
+                switch payload.form {
+                case .nothing: break
+                case .stored: attempt.objects.append((position, try StoredReference(payload, in: bytes).object))
+                case .inline, .attached: value = received.value(payload, skipped: skipped)
+                case .reference:
+                    var reader = ByteReader(bytes, at: payload.inlineStart)
+                    value = heldValues[try ObjectReference(decoding: &reader).task]
+                    if value == nil { throw WireError("\(attempt.id) refers to a value that is not held") }
+                }
+                attempt.payloads.append(value)
+                skipped += payload.attachments
+            }
+            return attempt
+        }
+    }
+
+    func admit(_ attempt: Attempt) {
+        attempt.state = .queued
+        guard let leader = attempt.head.leader else { return }
+        if !attempts.contains(where: { $0.id == leader.attempt && $0.state != .waiting }) { giveBack(attempt) }
+    }
+
+    func giveBack(_ attempt: Attempt, flags: UInt8 = 0) {
+        guard attempts.contains(where: { $0 === attempt }) else { return }
+        world.note("worker \(line.session) returns \(attempt.id)")
+        remove(attempt)
+        write(.returned, attempt.id, flags: flags)
+        for follower in followers(of: attempt) { giveBack(follower) }
+    }
+
+    func remove(_ attempt: Attempt) {
+        attempts.removeAll { $0 === attempt }
+        if let claim = attempt.claim { store?.local.release(claim, now: world.now) }
+    }
+
+    private func followers(of leader: Attempt) -> [Attempt] {
+        attempts.filter { $0.head.leader?.attempt == leader.id && $0.state == .queued }
+    }
+
+    private func write(_ type: RecordType, _ attempt: AttemptID, flags: UInt8 = 0) {
+        line.write(type, flags: flags) { link in
+            link.writer.uint32(1)
+            link.writer.uint32(0)
+            link.writer.attempt(attempt)
+        }
+    }
+
+    // MARK: Running
+
+    func startAttempts() {
+        while attempts.count(where: { $0.state == .running }) < slots,
+            let attempt = attempts.first(where: { $0.state == .queued && !$0.awaitsLeader })
+        {
+            start(attempt)
+        }
+    }
+
+    private func start(_ attempt: Attempt) {
+        attempt.state = .running
+        guard let task = world.auditor.starts(attempt, on: line) else { return }
+        let time =
+            world.setting.isBroadcast ? .seconds(1) : world.random.interval(.zero, world.setting.runTimeMax)
+        if time > .milliseconds(1) { write(.workerStarted, attempt.id) }
+        world.plan(after: time) { [self] in
+            perform { [self] in if attempts.contains(where: { $0 === attempt }) { end(attempt, task, time) } }
+        }
+    }
+
+    private func end(_ attempt: Attempt, _ task: ObjectTask, _ time: Interval) {
+        let isFirst = attempt.id.task == task.id
+        let isConversion = attempt.head.function == .max
+        let bytes = isFirst || isConversion ? task.resultBytes : task.laterResultBytes
+        let isObject = store != nil && bytes > world.setting.objectBytesMin
+        let raises = !isConversion && (isFirst ? task.raises : task.raisesLater)
+        if raises || bytes > store?.local.settings.memoryMax ?? .max {
+            task.hasRaised = true
+            if !isFirst { world.count(.recomputationFailed) }
+            return finish(attempt, .exception, raises ? .none : .limitExceeded)
+        }
+        let expected = max(isObject ? bytes : 0, (resultSizes[attempt.function] ?? 0) / 8 * 7)
+        resultSizes[attempt.function] = expected > world.setting.objectBytesMin ? expected : 0
+        let value = Contents.value(task.label, count: bytes, attempt.head.resultCodec, &world.random)
+        report(value, of: attempt, isObject: isObject, time)
+        remove(attempt)
+        for follower in followers(of: attempt) {
+            guard let position = follower.head.leader?.dependency else { continue }
+            (follower.payloads[1 + position], follower.awaitsLeader) = (value, false)
+            world.count(.followed)
+            start(follower)
+        }
+        guard isObject, let store, attempts.count * bytes > store.local.freeBytes else { return }
+        for other in attempts where other.function == attempt.function && other.resultBytes < bytes / 2 {
+            if other.state == .queued { giveBack(other) }
+        }
+    }
+
+    private func report(_ value: StoredValue, of attempt: Attempt, isObject: Bool, _ time: Interval) {
+        world.note("worker \(line.session) finishes \(attempt.id) with \(value.byteCount) bytes")
+        let isHeld = !isObject && value.byteCount >= Limits.heldValueBytesMin && world.random.happens(700)
+        if isHeld { heldValues[attempt.id.task] = value }
+        line.write(.workerFinished, flags: isHeld ? Wire.Record.valueIsHeld : 0) { link in
+            var head = OutcomeHead(attempt: attempt.id, status: .value, reason: .none, parts: 1, worker: line.session)
+            head.ranMicroseconds = time.wireMicroseconds
+            link.writer.outcomeHead(head)
+            link.writer.outcomePartHead(.value)
+            let id = ObjectID(task: attempt.id.task, attempt: attempt.id.number)
+            guard isObject, let store else {
+                // If it replaces a lost value, the scheduler makes an object of it.
+                world.auditor.returnedBytes[attempt.id] = value.byteCount
+                return link.appendPayload(value)
+            }
+            world.auditor.made(SizedObject(id, bytes: value.byteCount), by: line.session)
+            link.writer.stored(store.local.add(value, as: id, now: world.now))
+        }
+    }
+
+    private func finish(_ attempt: Attempt, _ status: OutcomeStatus, _ reason: OutcomeReason) {
+        world.note("worker \(line.session) finishes \(attempt.id): \(status)")
+        line.write(.workerFinished) { link in
+            link.writer.outcomeHead(
+                OutcomeHead(attempt: attempt.id, status: status, reason: reason, parts: 0, worker: line.session))
+        }
+        remove(attempt)
+        for follower in followers(of: attempt) { giveBack(follower) }
+    }
+}
