@@ -156,6 +156,12 @@ extension Scheduler {
         return holding
     }
 
+    /// The task that this one follows in a chain; nil if it follows none.
+    package func leader(of task: TaskHandle) -> TaskHandle? {
+        guard isLive(task), case .following = tasks[task.row].phase else { return nil }
+        return firstMissing(task.row)
+    }
+
     /// Whether another task follows this one. The follower must then leave together with it.
     func isFollowed(_ row: TaskRecord) -> Bool {
         guard row.consumers != .none, case .following = tasks[edges[row.consumers].consumer].phase else {

@@ -121,7 +121,7 @@ extension SchedulerLoop {
         let ended = EndedAttempt(
             report: report, head: head, outcome: StoredRecord(record, of: frame), hasOutput: hasOutput,
             isInside: worker == nil)
-        if let stored, let holder { finish(ended, stored: stored, at: holder) } else { commit(ended) }
+        if let stored, let holder { finish(ended, stored: stored, at: holder) } else { finish(ended) }
         return (head.attempt.task, true)
     }
 

@@ -58,8 +58,9 @@ final class ObjectTables {
     var uses: [ClaimID: ObjectUse] = [:]
     /// The claims of attempts that have not been sent yet.
     var staged: [AttemptID: ClaimID] = [:]
-    /// Attempts that have ended, and whose value lacks a copy before it can be committed.
-    var uncommitted: [(attempt: EndedAttempt, object: ObjectID)] = []
+    /// Attempts that have ended, and whose value lacks a copy before it can be committed. Those that followed
+    /// them in a chain wait behind them, with or without an object.
+    var uncommitted: [(attempt: EndedAttempt, object: ObjectID?)] = []
     /// Values that clients have put. Their outcomes wait until they are within the bounds of a store, which
     /// slows down a client that puts faster than the disk can write.
     var unsettledPuts: [TaskHandle] = []

@@ -64,6 +64,8 @@ extension SchedulerLoop {
                 || peers.allWorkers().contains { bytes <= $0.store?.memoryMax ?? 0 }
             return fits ? write(dispatch, to: worker) : refuse(dispatch, bytes: bytes, in: "any worker")
         }
+        // Its leader would not wait for it.
+        if dispatch.supplied.contains(where: { $0.route == .fromAttempt }) { return giveBack(dispatch) }
         let claim = objects.store.claim(needed, mayWait: true, now: now)
         objects.uses[claim] = .dispatch(dispatch)
         objects.staged[dispatch.attempt] = claim

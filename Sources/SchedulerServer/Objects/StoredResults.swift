@@ -70,11 +70,28 @@ extension SchedulerLoop {
         objects.add(reference, of: original ?? task, by: worker.about.session, protection, now)
         var ended = ended
         ended.stored = (reference, protection)
-        if original != nil || protection == Protection(replicas: 1, isRecomputable: true) {
+        let needsNoCopy = original != nil || protection == Protection(replicas: 1, isRecomputable: true)
+        if needsNoCopy, !followsUncommitted(task, objects) {
             commit(stored: ended, objects)
         } else {
             objects.uncommitted.append((ended, reference.object.id))
         }
+    }
+
+    /// Handles the end of an attempt that has made no object.
+    mutating func finish(_ ended: EndedAttempt) {
+        if let objects = objectsInUse, followsUncommitted(ended.report.task, objects) {
+            objects.uncommitted.append((ended, nil))
+        } else {
+            commit(ended)
+        }
+    }
+
+    /// Whether the task got a value in a chain that is not committed yet. The core would drop its outcome, and
+    /// run it again.
+    private func followsUncommitted(_ task: TaskHandle, _ objects: ObjectTables) -> Bool {
+        guard !objects.uncommitted.isEmpty, let leader = core.leader(of: task) else { return false }
+        return objects.uncommitted.contains { $0.attempt.report.task == leader }
     }
 
     private func protection(ofValueOf task: TaskHandle) -> Protection {
@@ -95,14 +112,18 @@ extension SchedulerLoop {
         objects.uncommitted = []
         for (ended, id) in waiting {
             let report = ended.report
-            if !objects.directory.contains(id) {
+            if let id, !objects.directory.contains(id) {
                 // The only copy is gone. If its worker is gone too, the attempt has ended with it.
                 var lost = report
                 (lost.status, lost.reason) = (.lost, .workerLost)
                 objects.hasNews = true
                 _ = core.finish(lost, now: now, into: &actions)
-            } else if report.task == stopped || objects.directory.isProtected(id) {
-                commit(stored: ended, objects)
+            } else if report.task == stopped
+                || id.map({ objects.directory.isProtected($0) }) != false
+                    && !followsUncommitted(report.task, objects)
+            {
+                objects.hasNews = true
+                if id == nil { commit(ended) } else { commit(stored: ended, objects) }
             } else {
                 objects.uncommitted.append((ended, id))
             }
