@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Runs the simulator with many seeds and few nodes at each fault level, then with some seeds and 1,000 nodes.
-# SEEDS=10000 and LARGE=3 set the numbers of seeds, and SEED=1 the first seed.
+# Then it runs the world of large values.
+# SEEDS=10000, LARGE=3 and OBJECTS=3000 set the numbers of seeds, and SEED=1 the first seed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 isthmus=.build/release/isthmus
-first=${SEED:-1} seeds=${SEEDS:-10000} large=${LARGE:-3}
+first=${SEED:-1} seeds=${SEEDS:-10000} large=${LARGE:-3} objects=${OBJECTS:-3000}
 commit=$(git rev-parse --short HEAD 2>/dev/null || echo unknown)
 for faults in none light heavy; do
     echo "== $seeds seeds, up to 8 nodes, faults: $faults"
@@ -13,3 +14,7 @@ for faults in none light heavy; do
 done
 echo "== $large seeds, 1,000 nodes, faults: heavy"
 "$isthmus" simulate --seed "$first" --seeds "$large" --nodes 1000 --faults heavy --commit "$commit"
+for faults in none light heavy; do
+    echo "== $objects seeds of large values, up to 8 nodes, faults: $faults"
+    "$isthmus" simulate --objects --seed "$first" --seeds "$objects" --nodes 8 --faults "$faults" --commit "$commit"
+done

@@ -130,7 +130,7 @@ extension ObjectAuditor {
     /// The second copy exists before the outcome is sent, if there was a store for it all the time.
     private func checkCopies(of task: ObjectTask) {
         guard task.isProtected, let object = task.object, let bytes = sizes[object], !harmed.contains(object),
-            !task.isCancelled, !task.hasDeadline, !task.wasMissing
+            !task.isCancelled, !task.hasDeadline, !task.wasMissing, !task.isReleased
         else { return }
         let workers = world.workers.filter { worker in
             let session = worker.line.session

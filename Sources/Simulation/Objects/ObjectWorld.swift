@@ -69,7 +69,9 @@ final class ObjectWorld {
     // MARK: The run
 
     func play() {
-        note("the scheduler has a store of \(scheduler.store.local.settings.memoryMax)")
+        // Outside of the note, because making the scheduler draws numbers.
+        let settings = scheduler.store.local.settings
+        note("the scheduler has a store of \(settings.memoryMax), and a disk of \(settings.spillMax)")
         for number in 0..<setting.workers { addWorker(isEmbedded: number == 0 && setting.hasEmbedded) }
         clients = (0..<random.number(1...2)).map { _ in ObjectClient(world: self) }
         run(for: .seconds(1))
@@ -133,6 +135,7 @@ final class ObjectWorld {
     @discardableResult private func settle() -> Bool {
         run(for: .seconds(setting.isTight ? 30 : 300))
         scheduler.checkInvariants()
+        for store in stores { note("\(store.local.report)") }
         let open = auditor.ordered.first { !$0.isReleased && (!$0.hasOutcome || $0.isWanted && !$0.isAnswered) }
         if open != nil || !isAtRest, setting.isTight, stores.contains(where: { !$0.local.report.trouble.isEmpty }) {
             count(.stalled)

@@ -1,0 +1,25 @@
+import Simulation
+import Testing
+
+/// Simulations of large values: the production scheduler and stores, with real bytes.
+@Suite struct ObjectSimulatorTests {
+    @Test(arguments: [(FaultLevel.none, UInt64(50)), (.light, 100), (.heavy, 300)])
+    func guaranteesHold(_ faults: FaultLevel, seeds: UInt64) {
+        var campaign = ObjectCampaign()
+        for seed in 1...seeds {
+            guard let failure = campaign.run(SimulationOptions(seed: seed, faults: faults), commit: "this one")
+            else { continue }
+            Issue.record(Comment(rawValue: failure))
+            return
+        }
+        #expect(campaign.missing(faults) == [])
+    }
+
+    /// Permits and the order of dictionaries differ between the two runs.
+    @Test func aSeedAlwaysGivesTheSameRun() {
+        for seed in UInt64(1)...10 {
+            let options = SimulationOptions(seed: seed)
+            #expect(ObjectCampaign.story(options) == ObjectCampaign.story(options))
+        }
+    }
+}
