@@ -7,12 +7,20 @@ import Testing
     func guaranteesHold(_ faults: FaultLevel, seeds: UInt64) {
         var campaign = ObjectCampaign()
         for seed in 1...seeds {
-            guard let failure = campaign.run(SimulationOptions(seed: seed, faults: faults), commit: "this one")
+            guard
+                let failure = campaign.run(SimulationOptions(seed: seed, faults: faults), commit: "this one")
             else { continue }
             Issue.record(Comment(rawValue: failure))
             return
         }
         #expect(campaign.missing(faults) == [])
+    }
+
+    /// Seeds that have found a bug. After a change to the simulator, a seed gives another run.
+    @Test(arguments: [UInt64(97)]) func guaranteesHoldForSeedsThatFailed(_ seed: UInt64) {
+        var campaign = ObjectCampaign()
+        let failure = campaign.run(SimulationOptions(seed: seed), commit: "this one")
+        #expect(failure == nil)
     }
 
     /// Permits and the order of dictionaries differ between the two runs.

@@ -27,13 +27,15 @@ enum Contents {
     }
 
     /// A payload in one of the layouts that clients and executors write.
-    static func value(_ label: Int, count: Int, _ codec: Codec, _ random: inout RandomNumbers) -> StoredValue {
+    static func value(_ label: Int, count: Int, _ codec: Codec, _ random: inout RandomNumbers) -> StoredValue
+    {
         let all = bytes(label, count: count)
         let cut = codec == .pickle && random.happens(500) ? random.number(1...count) : count
         let main = Array(all[..<cut])
         let buffers = cut == count ? [] : [MessagePart(Message(copying: Array(all[cut...])))]
         if random.happens(500) { return StoredValue(codec: codec, inline: main, attachments: buffers) }
-        return StoredValue(codec: codec, inline: nil, attachments: [MessagePart(Message(copying: main))] + buffers)
+        return StoredValue(
+            codec: codec, inline: nil, attachments: [MessagePart(Message(copying: main))] + buffers)
     }
 
     /// Nil unless every byte is right.

@@ -86,7 +86,8 @@ final class ObjectAuditor {
         }
         world.expect(id.task == task.id || originals[id.task] === task, "\(id) is not \(task.id)", id.task)
         world.expect(attempt.function == task.function, "\(id) gets the wrong function", id.task)
-        world.expect(Array(labels.dropFirst()) == task.inputs.map(\.label), "\(id) gets wrong values", id.task)
+        world.expect(
+            Array(labels.dropFirst()) == task.inputs.map(\.label), "\(id) gets wrong values", id.task)
         world.expect(
             task.kind == .python || attempt.payloads.allSatisfy { $0?.codec == .neutral },
             "\(id) is a Swift task, and gets a pickle", id.task)
@@ -129,7 +130,9 @@ final class ObjectAuditor {
         world.hash.add(UInt64(sent.record.type.rawValue) << 32 | UInt64(sent.record.bodyCount))
         switch sent.record.type {
         case .assign:
-            let head = try sent.read { body, _ in try Wire.Assignment(decoding: &body, flags: sent.record.flags) }
+            let head = try sent.read { body, _ in
+                try Wire.Assignment(decoding: &body, flags: sent.record.flags)
+            }
             let leader = head.leader.map { ", after \($0.attempt)" } ?? ""
             world.note("the scheduler assigns \(head.attempt) to \(session)\(leader)")
             assigned[head.attempt.task, default: []].append(session)
@@ -163,7 +166,8 @@ final class ObjectAuditor {
         (rounds[source], rounds[transfer.receiver]) = ((since, served + 1), (round, 0))
         if rounds.count == world.setting.workers / 2 { world.count(.broadcast) }
         let logarithm = Int.bitWidth - world.setting.workers.leadingZeroBitCount
-        world.expect(round <= logarithm, "a broadcast to \(world.setting.workers) stores takes \(round) rounds")
+        world.expect(
+            round <= logarithm, "a broadcast to \(world.setting.workers) stores takes \(round) rounds")
     }
 }
 

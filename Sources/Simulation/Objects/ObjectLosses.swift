@@ -16,7 +16,8 @@ extension ObjectAuditor {
     func noteLoss(of worker: SessionID, _ store: AuditedStore?) {
         guard lostWorkers.insert(worker).inserted else { return }
         failures += 1
-        harmed.formUnion(sizes.keys.filter { holders[$0]?.contains(worker) == true || store?.has($0) == true })
+        harmed.formUnion(
+            sizes.keys.filter { holders[$0]?.contains(worker) == true || store?.has($0) == true })
     }
 
     func declaresLost(_ task: ObjectTask?) {
@@ -27,7 +28,9 @@ extension ObjectAuditor {
             return world.expect(isBeyondProtection, "a converted value is lost by a single failure")
         }
         world.note("the scheduler declares the value of \(task.id) lost")
-        guard let object = task.object.take() else { return world.expect(false, "no object is lost", task.id) }
+        guard let object = task.object.take() else {
+            return world.expect(false, "no object is lost", task.id)
+        }
         (task.isMissing, task.wasMissing) = (true, true)
         world.expect(harmed.contains(object), "\(object) is lost, and no failure has touched it", task.id)
         let keepers = (keepers[object] ?? []).subtracting(lostWorkers)
@@ -87,7 +90,9 @@ extension ObjectAuditor {
         case .refused: return reason == .limitExceeded && isTooLarge(task)
         case .lost:
             if reason == .valueLost { return mayStayMissing(task) || mayLackInput(task) }
-            if reason == .limitExceeded { return task.bytesMax > world.scheduler.store.local.settings.memoryMax }
+            if reason == .limitExceeded {
+                return task.bytesMax > world.scheduler.store.local.settings.memoryMax
+            }
             return (reason == .workerLost || reason == .notIdempotent) && mayEndWithWorker(task)
         }
     }
@@ -137,7 +142,8 @@ extension ObjectAuditor {
             return joined[session] ?? .max < task.submittedIn && !worker.isGone && !draining.contains(session)
                 && !lostWorkers.contains(session)
         }
-        let possible = workers.compactMap(\.store) + (world.setting.hasEmbedded ? [] : [world.scheduler.store])
+        let possible =
+            workers.compactMap(\.store) + (world.setting.hasEmbedded ? [] : [world.scheduler.store])
         let copies = (world.workers.compactMap(\.store) + [world.scheduler.store]).filter { $0.has(object) }
         let needed = task.replicas == 1 && copies.contains(where: \.isSafe) ? 1 : 2
         if needed == 2 { world.count(.secondCopyAwaited) }

@@ -60,7 +60,8 @@ final class ObjectScheduler {
         if setting.hasShortWindow { sessions.policy.unacknowledgedFramesMax = 3 }
         do {
             let acceptor = try Acceptor(sessions, over: lines, isLocal: false)
-            loop = try SchedulerLoop(configuration, acceptor: acceptor, store: MemoryRecordStore(), now: .origin)
+            loop = try SchedulerLoop(
+                configuration, acceptor: acceptor, store: MemoryRecordStore(), now: .origin)
         } catch {
             preconditionFailure("the simulated scheduler cannot be made: \(error)")
         }
@@ -105,10 +106,12 @@ final class ObjectScheduler {
     }
 
     func checkInvariants() {
-        if let broken = loop.core.checkInvariants() { world.expect(false, "the core's invariants: \(broken)") }
+        if let broken = loop.core.checkInvariants() {
+            world.expect(false, "the core's invariants: \(broken)")
+        }
     }
 
-    /// Returns the number of records.
+    /// Returns the number of outcomes and of records for stores. Placement may always try something more.
     private func sendFrames() -> Int {
         defer { lines.outbox = [] }
         var count = 0
@@ -126,7 +129,7 @@ final class ObjectScheduler {
                 let records = try LineRecord.all(in: frame)
                 for record in records { try world.auditor.schedulerSends(record, to: line.session) }
                 line.deliver(records, number: header.number)
-                count += records.count
+                count += records.count { $0.record.type == .store || $0.record.type == .outcome }
             }
         }
         return count

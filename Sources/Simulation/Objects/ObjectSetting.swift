@@ -50,7 +50,8 @@ struct ObjectSetting {
         hasGiants = !isPlain && random.happens(100)
         hasEmbedded = !isPlain && random.happens(200)
         hasStoreless = !isPlain && random.happens(250)
-        lineageBytesMax = random.happens(250) ? random.element(of: [0, 15_000, 60_000]) : Limits.lineageBytesMax
+        lineageBytesMax =
+            random.happens(250) ? random.element(of: [0, 15_000, 60_000]) : Limits.lineageBytesMax
         strategy = random.happens(600) ? .combined : random.element(of: PlacementStrategy.allCases)
         delayMax = .microseconds(random.element(of: [100, 2_000, 30_000]))
         diskDelayMax = .microseconds(random.element(of: [100, 5_000, 100_000]))

@@ -99,7 +99,9 @@ final class ObjectWorld {
         run(for: length * 2 + .microseconds(1))
         note("the faults end")
         for store in stores { store.disk.heal() }
-        if !workers.contains(where: { !$0.isGone && !$0.isDraining && !auditor.draining.contains($0.line.session) }) {
+        if !workers.contains(where: {
+            !$0.isGone && !$0.isDraining && !auditor.draining.contains($0.line.session)
+        }) {
             addWorker()
         }
         settle()
@@ -136,12 +138,18 @@ final class ObjectWorld {
         run(for: .seconds(setting.isTight ? 30 : 300))
         scheduler.checkInvariants()
         for store in stores { note("\(store.local.report)") }
-        let open = auditor.ordered.first { !$0.isReleased && (!$0.hasOutcome || $0.isWanted && !$0.isAnswered) }
-        if open != nil || !isAtRest, setting.isTight, stores.contains(where: { !$0.local.report.trouble.isEmpty }) {
+        let open = auditor.ordered.first {
+            !$0.isReleased && (!$0.hasOutcome || $0.isWanted && !$0.isAnswered)
+        }
+        if open != nil || !isAtRest, setting.isTight,
+            stores.contains(where: { !$0.local.report.trouble.isEmpty })
+        {
             count(.stalled)
             return false
         }
-        expect(open == nil, open?.hasOutcome == true ? "a want is not answered" : "a task does not end", open?.id)
+        expect(
+            open == nil, open?.hasOutcome == true ? "a want is not answered" : "a task does not end", open?.id
+        )
         expect(isAtRest, "the world does not come to rest")
         for store in stores { store.checkAtRest() }
         (auditor.failures, hasDiskFailed) = (0, false)
@@ -150,7 +158,9 @@ final class ObjectWorld {
 
     private var isAtRest: Bool { queue.nextInstant > now + .seconds(10_000) }
 
-    private var stores: [AuditedStore] { [scheduler.store] + workers.filter { !$0.isGone }.compactMap(\.store) }
+    private var stores: [AuditedStore] {
+        [scheduler.store] + workers.filter { !$0.isGone }.compactMap(\.store)
+    }
 
     private func run(for time: Interval) {
         let end = now + time
@@ -205,7 +215,11 @@ final class ObjectWorld {
         guard let worker = mortalWorker() else { return }
         note("worker \(worker.line.session) is to drain")
         auditor.draining.insert(worker.line.session)
-        if random.happens(500) { scheduler.drain(worker.line.session) } else { worker.perform { worker.drain() } }
+        if random.happens(500) {
+            scheduler.drain(worker.line.session)
+        } else {
+            worker.perform { worker.drain() }
+        }
     }
 
     private func injectFault(lasting length: Interval) {
@@ -214,7 +228,8 @@ final class ObjectWorld {
         case 0...3:
             count(.killed)
             mortalWorker()?.kill()
-        case 4, 5: mortalWorker()?.pause(for: random.interval(.zero, length), beyondLease: random.happens(700))
+        case 4, 5:
+            mortalWorker()?.pause(for: random.interval(.zero, length), beyondLease: random.happens(700))
         case 6: (disk.failsWrites, hasDiskFailed) = (true, true)
         case 7: disk.lacksMemory = true
         case _: disk.damagesNextRead = true

@@ -54,7 +54,8 @@ final class StoreWorker {
         slots = world.setting.isBroadcast ? 1 : world.random.number(1...3)
         let settings = world.setting.store(&world.random)
         store =
-            hasStore ? AuditedStore(settings, isSafe: transport == "inproc", cachesCopies: true, world: world) : nil
+            hasStore
+            ? AuditedStore(settings, isSafe: transport == "inproc", cachesCopies: true, world: world) : nil
         line = Self.join(transport, slots, store, world)
         listen()
         store?.disk.onResult = { [unowned self] in perform { [self] in store?.local.noteInput() } }

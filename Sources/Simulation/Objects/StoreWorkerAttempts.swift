@@ -76,7 +76,8 @@ extension StoreWorker {
                 var value: StoredValue?
                 switch payload.form {
                 case .nothing: break
-                case .stored: attempt.objects.append((position, try StoredReference(payload, in: bytes).object))
+                case .stored:
+                    attempt.objects.append((position, try StoredReference(payload, in: bytes).object))
                 case .inline, .attached: value = received.value(payload, skipped: skipped)
                 case .reference:
                     var reader = ByteReader(bytes, at: payload.inlineStart)
@@ -93,7 +94,9 @@ extension StoreWorker {
     func admit(_ attempt: Attempt) {
         attempt.state = .queued
         guard let leader = attempt.head.leader else { return }
-        if !attempts.contains(where: { $0.id == leader.attempt && $0.state != .waiting }) { giveBack(attempt) }
+        if !attempts.contains(where: { $0.id == leader.attempt && $0.state != .waiting }) {
+            giveBack(attempt)
+        }
     }
 
     func giveBack(_ attempt: Attempt, flags: UInt8 = 0) {
@@ -175,7 +178,8 @@ extension StoreWorker {
         let isHeld = !isObject && value.byteCount >= Limits.heldValueBytesMin && world.random.happens(700)
         if isHeld { heldValues[attempt.id.task] = value }
         line.write(.workerFinished, flags: isHeld ? Wire.Record.valueIsHeld : 0) { link in
-            var head = OutcomeHead(attempt: attempt.id, status: .value, reason: .none, parts: 1, worker: line.session)
+            var head = OutcomeHead(
+                attempt: attempt.id, status: .value, reason: .none, parts: 1, worker: line.session)
             head.ranMicroseconds = time.wireMicroseconds
             link.writer.outcomeHead(head)
             link.writer.outcomePartHead(.value)
@@ -194,7 +198,8 @@ extension StoreWorker {
         world.note("worker \(line.session) finishes \(attempt.id): \(status)")
         line.write(.workerFinished) { link in
             link.writer.outcomeHead(
-                OutcomeHead(attempt: attempt.id, status: status, reason: reason, parts: 0, worker: line.session))
+                OutcomeHead(
+                    attempt: attempt.id, status: status, reason: reason, parts: 0, worker: line.session))
         }
         remove(attempt)
         for follower in followers(of: attempt) { giveBack(follower) }
