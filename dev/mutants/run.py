@@ -3,7 +3,8 @@
 All mutants are built into one program. The simulator runs more and more seeds with those that are left, until
 each has led to a broken guarantee, a trap or an endless loop, or the time is up. What it does not find is
 left to the unit tests. A row for each mutant is written to docs/testing.md. The program fails if a bug is not
-found at all, or if the simulator finds too few of them.
+found at all, or if the simulator finds too few of them. Mutants of large values run in the second simulated
+world, because the first has no object stores.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from build import ROOT, build
+from build import ROOT, TESTS, build
 from table import Row, commit, read_rows, write_rows
 
 #: Each of these numbers of seeds is completed with all mutants before the next one.
@@ -34,6 +35,8 @@ TESTS_CPU_SECONDS_MAX = 300
 BYTES_MAX = 4 << 30
 SIMULATOR_SHARE = 0.85
 NOBODY = "**nobody**"
+#: The files that only `isthmus simulate --objects` runs.
+OBJECT_SOURCES = re.compile(r"Sources/(ObjectCore|ObjectStore|\w+/Objects)/|.*/(Lineage|Recomputation)\.swift")
 
 
 @dataclass
@@ -79,23 +82,32 @@ class Programs:
             errors="replace",
         )
 
+    def _files(self, mutant: str) -> list[str]:
+        return re.findall(r"^\+\+\+ b/(.*)$", self.patches[mutant].read_text(), re.MULTILINE)
+
     def simulate(self, seeds: Seeds, mutant: str) -> Found | None:
+        """Run the seeds in the world that has the changed code."""
+        return self.play(seeds, mutant, objects=any(map(OBJECT_SOURCES.match, self._files(mutant))))
+
+    def play(self, seeds: Seeds, mutant: str, *, objects: bool) -> Found | None:
         numbers = [str(seeds.first), str(seeds.count), str(seeds.nodes)]
-        command = [str(self.simulator), *numbers, seeds.faults, "quiet"]
+        command = [str(self.simulator), *numbers, seeds.faults, "quiet", *(["--objects"] if objects else [])]
         done = self._run(mutant, SEEDS_CPU_SECONDS_MAX, command)
         if done.returncode == 0:
             return None
         seed = re.findall(r"^seed (\d+)$", done.stdout, re.MULTILINE)[-1]
-        return Found(f"seed {seed}, {seeds.nodes} nodes, {seeds.faults}", what_was_seen(done))
+        world = ", objects" if objects else ""
+        return Found(f"seed {seed}, {seeds.nodes} nodes, {seeds.faults}{world}", what_was_seen(done))
 
     def test(self, mutant: str) -> Found | None:
         """Run the unit tests of the changed modules."""
         command = [str(self.tests), "--testing-library", "swift-testing", "--no-parallel"]
         if mutant:
-            modules = set(
-                re.findall(r"^\+\+\+ b/Sources/(\w+)", self.patches[mutant].read_text(), re.MULTILINE)
-            )
-            command += ["--filter", f"({'|'.join(modules)})Tests"]
+            targets = {f"{Path(file).parts[1]}Tests" for file in self._files(mutant)}.intersection(TESTS)
+            # A filter that matches no test makes the program fail, as if it had found the mutant.
+            if not targets:
+                return None
+            command += ["--filter", "|".join(targets)]
         done = self._run(mutant, TESTS_CPU_SECONDS_MAX, command)
         if done.returncode == 0:
             return None
@@ -138,7 +150,7 @@ class Hunt:
     def repeat(self, programs: Programs, name: str) -> Found | None:
         """Play the seed that found the mutant last time."""
         earlier = self.rows[name].found_by if name in self.rows else ""
-        match = re.match(r"seed (\d+), (\d+) nodes, (\w+)$", earlier)
+        match = re.match(r"seed (\d+), (\d+) nodes, (\w+)", earlier)
         return programs.simulate(Seeds(int(match[1]), 1, int(match[2]), match[3]), name) if match else None
 
 
@@ -149,7 +161,11 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="number of parallel processes")
     arguments = parser.parse_args()
     programs = Programs(sorted((ROOT / "Tests/Mutants").glob("*.patch")))
-    error = programs.simulate(Seeds(1, 40, 5, "heavy"), "") or programs.test("")
+    error = (
+        programs.play(Seeds(1, 40, 5, "heavy"), "", objects=False)
+        or programs.play(Seeds(1, 200, 5, "heavy"), "", objects=True)
+        or programs.test("")
+    )
     if error:
         print(f"an error is found without any mutant: {error.by}: {error.seen}", file=sys.stderr)
         return 1
