@@ -16,5 +16,6 @@ echo "== $large seeds, 1,000 nodes, faults: heavy"
 "$isthmus" simulate --seed "$first" --seeds "$large" --nodes 1000 --faults heavy --commit "$commit"
 for faults in none light heavy; do
     echo "== $objects seeds of large values, up to 8 nodes, faults: $faults"
-    "$isthmus" simulate --objects --seed "$first" --seeds "$objects" --nodes 8 --faults "$faults" --commit "$commit"
+    "$isthmus" simulate --objects --seed "$first" --seeds "$objects" --nodes 8 --faults "$faults" \
+        --commit "$commit"
 done

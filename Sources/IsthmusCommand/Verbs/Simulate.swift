@@ -77,8 +77,9 @@ struct Simulate: ParsableCommand {
         let milliseconds = (MonotonicClock.now - begun).nanoseconds / 1_000_000
         let counts = campaign.table.map { "\($0.name) \($0.count)" }.joined(separator: ", ")
         try Screen.show(
-            "\(campaign.seeds) seeds, \(campaign.steps) steps, \(campaign.tasks) tasks in \(milliseconds) ms: "
-                + "every promise kept\ntrace hash: \(campaign.traceHashText)\nsituations: \(counts)\n")
+            "\(campaign.seeds) seeds, \(campaign.steps) steps, \(campaign.tasks) tasks in "
+                + "\(milliseconds) ms: every promise kept\ntrace hash: \(campaign.traceHashText)\n"
+                + "situations: \(counts)\n")
         let missing = campaign.missing(faults)
         if !missing.isEmpty { throw CommandFailure("never came up: \(missing.joined(separator: ", "))") }
     }

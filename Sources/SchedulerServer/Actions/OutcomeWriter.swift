@@ -66,7 +66,7 @@ extension SchedulerLoop {
             let options = tasks[task].options
             let quiet = options != 0 && client.options.usable(options).quiet
             let objectBytes = objectsInUse?.tasks[task.index].flatMap { $0.hasValue ? $0.valueBytes : nil }
-            // An object that was released may be discarded at any time, also right after it was computed again.
+            // A released object is discarded, also right after it was computed again for this delivery.
             let isReleased = objectBytes != nil && core.isReleased(task)
             let omitsValue = isReleased || omitsValue(outcome, objectBytes, of: tasks[task], to: client)
             tasks[task].omitsValue = omitsValue

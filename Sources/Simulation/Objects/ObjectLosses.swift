@@ -116,7 +116,7 @@ extension ObjectAuditor {
     private func mayLackConversion(_ task: ObjectTask) -> Bool {
         task.kind == .swift
             && (isConversionLost || lostWorkers.count >= Limits.workerLossesMax
-                || task.inputs.contains { mayStayMissing($0) || $0.bytesMax > ObjectSetting.ordinaryBytesMax })
+                || task.inputs.contains { mayStayMissing($0) || $0.bytesMax == ObjectSetting.giantBytes })
     }
 
     private func mayLackInput(_ task: ObjectTask) -> Bool {

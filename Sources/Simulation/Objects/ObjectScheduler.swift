@@ -8,7 +8,7 @@ import TaskModel
 import Wire
 import ZeroMQ
 
-/// The production scheduler with its store. It has a turn only when something arrives or it has asked for one.
+/// The production scheduler with its store. It has a turn only when something arrives, or if it asks.
 final class ObjectScheduler {
     private final class Lines: Channel {
         var inbox: [(bytes: [UInt8], attachments: [MessagePart], session: SessionID)] = []

@@ -66,8 +66,8 @@ final class ObjectTask {
     var isProtected: Bool { isPut || !isIdempotent || replicas > 1 }
 
     var summary: String {
-        "\(id) \(isPut ? "put" : "\(kind)") of \(inputs.map(\.id.sequence)), arguments \(argumentBytes), result "
-            + "\(resultBytes) then \(laterResultBytes), idempotent \(isIdempotent), replicas \(replicas), "
+        "\(id) \(isPut ? "put" : "\(kind)") of \(inputs.map(\.id.sequence)), arguments \(argumentBytes), "
+            + "result \(resultBytes) then \(laterResultBytes), idempotent \(isIdempotent), replicas \(replicas), "
             + "deadline \(hasDeadline), raises \(raises) then \(raisesLater)"
     }
 }

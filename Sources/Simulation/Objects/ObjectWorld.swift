@@ -1,8 +1,8 @@
 // The second simulated world: the production scheduler and one production store per worker, with real bytes.
 //
 // A run has several waves. In each, clients and faults act at random. Then the faults end, and the world must
-// come to rest with every task ended and every request answered. Values stay from one wave to the next. In the
-// end the clients let go of everything, and nothing may be left.
+// come to rest with every task ended and every request answered. Values stay from one wave to the next. In
+// the end the clients let go of everything, and nothing may be left.
 
 import ObjectStore
 import TaskModel
