@@ -128,7 +128,8 @@ extension ObjectAuditor {
         guard task.wasMissing else { return false }
         let mayLackLineage = world.setting.lineageBytesMax < Limits.lineageBytesMax
         if task.wasLostBeyondProtection, task.isPut || !task.isIdempotent || mayLackLineage { return true }
-        guard task.recomputedInWave >= 0 else { return false }
+        // A recomputation that lacks an input may end before the observer hears of it.
+        guard task.recomputedInWave >= 0 else { return mayLackInput(task) }
         return task.hasRaised || isTooLarge(task) || mayEndWithWorker(task) || mayLackInput(task)
     }
 

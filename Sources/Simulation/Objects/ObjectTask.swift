@@ -67,7 +67,8 @@ final class ObjectTask {
 
     var summary: String {
         "\(id) \(isPut ? "put" : "\(kind)") of \(inputs.map(\.id.sequence)), arguments \(argumentBytes), "
-            + "result \(resultBytes) then \(laterResultBytes), idempotent \(isIdempotent), replicas \(replicas), "
+            + "result \(resultBytes) then \(laterResultBytes), idempotent \(isIdempotent), "
+            + "replicas \(replicas), "
             + "deadline \(hasDeadline), raises \(raises) then \(raisesLater)"
     }
 }

@@ -58,7 +58,8 @@ final class StoreWorker {
             ? AuditedStore(settings, isSafe: transport == "inproc", cachesCopies: true, world: world) : nil
         line = Self.join(transport, slots, store, world)
         listen()
-        store?.disk.onResult = { [unowned self] in perform { [self] in store?.local.noteInput() } }
+        guard let disk = store?.disk else { return }
+        disk.onResult = { [unowned self] in perform { [self] in store?.local.noteInput() } }
     }
 
     private static func join(
