@@ -43,11 +43,7 @@ extension SchedulerLoop {
     private func describe(_ explanation: Explanation) -> String {
         switch explanation {
         case .waitsForDependencies(let missing, let first):
-            return missing == 1
-                ? "waits for task \(core.id(of: first)), which it depends on and which "
-                    + "\(describeState(core.id(of: first)))"
-                : "waits for \(missing) tasks that it depends on, among them \(core.id(of: first)), "
-                    + "which \(describeState(core.id(of: first)))"
+            return describeDependencies(missing: missing, first: core.id(of: first))
         case .waitsForLostValue(let task):
             return
                 "waits for the value of task \(core.id(of: task)), which was lost and is being computed again"
@@ -72,14 +68,7 @@ extension SchedulerLoop {
             return describeAbsence(requirement, since: since, until: until, mayFallBack: mayFallBack)
         case .waitsForSlot(_, let wait): return describe(wait)
         case .waitsForResources(let requirement, let workers, let keptFree):
-            let kept = keptFree.map { "; worker \(name($0)) is kept free for it" } ?? ""
-            if case .refined(let demand) = requirements[requirement], let gpus = describeGpusInUse(demand) {
-                return "waits for \(requirements.describe(requirements[requirement])): \(gpus)\(kept)"
-            }
-            return
-                "waits for \(requirements.describe(requirements[requirement])): "
-                + "\(counted(workers, "worker")) \(workers == 1 ? "has" : "have") as much, and other tasks "
-                + "take it now\(kept)"
+            return describeResourceWait(requirement, workers: workers, keptFree: keptFree)
         case .recordsDispatch(let worker):
             return
                 "is about to go to worker \(name(worker)): its dispatch is being recorded first, because "
@@ -113,6 +102,26 @@ extension SchedulerLoop {
             let because = cause.map { ", because of task \(core.id(of: $0))" } ?? ""
             return "ended: \(describe(status, reason))\(because)"
         }
+    }
+
+    private func describeDependencies(missing: UInt32, first: TaskID) -> String {
+        missing == 1
+            ? "waits for task \(first), which it depends on and which \(describeState(first))"
+            : "waits for \(missing) tasks that it depends on, among them \(first), which "
+                + describeState(first)
+    }
+
+    private func describeResourceWait(
+        _ requirement: RequirementID, workers: UInt32, keptFree: WorkerHandle?
+    ) -> String {
+        let kept = keptFree.map { "; worker \(name($0)) is kept free for it" } ?? ""
+        if case .refined(let demand) = requirements[requirement], let gpus = describeGpusInUse(demand) {
+            return "waits for \(requirements.describe(requirements[requirement])): \(gpus)\(kept)"
+        }
+        return
+            "waits for \(requirements.describe(requirements[requirement])): "
+            + "\(counted(workers, "worker")) \(workers == 1 ? "has" : "have") as much, and other tasks "
+            + "take it now\(kept)"
     }
 
     private func describe(_ wait: SlotWait) -> String {
