@@ -144,8 +144,9 @@ public final class Client: Sendable {
                 fields.append(
                     Field("lease_ms", .unsigned(UInt64(milliseconds(askedLease).nanoseconds / 1_000_000))))
             }
-            configuration = ConnectorConfiguration(
-                address: try Address(address), role: .client, fields: fields)
+            let parsed = try Address(address)
+            if case .tcp = parsed { fields.append(Field("transfers", .flag(true))) }
+            configuration = ConnectorConfiguration(address: parsed, role: .client, fields: fields)
             if let keys { configuration.keys = try PeerKeys(reading: keys) }
         } catch {
             throw .connection("\(error)")

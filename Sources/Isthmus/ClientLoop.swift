@@ -33,6 +33,7 @@ final class ClientLoop {
     /// The names of the backends by their numbers in outcomes.
     private var backends: [UInt8: String] = [0: "native"]
     private var fallbacks = Fallbacks()
+    private var transfers = ClientTransfers()
     private let logger = Logger(label: "isthmus")
     /// The deadline for sending the goodbye; nil until the client closes.
     private var closesBy: Instant?
@@ -111,8 +112,11 @@ final class ClientLoop {
             patienceEnds = .distantFuture
             let tasks = welcome.fields["tasks"]?.unsigned.map { Int(clamping: $0) } ?? Limits.sessionTasksMax
             let bytes = welcome.fields["bytes"]?.unsigned.map { Int(clamping: $0) }
+            transfers.uploadBytesMin = Int(clamping: welcome.fields["upload_bytes"]?.unsigned ?? .max)
             session.welcomed(tasks: tasks, bytes: bytes ?? Limits.sessionPayloadBytesMax)
         case .received(let frame):
+            // All tasks have ended when the client closes, and its link takes no more answers.
+            guard closesBy == nil else { return }
             do {
                 try read(frame)
             } catch {
@@ -232,11 +236,20 @@ extension ClientLoop {
             link.writer.fields(fields)
         case .submit(let task):
             let parentFlag = task.parent == nil ? 0 : Submission.hasParent
-            link.beginRecord(.submit, flags: parentFlag | (task.isValue ? Submission.isValue : 0))
+            let flags = parentFlag | (task.isValue ? Submission.isValue : 0)
+            var upload: [UInt8]?
+            if case .bytes(let bytes) = task.arguments, bytes.count > transfers.uploadBytesMin {
+                upload = bytes
+            }
+            link.beginRecord(.submit, flags: upload == nil ? flags : flags | Submission.isUploaded)
             link.writer.submissionHead(
                 sequence: task.sequence, function: task.function, options: task.options, kind: task.kind,
                 parent: task.parent, dependencies: task.dependencies)
-            task.arguments.append(to: link)
+            if let upload {
+                transfers.upload(upload, of: task.sequence, over: link)
+            } else {
+                task.arguments.append(to: link)
+            }
             lastWritten = task.sequence
         case .setup(let function, let arguments):
             link.beginRecord(.setup)
@@ -299,16 +312,22 @@ extension ClientLoop {
                 attachments += record.attachments
                 guard attachments <= frame.attachmentCount else { throw WireError("attachments are missing") }
                 if record.type != .outcome {
-                    try note(record, bytes)
+                    try note(record, bytes, frame)
                     continue
                 }
-                let missing = frame.missingBytes(of: record)
+                var transferred: MessagePart?
+                if record.flags & Record.valueIsTransferred != 0 {
+                    var body = ByteReader(body: record, of: bytes)
+                    let head = try OutcomeHead(decoding: &body)
+                    transferred = try transfers.takeValue(of: head.attempt.task.sequence)
+                }
+                let missing = frame.missingBytes(of: record) + (transferred?.missingBytes ?? 0)
                 if missing > 0 {
                     var body = ByteReader(body: record, of: bytes)
                     session.fail(try OutcomeHead(decoding: &body), missing: missing)
                     continue
                 }
-                outcomes.append(try outcome(record, bytes, frame))
+                outcomes.append(try outcome(record, bytes, frame, transferred))
             }
             return outcomes
         }
@@ -325,7 +344,8 @@ extension ClientLoop {
 
     /// Handles a record that is not an outcome. Most say how far unfinished tasks have got: if the scheduler
     /// is lost, their errors report it.
-    private func note(_ record: Record, _ bytes: RawSpan) throws(WireError) {
+    private func note(_ record: Record, _ bytes: RawSpan, _ frame: ReceivedFrame) throws(WireError) {
+        if record.type == .transfer { try transfers.take(record, bytes, of: frame, answering: connector.link) }
         var body = ByteReader(body: record, of: bytes)
         if record.type == .accepted { session.accepted(try body.uint64("accepted")) }
         if record.type == .backends {
@@ -335,8 +355,9 @@ extension ClientLoop {
         if record.type == .started { session.started(try body.attempts().map(\.task.sequence)) }
     }
 
+    /// - Parameter transferred: the value, if it came in chunks.
     private func outcome(
-        _ record: Record, _ bytes: RawSpan, _ frame: ReceivedFrame
+        _ record: Record, _ bytes: RawSpan, _ frame: ReceivedFrame, _ transferred: MessagePart?
     ) throws(WireError) -> ReceivedOutcome {
         var body = ByteReader(body: record, of: bytes)
         let head = try OutcomeHead(decoding: &body)
@@ -345,6 +366,11 @@ extension ClientLoop {
         var attachment = record.firstAttachment
         for _ in 0..<head.parts {
             let part = try body.outcomePart()
+            if let transferred, part.kind == .value {
+                let content = ReceivedBytes(transferred).whole
+                parts.append(ReceivedOutcome.Part(kind: .value, codec: part.payload.codec, bytes: content))
+                continue
+            }
             let end = attachment + part.payload.attachments
             guard end <= record.firstAttachment + record.attachments else {
                 throw WireError("an outcome lacks attachments")

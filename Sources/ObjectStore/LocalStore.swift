@@ -140,6 +140,8 @@ package final class LocalStore {
     package var keepsObjects: Bool { core.keepsObjects }
     /// Negative while the store is over its bound.
     package var freeBytes: Int { settings.memoryMax - core.memoryBytes }
+    /// Whether claims wait for room, or the store is over its bound. It is up to date after `turn`.
+    package var isCrowded: Bool { core.waitingClaims > 0 || freeBytes < 0 }
 
     // MARK: Turns
 

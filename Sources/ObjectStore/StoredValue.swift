@@ -44,7 +44,13 @@ package struct StoredValue: @unchecked Sendable {
     /// The main part, followed by the buffers.
     var parts: [MessagePart] { (inline.map { [MessagePart(Message(sharing: $0))] } ?? []) + attachments }
 
-    var layout: ObjectLayout {
+    /// Some bytes of one of the `parts`.
+    package func copy(_ range: Range<Int>, ofPart part: Int) -> [UInt8] {
+        if let inline, part == 0 { return Array(inline[range]) }
+        return attachments[inline == nil ? part : part - 1].message.withBytes { $0.copied(range) }
+    }
+
+    package var layout: ObjectLayout {
         let sizes = (inline.map { [$0.count] } ?? []) + attachments.map { $0.message.count }
         return ObjectLayout(codec: codec, isMainInline: inline != nil, sizes: sizes)
     }

@@ -1,27 +1,27 @@
-import Posix
+package import Posix
 import SessionTransport
 import TaskModel
-import Wire
+package import Wire
 import ZeroMQ
 
 /// The position of the next chunk in an object. Chunks do not cross parts, and empty parts have none.
-struct ChunkCursor: Equatable {
+package struct ChunkCursor: Equatable {
     private let sizes: [Int]
     private let chunkBytes: Int
-    private(set) var part = 0
+    package private(set) var part = 0
     private(set) var offset = 0
 
-    init(_ layout: ObjectLayout, chunkBytes: Int) {
+    package init(_ layout: ObjectLayout, chunkBytes: Int) {
         sizes = layout.sizes
         self.chunkBytes = chunkBytes
         skipEnds()
     }
 
-    var isAtEnd: Bool { part == sizes.count }
+    package var isAtEnd: Bool { part == sizes.count }
     /// The bytes of the next chunk in its part.
-    var range: Range<Int> { offset..<min(offset + chunkBytes, sizes[part]) }
+    package var range: Range<Int> { offset..<min(offset + chunkBytes, sizes[part]) }
 
-    mutating func advance() {
+    package mutating func advance() {
         offset = range.upperBound
         skipEnds()
     }
@@ -32,21 +32,21 @@ struct ChunkCursor: Equatable {
 }
 
 /// Assembles an object from its chunks, in their order. Large parts go directly into shared memory.
-final class ValueBuilder {
-    private let layout: ObjectLayout
-    private(set) var next: ChunkCursor
+package final class ValueBuilder {
+    package let layout: ObjectLayout
+    package private(set) var next: ChunkCursor
     private var parts: [MessagePart] = []
     /// The memory of the incomplete part: a segment if there is one, otherwise the message.
     private var segment: SegmentWriter?
     private var message = Message()
 
-    init(_ layout: ObjectLayout, chunkBytes: Int) {
+    package init(_ layout: ObjectLayout, chunkBytes: Int) {
         self.layout = layout
         next = ChunkCursor(layout, chunkBytes: chunkBytes)
     }
 
     /// Takes the bytes of `next`. Throws if there is no memory for them.
-    func append(_ bytes: RawSpan) throws(PosixError) {
+    package func append(_ bytes: RawSpan) throws(PosixError) {
         let (size, range) = (layout.sizes[next.part], next.range)
         precondition(bytes.byteCount == range.count, "a chunk has the size that the cursor says")
         if range.lowerBound == 0 { try beginPart(size) }
@@ -60,7 +60,7 @@ final class ValueBuilder {
     }
 
     /// The object, once the cursor is at its end.
-    func finish() -> StoredValue {
+    package func finish() -> StoredValue {
         addEmptyParts()
         return StoredValue(layout, parts: parts)
     }

@@ -77,6 +77,10 @@ final class ClientPeer {
     var backendsNamed = 1
     /// Outcomes that wait because the link is blocked.
     var deferred: [TaskHandle] = []
+    /// Whether objects cross its link in chunks. Its hello asks for that.
+    var takesChunks = false
+    var uploads = ClientUploads()
+    var deliveries = ClientDeliveries()
     /// Why submissions were refused, for tasks that are submitted later and depend on them. Refused
     /// submissions have no row.
     var refused = BoundedTable<UInt64, FirstCause>(capacity: Limits.refusedTasksKeptMax)

@@ -137,6 +137,14 @@ package final class OutgoingLink {
         for index in 0..<view.attachments { attach(part: firstAttachment + index + 1, of: frame) }
     }
 
+    /// Writes a record of the type `transfer`, with the bytes of a chunk.
+    package func write(_ transfer: ClientTransfer, _ bytes: [UInt8]? = nil) {
+        beginRecord(.transfer)
+        transfer.encode(into: &writer)
+        if let bytes { attach(bytes) }
+        endRecord()
+    }
+
     /// Whether too much is unacknowledged, so that no further work should be accepted for this peer
     /// (backpressure).
     package var isBlocked: Bool {

@@ -46,6 +46,21 @@ extension Limits {
     /// Maximum size of a message to a store's port, which only takes requests of 40 bytes and the handshake.
     package static let storeRequestBytesMax = 1 << 10
 
+    // MARK: Transfers of clients
+
+    /// How long chunks may queue up on a client's link, where its small tasks wait behind them. The window is
+    /// never smaller than `relayWindowChunks`, and a long link is allowed half of its round trip.
+    package static let chunkQueueDelay = Interval.milliseconds(4)
+    /// The largest window, 16 MiB: 1 Gbit/s for a round trip of 130 ms.
+    package static let clientWindowChunksMax = 64
+    /// Values that the scheduler holds for one client. While one is sent, it fetches the next ones.
+    package static let deliveriesPerClientMax = 4
+    /// It only fetches ahead while they take at most one in so many bytes of its store.
+    package static let deliveryAheadShare = 8
+    /// How long values for one client stay pinned while others wait for room. They may have to be fetched
+    /// again, so this is long compared to fetching one from a worker.
+    package static let deliveryPatience = Interval.seconds(2)
+
     // MARK: Lineage
 
     /// What is kept to compute values again takes at most one in so many bytes of the scheduler's store size,

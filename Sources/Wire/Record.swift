@@ -13,6 +13,7 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case expect = 10
     case skip = 11
     case memory = 12
+    case transfer = 13
     case accepted = 17
     case outcome = 18
     case started = 20
@@ -59,6 +60,8 @@ package struct Record: Hashable, Sendable, BitwiseCopyable {
     package static let valueIsHeld: UInt8 = 1
     /// Flag of `outcome`: the value was left out, and is sent when the client requests it.
     package static let valueIsLeft: UInt8 = 1
+    /// Flag of `outcome`: the attachments of its value have come before it, in `transfer` records.
+    package static let valueIsTransferred: UInt8 = 2
     /// Flag of `assign`: some of its payloads are in object stores.
     package static let needsObjects: UInt8 = 8
     /// Flag of `returned`: the worker's store has no room for the attempts.

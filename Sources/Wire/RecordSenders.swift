@@ -24,6 +24,7 @@ extension RecordType {
         case expect = 10
         case skip = 11
         case memory = 12
+        case transfer = 13
         /// The outcome of a task that it ran itself.
         case workerFinished = 33
     }

@@ -37,6 +37,8 @@ package struct Submission: Hashable, Sendable, BitwiseCopyable {
     package static let hasParent: UInt8 = 1
     /// The flag of `put`: the payload is not a list of arguments, but the value of the task.
     package static let isValue: UInt8 = 2
+    /// The payload only contains the sizes of its parts. The scheduler reads them with `transfer` records.
+    package static let isUploaded: UInt8 = 4
 
     @_lifetime(body: copy body)
     package init(decoding body: inout ByteReader, flags: UInt8) throws(WireError) {

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import ctypes
+import hashlib
 import json
 import os
+import random
 import signal
 import subprocess
 import sys
@@ -21,6 +23,20 @@ def double(value: int) -> int:
 def repeated(letter: str, count: int) -> bytes:
     """This number of megabytes, filled with one letter."""
     return letter.encode() * (count << 20)
+
+
+def repeated_random_word(count: int) -> bytes:
+    """This number of megabytes, filled with eight bytes that differ in each call."""
+    return os.urandom(8) * (count << 17)
+
+
+def noise(count: int) -> bytes:
+    """This number of megabytes, in which a misplaced chunk would show."""
+    return random.Random(count).randbytes(count << 20)
+
+
+def digest(value: bytes) -> bytes:
+    return hashlib.sha256(value).digest()
 
 
 def next_letter(value: bytes) -> bytes:

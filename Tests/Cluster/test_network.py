@@ -31,6 +31,8 @@ class Proxy:
         self.sockets: set[socket.socket] = set()
         self.lock = threading.Lock()
         self.cuts = 0
+        #: The bytes that have passed, in both directions.
+        self.forwarded = 0
         self.lets_through = True
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -58,6 +60,8 @@ class Proxy:
         try:
             while data := source.recv(65_536):
                 sink.sendall(data)
+                with self.lock:
+                    self.forwarded += len(data)
                 time.sleep(len(data) / self.bytes_per_second)
         except OSError:
             pass

@@ -97,4 +97,8 @@ if CommandLine.arguments.dropFirst().first == "forward" {
     await client.shutdown()
     exit(0)
 }
+if CommandLine.arguments.dropFirst().first == "flow", let bytes = Int(CommandLine.arguments[4]) {
+    try await runFlowClient(address: CommandLine.arguments[2], keys: CommandLine.arguments[3], bytes: bytes)
+    exit(0)
+}
 await registry.main()

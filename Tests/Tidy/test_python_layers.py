@@ -11,15 +11,15 @@ PACKAGE = Path(__file__).resolve().parents[2] / "python" / "src" / "isthmus"
 
 #: All modules from the lowest layer up. A module may only import earlier ones, even for type checkers.
 LAYERS = {
-    "basics": "errors _limits _wire_fields _wire _small_submit _attempt_records _session _interrupts "
-    "_import_guard _source_lines _segments",
+    "basics": "errors _limits _wire_fields _wire _small_submit _attempt_records _transfer_records _session "
+    "_interrupts _import_guard _source_lines _segments",
     "values": "_pickling.packing _pickling.captured _pickling.diagnosis _pickling.function_cache "
     "_outcomes _requirements options",
     "transport": "_transport.keys _transport.channel _transport.memory _transport.zmtp _transport.unix "
     "_transport.pieces _transport.tcp _transport.addresses",
     "tasks": "_ledger future",
     "link": "_link.outbox _link.authkey _link.unfetched _link.output _link.fallbacks "
-    "_link.receiving _link.state _link.single _link.losses _link.outage _link.link",
+    "_link.transfers _link.receiving _link.state _link.single _link.losses _link.outage _link.link",
     "engine": "_engine.waker _engine.waiting _engine.lead _engine.subtasks _engine.inner "
     "_engine.blocking _engine.engine",
     "submitter": "_current _argument_types _task _submitter _put",

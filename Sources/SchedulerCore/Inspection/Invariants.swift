@@ -123,7 +123,7 @@ extension Scheduler {
                 edge = edges[edge].nextOfConsumer
             }
             if !isOpen(task) { continue }
-            if stored.awaited[task] != nil { missing += 1 }
+            if stored.awaited[task] != nil || stored.uploading.contains(task) { missing += 1 }
             let expected: UInt32 =
                 switch row.phase {
                 case .waiting(let count): count

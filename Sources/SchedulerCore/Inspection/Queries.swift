@@ -110,6 +110,11 @@ extension Scheduler {
         return nil
     }
 
+    /// Whether the client has released the task. True for an invalid handle.
+    package func isReleased(_ handle: TaskHandle) -> Bool {
+        !isLive(handle) || tasks[handle.row].flags.contains(.released)
+    }
+
     /// Explains the current state of a task; nil for an invalid handle.
     package func explain(_ handle: TaskHandle) -> Explanation? {
         guard isLive(handle) else { return nil }
@@ -119,6 +124,7 @@ extension Scheduler {
             return nil
         case .waiting(let missing):
             if let value = stored.awaited[handle.row] { return .waitsForLostValue(tasks.handle(value)) }
+            if stored.uploading.contains(handle.row) { return .waitsForUpload }
             return .waitsForDependencies(missing: missing, first: firstMissing(handle.row))
         case .delayed(let until):
             if let worker = stored.postponed[handle.row] { return .waitsForRoom(worker) }

@@ -137,6 +137,8 @@ package enum Explanation: Equatable, Sendable, BitwiseCopyable {
     case waitsForLostValue(TaskHandle)
     /// The store of this worker had no room for its values or its result. It is tried again after a delay.
     case waitsForRoom(WorkerHandle)
+    /// Its client is still sending its arguments, or the value that it puts.
+    case waitsForUpload
     /// The function raised an exception. This attempt starts after a delay.
     case waitsForRetry(attempt: UInt32, until: Instant)
     /// No worker that accepts tasks meets the requirement. `workers` are connected, of which `draining`

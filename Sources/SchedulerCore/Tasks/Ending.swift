@@ -138,7 +138,7 @@ extension Scheduler {
         }
     }
 
-    private mutating func supplied(_ consumer: TaskRow, now: Instant) {
+    mutating func supplied(_ consumer: TaskRow, now: Instant) {
         switch tasks[consumer].phase {
         case .waiting(let missing):
             tasks.update(.waiting(missing: missing - 1), consumer)

@@ -52,6 +52,20 @@ extension Scheduler {
         _ session: SessionHandle, sequence: UInt64, function: FunctionKey, requirement: RequirementID,
         codec: Codec, bytes: Int, storage: ValueStorage, now: Instant, into actions: inout [Action]
     ) -> Admission {
+        let admission = admitPut(
+            session, sequence: sequence, function: function, requirement: requirement, now: now,
+            into: &actions)
+        if case .admitted(let task) = admission {
+            endPut(task.row, codec: codec, bytes: bytes, storage: storage, now: now, into: &actions)
+        }
+        return admission
+    }
+
+    /// Like `put`, for a value that has not arrived yet. `awaitUpload` must follow.
+    package mutating func admitPut(
+        _ session: SessionHandle, sequence: UInt64, function: FunctionKey, requirement: RequirementID,
+        now: Instant, into actions: inout [Action]
+    ) -> Admission {
         if let repeated = useUp(session, sequence) { return repeated }
         if tasks.known >= Limits.tasksMax {
             counters.refused += 1
@@ -60,12 +74,18 @@ extension Scheduler {
         }
         let task = makeTask(session.row, function, requirement, TaskOptions(), now: now)
         admit(task, as: sequence, into: &actions)
+        return .admitted(tasks.handle(task))
+    }
+
+    mutating func endPut(
+        _ task: TaskRow, codec: Codec, bytes: Int, storage: ValueStorage, now: Instant,
+        into actions: inout [Action]
+    ) {
         let end = TaskEnd(
             status: .value, reason: .none, codec: codec, valueBytes: UInt32(clamping: bytes), storage: storage
         )
         self.end(task, end, now: now, into: &actions)
         announce(now: now, into: &actions)
-        return .admitted(tasks.handle(task))
     }
 
     private mutating func admit(_ task: TaskRow, as sequence: UInt64, into actions: inout [Action]) {

@@ -56,6 +56,8 @@ struct StoredValues {
     var originals: [TaskRow: TaskRow] = [:]
     /// For a task that was ready, the value that it waits for.
     var awaited: [TaskRow: TaskRow] = [:]
+    /// Tasks that wait for an upload, or that have ended while they did; see `Uploads.swift`.
+    var uploading: Set<TaskRow> = []
     /// Missing values that somebody needs; see `Recomputation.swift`.
     var needed: [TaskHandle] = []
     /// For a task that a full store has sent back, the last such worker.
@@ -161,6 +163,7 @@ extension Scheduler {
     /// - Parameter isOpen: false if its whole session is being dropped.
     mutating func dropLineage(of task: TaskRow, isOpen: Bool, into actions: inout [Action]) {
         (stored.originals[task], stored.awaited[task], stored.postponed[task]) = (nil, nil, nil)
+        stored.uploading.remove(task)
         if let ancestor = stored.ancestors.removeValue(forKey: task) { stored.lineageBytes -= ancestor.bytes }
         guard let value = stored.rows.removeValue(forKey: task) else { return }
         if value.state != .present { stored.missing -= 1 }

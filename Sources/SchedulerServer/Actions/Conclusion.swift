@@ -26,6 +26,8 @@ extension SchedulerLoop {
         var payload: StoredRecord?
         if reason == .valueLost, let cause {
             detail = "task \(entry.id) was not run: \(describeLoss(of: cause))"
+        } else if let bytes = objectsInUse?.tasks[task.index]?.lackedBytes {
+            detail = "task \(entry.id) was refused: \(SubmitRefusal(lacking: bytes).message)"
         } else if let cause, tasks.holds(cause) {
             let found = firstCause(of: cause)
             detail = describe(of: entry, causedBy: cause, found, status)

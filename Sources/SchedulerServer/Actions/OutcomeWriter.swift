@@ -71,9 +71,9 @@ extension SchedulerLoop {
             if quiet, outcome.head().status == .value {
                 Self.writeHead(of: outcome, tasks[task], omitsValue: omitsValue, over: client.link)
             } else if omitsValue {
-                Self.write(outcome, tasks[task], withValue: nil, over: client.link)
+                Self.write(outcome, tasks[task], with: .left, over: client.link)
             } else if objectBytes != nil, let objects {
-                fetchValue(of: task, objects)
+                fetchValue(of: task, for: client, objects)
             } else {
                 Self.write(outcome, tasks[task], over: client.link)
             }
@@ -127,22 +127,43 @@ extension SchedulerLoop {
         link.endRecord()
     }
 
-    /// Sends an outcome with the bytes of its stored value, or without its value, which the client can still
-    /// request.
+    /// How an outcome contains its value.
+    enum OutcomeValue {
+        /// Not at all. The client can still request it.
+        case left
+        case whole(StoredValue)
+        /// The client has its parts already.
+        case transferred(StoredValue)
+
+        var flags: UInt8 {
+            switch self {
+            case .left: Record.valueIsLeft
+            case .whole: 0
+            case .transferred: Record.valueIsTransferred
+            }
+        }
+    }
+
+    /// Sends an outcome with another value than the one in the worker's record.
     static func write(
-        _ outcome: StoredRecord, _ entry: TaskEntry, withValue value: StoredValue?, over link: OutgoingLink
+        _ outcome: StoredRecord, _ entry: TaskEntry, with value: OutcomeValue, over link: OutgoingLink
     ) {
-        link.beginRecord(.outcome, flags: value == nil ? Record.valueIsLeft : 0)
+        link.beginRecord(.outcome, flags: value.flags)
         var head = outcome.head()
         let detail = outcome.detail()
         let parts = outcome.parts { $0 != .value }
-        head.parts = parts.count + (value == nil ? 0 : 1)
+        head.parts = parts.count + (value.flags == Record.valueIsLeft ? 0 : 1)
         entry.complete(&head)
         link.writer.outcomeHead(head)
         link.writer.text(detail)
-        if let value {
+        switch value {
+        case .left: break
+        case .whole(let value):
             link.writer.outcomePartHead(.value)
             link.appendPayload(value)
+        case .transferred(let value):
+            link.writer.outcomePartHead(.value)
+            link.writer.payloadHeader(value.codec, .attached, buffers: value.buffers, count: 0)
         }
         append(parts, of: outcome, over: link)
         link.endRecord()

@@ -51,6 +51,7 @@ extension SchedulerLoop {
         case .waitsForLostValue(let task):
             return
                 "waits for the value of task \(core.id(of: task)), which was lost and is being computed again"
+        case .waitsForUpload: return "waits for its large arguments, which its client is still sending"
         case .waitsForRoom(let worker):
             return
                 "waits for room: the object store of worker \(name(worker)) could not take its arguments and "

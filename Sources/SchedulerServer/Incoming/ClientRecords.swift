@@ -44,6 +44,7 @@ extension SchedulerLoop {
                 let count = try body.uint64("count")
                 absorb(.released(client.handle, first: first, count: count))
             }
+            if hasObjects, !client.deliveries.active.isEmpty { objects?.deliveriesDue = .origin }
         case .want:
             let sequence = try body.uint64("sequence")
             try Self.expectEnd(body, record)
@@ -60,6 +61,7 @@ extension SchedulerLoop {
             let request = try body.uint64("request")
             try Self.expectEnd(body, record)
             reportMemory(request, to: client)
+        case .transfer: try takeTransfer(record, &body, of: frame, from: client)
         case .blocked:
             let attempts = try body.attempts()
             let awaited = record.flags & Record.namesAwaited == 0 ? nil : try body.uint64("awaited task")
@@ -114,7 +116,7 @@ extension SchedulerLoop {
             try Self.expectEnd(body, record, attachments: arguments.attachments)
             try setUp(number, StoredRecord(record, of: frame), of: client)
         case .defineFunction, .submit, .cancel, .release, .want, .blocked, .expect, .skip, .memory,
-            .workerFinished:
+            .transfer, .workerFinished:
             preconditionFailure("not a definition")
         }
     }
@@ -129,29 +131,26 @@ extension SchedulerLoop {
             throw WireError("task \(submission.sequence) names the undefined options \(submission.options)")
         }
         let function = try function(submission.function, submission.kind, of: client)
-        let size = Self.byteCount(arguments, of: record, in: frame)
+        let upload =
+            record.flags & Submission.isUploaded == 0 ? nil : try uploadLayout(arguments, bytes, from: client)
+        let size = upload?.byteCount ?? Self.byteCount(arguments, of: record, in: frame)
         let requirement: RequirementID
         let asked: SubmitOptions
         do throws(SubmitRefusal) {
             let missing = frame.missingBytes(of: record)
-            guard missing == 0 else {
-                throw SubmitRefusal(
-                    reason: .limitExceeded,
-                    message:
-                        "the scheduler has no memory for \(missing) bytes of its arguments; start it with "
-                        + "more (ulimit -v, ulimit -n, a cgroup), or send less")
-            }
+            guard missing == 0 else { throw SubmitRefusal(lacking: missing) }
             asked = try usable(options, size: size, of: client)
             let base = try self.requirement(function, codec: arguments.codec)
             requirement = try refine(base, asked.placement, options: options, of: client)
         } catch {
             try refuse(submission.sequence, error, named: functions.name(function), of: client)
+            if upload != nil { client.link.write(.ended(submission.sequence)) }
             return
         }
         let isPut = record.flags & Submission.isValue != 0
         let admission =
             isPut
-            ? try put(submission, bytes: size, function, requirement, of: client)
+            ? try put(submission, bytes: upload == nil ? size : nil, function, requirement, of: client)
             : try admit(submission, bytes, function, requirement, asked, of: client)
         observer?.submitted(taskID(submission.sequence, client), admission)
         switch admission {
@@ -165,10 +164,16 @@ extension SchedulerLoop {
                     submission: StoredRecord(record, of: frame), submissionBytes: UInt32(counted),
                     function: function, options: options),
                 at: task)
-            if isPut {
+            if let upload {
+                let replicas = isPut ? asked.replicas : nil
+                begin(
+                    ClientUpload(task, sequence: submission.sequence, upload, replicasOfPut: replicas),
+                    from: client)
+            } else if isPut {
                 keepPut(arguments, record, of: frame, for: task, replicas: asked.replicas)
             } else if isObject(bytes: size), let objects {
-                let reference = storeSubmitted(arguments, record, of: frame, for: task, replicas: 1)
+                let value = frame.takeValue(arguments, of: record)
+                let reference = storeSubmitted(value, for: task, replicas: 1, objects)
                 objects[task].arguments = reference
             }
         case .duplicate:
@@ -177,6 +182,7 @@ extension SchedulerLoop {
             sendRefusal(
                 submission.sequence, submitRefusal(refusal, requirement, submission.sequence, client),
                 named: displayName(options, function, of: client), to: client)
+            if upload != nil { client.link.write(.ended(submission.sequence)) }
         case .malformed(let misnumbering):
             throw WireError(misnumbering, submission.sequence)
         }
@@ -202,12 +208,18 @@ extension SchedulerLoop {
             dependencies: sequences, now: now, into: &actions)
     }
 
+    /// - Parameter bytes: nil if the value is still to be uploaded.
     private mutating func put(
-        _ submission: Submission, bytes: Int, _ function: FunctionKey, _ requirement: RequirementID,
+        _ submission: Submission, bytes: Int?, _ function: FunctionKey, _ requirement: RequirementID,
         of client: ClientPeer
     ) throws(WireError) -> Admission {
         guard submission.dependencies == 0 else { throw WireError("a value that is put has dependencies") }
         guard !store.isDurable else { throw WireError("a scheduler that records facts takes no put") }
+        guard let bytes else {
+            return core.admitPut(
+                client.handle, sequence: submission.sequence, function: function, requirement: requirement,
+                now: now, into: &actions)
+        }
         return core.put(
             client.handle, sequence: submission.sequence, function: function, requirement: requirement,
             codec: submission.arguments.codec, bytes: bytes,
@@ -344,6 +356,13 @@ struct SubmitRefusal: Error, Hashable, Sendable {
         self.reason = reason
         self.message = message
         self.cause = cause
+    }
+
+    init(lacking bytes: Int) {
+        reason = .limitExceeded
+        message =
+            "the scheduler has no memory for \(bytes) bytes of its arguments; start it with more "
+            + "(ulimit -v, ulimit -n, a cgroup), or send less"
     }
 
     init(_ refusal: Admission.Refusal, _ task: TaskID) {

@@ -47,7 +47,10 @@ extension SchedulerLoop {
     private mutating func openClient(_ transport: TransportHandle, _ hello: Hello) throws(HelloRefusal) {
         try checkFields(
             hello,
-            known: ["python", "cloudpickle", "host", "pid", "name", "parent", "value_bytes", "lease_ms"])
+            known: [
+                "python", "cloudpickle", "host", "pid", "name", "parent", "value_bytes", "lease_ms",
+                "transfers",
+            ])
         if let client = absentClients.first(where: { $0.client.hello.session == hello.session })?.client {
             return takeBack(client, transport)
         }
@@ -66,6 +69,7 @@ extension SchedulerLoop {
             incarnation: UInt64(bitPattern: now.nanoseconds), into: &actions)
         observer?.accepted(hello.session, link)
         let client = ClientPeer(hello, handle, transport, link, now: now)
+        client.takesChunks = objects != nil && hello.fields["transfers"]?.flag == true
         peers.insert(client)
         welcome(client, transport)
         logger.info("client connected", metadata: metadata(about))
@@ -79,7 +83,7 @@ extension SchedulerLoop {
                 Field("tasks", .unsigned(UInt64(configuration.sessionTasks))),
                 Field("bytes", .unsigned(UInt64(configuration.sessionBytes))),
                 Field("incarnation", .unsigned(core.incarnation(of: client.handle))),
-            ],
+            ] + (client.takesChunks ? [Field("upload_bytes", .unsigned(UInt64(objectBytesMin)))] : []),
             now: now)
     }
 

@@ -10,7 +10,8 @@ import Wire
 
 extension SchedulerLoop {
     /// Starts to fetch the value of an outcome for its client.
-    mutating func fetchValue(of task: TaskHandle, _ objects: ObjectTables) {
+    mutating func fetchValue(of task: TaskHandle, for client: ClientPeer, _ objects: ObjectTables) {
+        if client.takesChunks { return queueDelivery(of: task, to: client, objects) }
         guard let reference = objects[task].value else { return tell(.wanted(task)) }
         objects.uses[objects.store.claim([reference.object], mayWait: true, now: now)] = .delivery(task)
     }
@@ -25,7 +26,7 @@ extension SchedulerLoop {
         }
         client.hasPendingRecords = true
         markDirty(client)
-        Self.write(outcome, tasks[task], withValue: objects.store.value(id), over: client.link)
+        Self.write(outcome, tasks[task], with: .whole(objects.store.value(id)), over: client.link)
     }
 
     mutating func failDelivery(of task: TaskHandle, _ failure: ClaimFailure) {

@@ -4,10 +4,12 @@
 // clients and engines fetch, and for second copies that no worker can take. The files of this folder connect
 // both with the tasks:
 //
-//     StoreTraffic.swift   messages of the stores, and the turn of directory and store
-//     StoredResults.swift  values that become objects, and what is kept to compute them again
-//     Staging.swift        attempts that need objects
-//     Delivery.swift       outcomes whose value is an object
+//     StoreTraffic.swift     messages of the stores, and the turn of directory and store
+//     StoredResults.swift    values that become objects, and what is kept to compute them again
+//     Staging.swift          attempts that need objects
+//     Delivery.swift         outcomes whose value is an object
+//     ChunkedDelivery.swift  the same for clients over TCP
+//     ClientUploads.swift    what these clients send
 
 import ObjectCore
 package import ObjectStore
@@ -22,6 +24,10 @@ struct TaskObjects {
     /// Its arguments, if they are large.
     var arguments: StoredReference?
     var areArgumentsLost = false
+    /// Whether its client is sending them, or its value.
+    var isUploading = false
+    /// The size of an upload for which there was no memory.
+    var lackedBytes: Int?
     /// Whether its value is an object, even if that is missing now.
     var hasValue = false
     var value: StoredReference?
@@ -46,6 +52,7 @@ struct Lineage {
 enum ObjectUse {
     case dispatch(Dispatch)
     case delivery(TaskHandle)
+    case chunks(ChunkedDelivery, ClientPeer)
 }
 
 final class ObjectTables {
@@ -63,6 +70,9 @@ final class ObjectTables {
     /// Values that clients have put. Their outcomes wait until they are within the bounds of a store, which
     /// slows down a client that puts faster than the disk can write.
     var unsettledPuts: [TaskHandle] = []
+    /// The clients that wait for values in chunks, and when something has to be done for them.
+    var receivers: [ClientPeer] = []
+    var deliveriesDue = Instant.distantFuture
     /// Whether the core was told something after it had decided.
     var hasNews = false
     var lastFunctionNumber = Limits.reservedFunctionsStart
@@ -73,7 +83,9 @@ final class ObjectTables {
         directory.absorb(joined, now: now, into: &actions)
     }
 
-    var wakeUp: Instant { hasNews || !actions.isEmpty ? .origin : min(directory.wakeUp, store.wakeUp) }
+    /// When `tendObjects` has something to do.
+    var due: Instant { actions.isEmpty ? min(directory.wakeUp, store.wakeUp, deliveriesDue) : .origin }
+    var wakeUp: Instant { hasNews ? .origin : due }
 
     func absorb(_ event: DirectoryEvent, _ now: Instant) { directory.absorb(event, now: now, into: &actions) }
 

@@ -61,13 +61,15 @@ extension SchedulerLoop {
     /// Lets directory and store work until neither has anything more to do in this turn.
     mutating func tendObjects() {
         guard let objects else { return }
-        while now >= min(objects.directory.wakeUp, objects.store.wakeUp) || !objects.actions.isEmpty {
+        while now >= objects.due {
             if now >= objects.directory.wakeUp { objects.directory.decide(now: now, into: &objects.actions) }
             let pending = objects.actions
             objects.actions.removeAll(keepingCapacity: true)
             for action in pending { run(action, objects) }
             if now >= objects.store.wakeUp { objects.store.turn(now: now) }
+            let isCrowded = objects.store.isCrowded
             while let output = objects.store.nextOutput() { take(output, objects) }
+            tendDeliveries(isCrowded: isCrowded, objects)
             if !objects.uncommitted.isEmpty { commitProtected(objects) }
             if !objects.unsettledPuts.isEmpty { deliverSettledPuts(objects) }
             settle()
@@ -95,6 +97,10 @@ extension SchedulerLoop {
             switch objects.uses.removeValue(forKey: claim) {
             case .dispatch(let dispatch): send(staged: dispatch, objects)
             case .delivery(let task): deliverFetched(task, objects)
+            case .chunks(let delivery, _):
+                // The claim stays until the value has been sent.
+                if let id = delivery.claim?.object.id { delivery.pinned = (objects.store.value(id), now) }
+                return
             case nil: break
             }
             objects.store.release(claim, now: now)
@@ -102,6 +108,9 @@ extension SchedulerLoop {
             switch objects.uses.removeValue(forKey: claim) {
             case .dispatch(let dispatch): fail(staged: dispatch, failure, objects)
             case .delivery(let task): failDelivery(of: task, failure)
+            case .chunks(let delivery, let client):
+                end(delivery, to: client, objects)
+                if !client.isClosed { failDelivery(of: delivery.task, failure) }
             case nil: break
             }
         }

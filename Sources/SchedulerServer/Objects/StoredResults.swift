@@ -12,14 +12,11 @@ import ZeroMQ
 extension SchedulerLoop {
     // MARK: What clients send
 
-    /// Moves a large payload of a submission into the scheduler's store. Nil if it stays in its record.
+    /// Adds a large payload of a submission to the scheduler's store.
     mutating func storeSubmitted(
-        _ payload: PayloadView, _ record: Record, of frame: ReceivedFrame, for task: TaskHandle, replicas: Int
-    ) -> StoredReference? {
-        guard let objects else { return nil }
+        _ value: StoredValue, for task: TaskHandle, replicas: Int, _ objects: ObjectTables
+    ) -> StoredReference {
         hasObjects = true
-        let value = StoredValue(payload, of: frame, firstAttachment: record.firstAttachment)
-        frame.dropAttachments(of: record)
         let reference = objects.store.add(value, as: ObjectID(task: tasks[task].id, attempt: 0), now: now)
         objects.add(
             reference, of: task, by: .scheduler, Protection(replicas: replicas, isRecomputable: false), now)
@@ -32,6 +29,27 @@ extension SchedulerLoop {
     mutating func keepPut(
         _ payload: PayloadView, _ record: Record, of frame: ReceivedFrame, for task: TaskHandle, replicas: Int
     ) {
+        if isObject(bytes: Self.byteCount(payload, of: record, in: frame)), let objects {
+            let value = frame.takeValue(payload, of: record)
+            let reference = storeSubmitted(value, for: task, replicas: replicas, objects)
+            return keepPut(reference, for: task, frame.header, objects)
+        }
+        keepOutcome(ofPut: task, frame.header) {
+            $0.appendPayload(payload, of: frame, firstAttachment: record.firstAttachment)
+        }
+    }
+
+    mutating func keepPut(
+        _ reference: StoredReference, for task: TaskHandle, _ header: FrameHeader, _ objects: ObjectTables
+    ) {
+        setValue(reference, of: task, objects)
+        objects.unsettledPuts.append(task)
+        keepOutcome(ofPut: task, header) { $0.writer.stored(reference) }
+    }
+
+    private mutating func keepOutcome(
+        ofPut task: TaskHandle, _ header: FrameHeader, writeValue: (OutgoingLink) -> Void
+    ) {
         let link = OutgoingLink()
         link.beginRecord(.workerFinished)
         link.writer.outcomeHead(
@@ -39,18 +57,10 @@ extension SchedulerLoop {
                 attempt: AttemptID(task: tasks[task].id, number: 0), status: .value, reason: .none, parts: 1,
                 worker: .scheduler))
         link.writer.outcomePartHead(.value)
-        if isObject(bytes: Self.byteCount(payload, of: record, in: frame)), let objects,
-            let reference = storeSubmitted(payload, record, of: frame, for: task, replicas: replicas)
-        {
-            link.writer.stored(reference)
-            setValue(reference, of: task, objects)
-            objects.unsettledPuts.append(task)
-        } else {
-            link.appendPayload(payload, of: frame, firstAttachment: record.firstAttachment)
-        }
+        writeValue(link)
         link.endRecord()
         releaseArguments(of: task)
-        tasks.keep(StoredRecord(link.lastRecord, frame.header), for: task, waitedMicroseconds: 0)
+        tasks.keep(StoredRecord(link.lastRecord, header), for: task, waitedMicroseconds: 0)
     }
 
     // MARK: What workers return
@@ -190,10 +200,12 @@ extension SchedulerLoop {
     /// Frees the arguments of a task that has ended, unless they are needed to run it again.
     func releaseStoredArguments(of task: TaskHandle, _ objects: ObjectTables) {
         guard let entry = objects.tasks[task.index], entry.lineage == nil else { return }
+        if entry.isUploading { endUpload(of: task, objects) }
         objects.remove(objects[task].arguments.take()?.object.id, now)
     }
 
     mutating func forgetObjects(of task: TaskHandle, _ objects: ObjectTables) {
+        if objects.tasks[task.index]?.isUploading == true { endUpload(of: task, objects) }
         guard let entry = objects.tasks.removeValue(forKey: task.index) else { return }
         objects.remove(entry.arguments?.object.id, now)
         objects.remove(entry.value?.object.id, now)
@@ -216,6 +228,14 @@ extension SchedulerLoop {
             ?? "it cannot be computed again: it was put, its task has idempotent=False, or its lineage was over "
             + "the limit (lineageBytesMax). Submit it again; the option replicas keeps more copies"
         return "the value of \(name) was lost with the stores that held it, and \(why)"
+    }
+}
+
+extension ReceivedFrame {
+    /// Moves the only payload of a record out of the frame.
+    func takeValue(_ payload: PayloadView, of record: Record) -> StoredValue {
+        defer { dropAttachments(of: record) }
+        return StoredValue(payload, of: self, firstAttachment: record.firstAttachment)
     }
 }
 

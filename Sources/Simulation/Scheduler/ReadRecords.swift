@@ -60,7 +60,7 @@ struct ReadRecords {
             records.append(.runInside(try assignment(&body, record, bytes), on: worker))
         case .defineFunction, .forgetFunction, .defineOptions, .submit, .cancel, .release, .setup, .want,
             .blocked, .expect, .skip, .workerFinished, .workerStarted, .returned, .report, .greeting, .ready,
-            .failed, .shutdown, .devices, .memory, .memoryReport, .store:
+            .failed, .shutdown, .devices, .memory, .memoryReport, .store, .transfer:
             throw WireError("a scheduler does not send records of type \(record.type)")
         }
     }

@@ -235,6 +235,10 @@ class Ledger:
         self.memory_requests = itertools.count(1)
         #: The answer to each such call; None until it arrives. A call adds and removes its own entry.
         self.memory_reports: dict[int, bytes | None] = {}
+        #: Larger payloads are uploaded in chunks. Only a scheduler over TCP lowers this, in its welcome.
+        self.upload_bytes = limits.PAYLOAD_BYTES_MAX
+        #: Their parts by sequence number, until the scheduler has read them. `submit` adds them.
+        self.uploads: dict[int, Sequence[wire.Bytes]] = {}
         #: Sequence numbers of futures that no longer exist. `Future.__del__` adds them, in any thread.
         self.released: deque[int] = deque()
         #: Whether one of them has a large value.

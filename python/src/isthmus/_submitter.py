@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar
 
 from isthmus_bridge.graphs import Listing
 
-from . import _import_guard
+from . import _import_guard, _transfer_records
 from . import _limits as limits
 from . import _wire as wire
 from ._engine.engine import Engine
@@ -221,7 +221,7 @@ class Submitter:
         payload = wire.Payload(wire.PICKLE, data, buffers)
         return self.add(0, options, wire.KIND_PYTHON, payload, dependencies)
 
-    def add(
+    def add(  # noqa: PLR0912, PLR0915 - small tasks come here too, so nothing is moved into calls
         self,
         number: int,
         options: int,
@@ -237,7 +237,8 @@ class Submitter:
         """
         if self._running is not None:
             _import_guard.check("submits tasks")
-        size = len(arguments.data) + sum(map(len, arguments.buffers)) + _HEAD + 8 * len(dependencies)
+        count = len(arguments.data) + sum(map(len, arguments.buffers))
+        size = count + _HEAD + 8 * len(dependencies)
         if size > limits.PAYLOAD_BYTES_MAX:
             raise LimitExceeded(too_large(size), size)
         size = min(size, limits.COUNTED_PAYLOAD_BYTES_MAX)
@@ -252,7 +253,13 @@ class Submitter:
             if not ledger.has_credit(size):
                 self._engine.wait_for_credit(size, late)
             data = self._snapshot(arguments.data)
-            payload, attachments = wire.payload(arguments.codec, data, arguments.buffers)
+            upload = (data, *arguments.buffers) if count > ledger.upload_bytes else ()
+            attachments: list[wire.Bytes]
+            if upload:
+                flags |= wire.IS_UPLOADED
+                payload, attachments = _transfer_records.announcement(arguments.codec, upload), []
+            else:
+                payload, attachments = wire.payload(arguments.codec, data, arguments.buffers)
             if "ps1" in _system:
                 ledger.cells.note(ledger.sequence)
             with self._outbox_lock:
@@ -264,22 +271,17 @@ class Submitter:
                 while not future.sequence:
                     sequence = ledger.sequence + 1
                     record = wire.submit(
-                        sequence,
-                        number,
-                        options,
-                        kind,
-                        payload,
-                        dependencies,
-                        parent,
-                        len(attachments),
-                        flags,
-                    )
+                        sequence, number, options, kind, payload, dependencies, parent,
+                        len(attachments), flags,
+                    )  # fmt: skip
                     new, length = (record,), len(record)
                     # A signal handler may have submitted a task in the meantime, as in `submit`.
                     if ledger.sequence < sequence:
                         is_first = not outbox.tasks
                         future.sequence = ledger.sequence = sequence
                         self._table[sequence] = future
+                        if upload:
+                            ledger.uploads[sequence] = upload
                         outbox.records += new
                         outbox.attachments += attachments
                         outbox.size += length

@@ -31,22 +31,25 @@ ROLE_CLIENT: Final = 1
 ROLE_WORKER: Final = 2
 
 DEFINE_FUNCTION, FORGET_FUNCTION, DEFINE_OPTIONS, SUBMIT, CANCEL, RELEASE, SETUP, WANT, BLOCKED = range(1, 10)
-MEMORY = 12
+MEMORY, TRANSFER = 12, 13
 ACCEPTED, OUTCOME, STARTED, BACKENDS, RUN_INSIDE, MEMORY_REPORT = 17, 18, 20, 21, 22, 23
 FINISHED, WORKER_STARTED, RETURNED, REPORT = range(33, 37)
 FUNCTION, ASSIGN, RETRACT, STOP, WORKER_SETUP, FORGET_SESSION, FORGET_WORKER_FUNCTION, DRAIN = range(49, 57)
 VALUE, FORGET_VALUES, FREE_SLOT = 57, 58, 59
 _KNOWN_RECORDS: Final = frozenset(
-    (*range(1, 13), 17, 18, *range(20, 24), *range(33, 37), *range(49, 61), *range(64, 69))
+    (*range(1, 14), 17, 18, *range(20, 24), *range(33, 37), *range(49, 61), *range(64, 69))
 )
 
 KIND_PYTHON, KIND_SWIFT = 1, 2
 PICKLE, NEUTRAL, RAW = 1, 2, 3
 FORM_NOTHING, FORM_INLINE, FORM_ATTACHED, FORM_REFERENCE, FORM_STORED = range(5)
-#: Flags of a submission: a task has submitted it; its payload is its value and not its arguments.
-HAS_PARENT, IS_VALUE = 1, 2
+#: Flags of a submission: a task has submitted it; its payload is its value and not its arguments; its
+#: payload only has the sizes of what the scheduler is to read in chunks.
+HAS_PARENT, IS_VALUE, IS_UPLOADED = 1, 2, 4
 #: Flag of an outcome whose value was left out. The client receives it on request.
 VALUE_IS_LEFT: Final = 1
+#: Flag of an outcome: the attachments of its value have come before it, in chunks.
+VALUE_IS_TRANSFERRED: Final = 2
 PART_VALUE, PART_STDOUT, PART_STDERR, PART_LOG, PART_TRACEBACK, PART_SUMMARY = range(6)
 
 STATUSES: Final = ("value", "exception", "cancelled", "lost", "timed out", "refused")

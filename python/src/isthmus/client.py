@@ -130,7 +130,7 @@ class Client(View, Executor):  # type: ignore[misc]
             engine = Engine(
                 channel_to(address, loaded),
                 secrets.randbits(64) | 1,
-                _introduction(name, lease),
+                _introduction(name, lease, address),
                 reconnect_timeout,
             )
             submitter = Submitter(engine)
@@ -333,9 +333,11 @@ def _check_times(reconnect_timeout: float | None, lease: float | None) -> None:
         )
 
 
-def _introduction(name: str, lease: float | None) -> dict[str, Any]:
+def _introduction(name: str, lease: float | None, address: str) -> dict[str, Any]:
     """The fields of this client's hello."""
     asked = {} if lease is None else {"lease_ms": int(lease * 1_000)}
+    if address.startswith("tcp:"):
+        asked["transfers"] = True
     return asked | {
         "python": f"{sys.version_info.major}.{sys.version_info.minor}",
         "cloudpickle": str(cloudpickle.__version__),

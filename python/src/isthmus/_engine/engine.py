@@ -167,8 +167,8 @@ class Engine:
                 except RuntimeError:
                     # Another thread holds the lock.
                     is_free = False
-            if channel.has_unsent:
-                # The sleeping thread must now wait for the descriptor to become writable as well.
+            if channel.has_unsent or link.answers:
+                # The sleeping thread must now wait for the descriptor to become writable, or send answers.
                 (lead.waker if lead.is_taken else self._waker).wake()
             if is_free and not link.can_push():
                 return

@@ -53,6 +53,8 @@ class Link(LinkState):
         self.unfetched = UnfetchedValues(ledger, self.outbox)
         fallbacks = Fallbacks(self.outbox, ledger, outage.later, lambda: self.quote_log())
         self.receiver = Receiver(ledger, self.unfetched, fallbacks)
+        #: What the scheduler waits for in transfers. The next turn sends it.
+        self.answers = self.receiver.transfers.answers
         self.welcomed = False
         #: Returns the end of the scheduler's log, if it belongs to an embedded cluster.
         self.quote_log: Callable[[], str] = str
@@ -157,6 +159,7 @@ class Link(LinkState):
             self.outbox.clear()
         self._end_tasks(lambda future: error if of is None else of(future))
         self._lose_unfetched(error)
+        self.receiver.transfers.clear()
         ledger.given_up.clear()
         ledger.failures += 1
 
@@ -181,6 +184,7 @@ class Link(LinkState):
         with self.outbox.lock:
             self.ledger.has_failed = True
         self._lose_unfetched(error)
+        self.receiver.transfers.clear()
         # Some tasks may have been submitted at the moment when the last task ended.
         self._end_tasks(lambda _: error)
         self.session.close_requested()
@@ -200,6 +204,8 @@ class Link(LinkState):
             self._release()
         if self.outbox:
             self._push()
+        if self.answers:
+            self._answer()
         if session.phase != "established" and self.welcomed and self._has_given_up(now):
             return 1.0
         if now >= session.wake_up:
@@ -298,6 +304,17 @@ class Link(LinkState):
         self.pushed_at = _monotonic()
         return False
 
+    def _answer(self) -> None:
+        """Send the answers of transfers. They need no credit, and the scheduler's window limits them."""
+        session, answers = self.session, self.answers
+        while answers and session.phase == "established":
+            frame = answers[0]
+            # No calls in these lines; see `_interrupts`.
+            self.kept[session.last_number + 1] = frame
+            del answers[0]
+            session.frame_closed(frame.size, _monotonic_ns())
+            self._act()
+
     def _drain(self) -> None:
         """Receive pending messages, up to a limit."""
         channel = self.channel
@@ -351,6 +368,7 @@ class Link(LinkState):
                 _number(fields, "tasks", limits.CREDIT_TASKS_DEFAULT),
                 _number(fields, "bytes", limits.CREDIT_BYTES_DEFAULT),
             )
+            self.ledger.upload_bytes = _number(fields, "upload_bytes", limits.PAYLOAD_BYTES_MAX)
             self.session.welcome_received(
                 handshake.epoch,
                 handshake.received,

@@ -26,6 +26,7 @@ from .._ledger import (
 from .._outcomes import RawOutcome
 from .fallbacks import Fallbacks
 from .output import Forwarder
+from .transfers import Transfers
 from .unfetched import UnfetchedValues
 
 _STATUS_CANCELLED: Final = wire.STATUSES.index("cancelled")
@@ -41,6 +42,8 @@ class _Found:
         self.refused: list[RawOutcome] = []
         #: Futures whose values have to be requested for a callback.
         self.called_back: list[Any] = []
+        #: The tasks whose values came in chunks.
+        self.transferred: list[int] = []
 
 
 class Receiver:
@@ -50,6 +53,7 @@ class Receiver:
         self._ledger = ledger
         self._unfetched = unfetched
         self._fallbacks = fallbacks
+        self.transfers = Transfers(ledger)
         #: The function of the next task that is to run here.
         self._definition: Received | None = None
         #: Prints the output of tasks, if this was requested.
@@ -77,6 +81,8 @@ class Receiver:
             # Update this after the futures: a thread that sees a new value must be able to find the failed
             # future.
             ledger.failures += sum(has_failed(ended[0]) for ended in found.ended)
+            if found.transferred:
+                self.transfers.delivered(found.transferred)
         except BaseException:
             ledger.put_back(found.ended)
             raise
@@ -100,6 +106,8 @@ class Receiver:
                 raw = RawOutcome(
                     frame[record.start : record.end], attachments[record.first_attachment : used]
                 )
+                if record.flags & wire.VALUE_IS_TRANSFERRED:
+                    raw = self._with_chunks(raw, found)
                 self._outcome(raw, bool(record.flags & wire.VALUE_IS_LEFT), found)
             elif record.type in (wire.FUNCTION, wire.RUN_INSIDE):
                 received = frame, record, attachments[record.first_attachment : used]
@@ -108,10 +116,18 @@ class Receiver:
                 else:
                     ledger.inner.append((self._definition, received))
                     self._definition = None
+            elif record.type == wire.TRANSFER:
+                self.transfers.take(frame, record, attachments[record.first_attachment : used])
             else:
                 self._note(frame, record)
             offset = record.end
             records -= 1
+
+    def _with_chunks(self, raw: RawOutcome, found: _Found) -> RawOutcome:
+        """The outcome as if its value had been attached to it."""
+        sequence = wire.decode_outcome_head(raw.body, 0)[0].sequence
+        found.transferred.append(sequence)
+        return RawOutcome(raw.body, [*self.transfers.parts(sequence), *raw.attachments])
 
     def _note(self, frame: bytes, record: wire.Record) -> None:
         """Process a record that only informs the client."""

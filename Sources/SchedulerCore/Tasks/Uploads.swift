@@ -1,0 +1,54 @@
+// Tasks whose large arguments, or whose value that is put, are still on their way from the client.
+//
+// Such a task waits as it does for a dependency. It therefore takes no slot, and it can be cancelled, pass its
+// deadline and have dependents like any other. Not for a scheduler that keeps facts.
+
+package import TaskModel
+
+extension Scheduler {
+    /// Lets a task that was just admitted wait for its upload. Returns false if it has ended already.
+    package mutating func awaitUpload(_ task: TaskHandle) -> Bool {
+        if case .waiting(let missing) = tasks[task.row].phase {
+            tasks.update(.waiting(missing: missing + 1), task.row)
+        } else if case .ready = tasks[task.row].phase {
+            queues.remove(task.row, &tasks)
+            tasks.enter(.waiting(missing: 1), task.row)
+        } else {
+            return false
+        }
+        stored.isInUse = true
+        stored.uploading.insert(task.row)
+        return true
+    }
+
+    /// Whether the task still waits for its upload.
+    package func awaitsUpload(_ task: TaskHandle) -> Bool {
+        isLive(task) && tasks[task.row].phase.name == .waiting && stored.uploading.contains(task.row)
+    }
+
+    /// The arguments have arrived.
+    package mutating func finishUpload(ofArguments task: TaskHandle, now: Instant) {
+        endUpload(task)
+        supplied(task.row, now: now)
+    }
+
+    /// The value of a task from `admitPut` has arrived, and is in a store.
+    package mutating func finishUpload(
+        ofValue task: TaskHandle, codec: Codec, bytes: Int, now: Instant, into actions: inout [Action]
+    ) {
+        endUpload(task)
+        endPut(task.row, codec: codec, bytes: bytes, storage: .stored, now: now, into: &actions)
+    }
+
+    /// The server has no memory for the upload, so the task is refused.
+    package mutating func failUpload(_ task: TaskHandle, now: Instant, into actions: inout [Action]) {
+        endUpload(task)
+        conclude(task.row, .refused, .limitExceeded, now: now, into: &actions)
+        announce(now: now, into: &actions)
+    }
+
+    private mutating func endUpload(_ task: TaskHandle) {
+        precondition(awaitsUpload(task), "only a task that waits for its upload gets one")
+        stored.uploading.remove(task.row)
+    }
+}

@@ -1,0 +1,172 @@
+// Sends values to a client in chunks, one value after the other. The outcome follows the last chunk.
+//
+// A value is pinned in the scheduler's store while it is sent, and a few more are fetched ahead. A slow or
+// stopped client must not keep that room from others: if the store is crowded, its claims are released after
+// `deliveryPatience`. The transfer goes on at the same position when the client has answered and the value is
+// back.
+
+import ObjectCore
+import ObjectStore
+import SchedulerCore
+import SessionTransport
+import TaskModel
+import Wire
+import ZeroMQ
+
+final class ChunkedDelivery {
+    let task: TaskHandle
+    let sequence: UInt64
+    var claim: (id: ClaimID, object: SizedObject)?
+    /// The value and since when it is pinned; nil until the claim is ready.
+    var pinned: (value: StoredValue, since: Instant)?
+    /// What the client was offered, and the next chunk of it.
+    var offered: (object: ObjectID, next: ChunkCursor)?
+
+    init(_ task: TaskHandle, sequence: UInt64) {
+        self.task = task
+        self.sequence = sequence
+    }
+}
+
+/// The values that one client waits for.
+struct ClientDeliveries {
+    /// Those that are being fetched or sent. At most one of them is offered.
+    var active: [ChunkedDelivery] = []
+    var waiting: ArraySlice<ChunkedDelivery> = []
+    /// The tasks of both.
+    var sequences: Set<UInt64> = []
+    var window = ChunkWindow()
+    /// After it has given way, the client claims nothing in a crowded store until then.
+    var restsUntil = Instant.origin
+}
+
+extension SchedulerLoop {
+    mutating func queueDelivery(of task: TaskHandle, to client: ClientPeer, _ objects: ObjectTables) {
+        let sequence = tasks[task].id.sequence
+        guard client.deliveries.sequences.insert(sequence).inserted else { return }
+        client.deliveries.waiting.append(ChunkedDelivery(task, sequence: sequence))
+        if !objects.receivers.contains(where: { $0 === client }) { objects.receivers.append(client) }
+        objects.deliveriesDue = .origin
+    }
+
+    /// - Parameter isCrowded: whether others wait for room in the store.
+    mutating func tendDeliveries(isCrowded: Bool, _ objects: ObjectTables) {
+        objects.deliveriesDue = .distantFuture
+        for client in objects.receivers {
+            for delivery in client.deliveries.active where client.isClosed || core.isReleased(delivery.task) {
+                abandon(delivery, to: client, objects)
+            }
+            if client.isClosed { continue }
+            if isCrowded { giveWay(client, objects) }
+            if isCrowded, now < client.deliveries.restsUntil {
+                objects.deliveriesDue = min(objects.deliveriesDue, client.deliveries.restsUntil)
+            } else if client.deliveries.window.hasRoom {
+                claimValues(for: client, objects)
+            }
+            sendChunks(to: client, objects)
+        }
+        objects.receivers.removeAll { $0.isClosed || $0.deliveries.sequences.isEmpty }
+    }
+
+    /// Takes a delivery out of the active ones.
+    /// - Parameter isComplete: whether its outcome was written, which ends the transfer for the client.
+    func end(
+        _ delivery: ChunkedDelivery, to client: ClientPeer, isComplete: Bool = false, _ objects: ObjectTables
+    ) {
+        releaseClaim(of: delivery, objects)
+        client.deliveries.active.removeAll { $0 === delivery }
+        client.deliveries.sequences.remove(delivery.sequence)
+        if delivery.offered != nil, !isComplete, !client.isClosed {
+            client.link.write(.ended(delivery.sequence))
+        }
+        objects.deliveriesDue = .origin
+    }
+
+    /// A client that has cancelled the task counts it against its credit until it gets an outcome.
+    private mutating func abandon(
+        _ delivery: ChunkedDelivery, to client: ClientPeer, _ objects: ObjectTables
+    ) {
+        end(delivery, to: client, objects)
+        if client.isClosed { return }
+        let id = TaskID(session: client.about.session, sequence: delivery.sequence)
+        sendLoss(id, .sessionClosed, "task \(id) was released while its value was on its way", to: client)
+    }
+
+    private func releaseClaim(of delivery: ChunkedDelivery, _ objects: ObjectTables) {
+        delivery.pinned = nil
+        guard let claim = delivery.claim.take() else { return }
+        objects.uses[claim.id] = nil
+        objects.store.release(claim.id, now: now)
+    }
+
+    private func giveWay(_ client: ClientPeer, _ objects: ObjectTables) {
+        guard let since = client.deliveries.active.compactMap({ $0.pinned?.since }).min() else { return }
+        guard now >= since + Limits.deliveryPatience else {
+            objects.deliveriesDue = min(objects.deliveriesDue, since + Limits.deliveryPatience)
+            return
+        }
+        for delivery in client.deliveries.active { releaseClaim(of: delivery, objects) }
+        client.deliveries.restsUntil = now + Limits.deliveryPatience
+    }
+
+    private mutating func claimValues(for client: ClientPeer, _ objects: ObjectTables) {
+        while client.deliveries.active.count < Limits.deliveriesPerClientMax,
+            let next = client.deliveries.waiting.popFirst()
+        {
+            client.deliveries.active.append(next)
+            if core.isReleased(next.task) { abandon(next, to: client, objects) }
+        }
+        // A slice would keep what was taken from it.
+        if client.deliveries.waiting.startIndex > client.deliveries.waiting.count {
+            client.deliveries.waiting = Array(client.deliveries.waiting)[...]
+        }
+        var claimed = client.deliveries.active.reduce(0) { $0 + ($1.claim?.object.bytes ?? 0) }
+        for delivery in client.deliveries.active where delivery.claim == nil {
+            guard let object = objects[delivery.task].value?.object else {
+                end(delivery, to: client, objects)
+                tell(.wanted(delivery.task))
+                continue
+            }
+            let isAhead = claimed > 0 && delivery.offered == nil
+            claimed += object.bytes
+            if isAhead, claimed > objects.store.settings.memoryMax / Limits.deliveryAheadShare { return }
+            let claim = objects.store.claim([object], mayWait: true, now: now)
+            delivery.claim = (claim, object)
+            objects.uses[claim] = .chunks(delivery, client)
+        }
+    }
+
+    private mutating func sendChunks(to client: ClientPeer, _ objects: ObjectTables) {
+        while client.deliveries.window.hasRoom {
+            let active = client.deliveries.active
+            guard let delivery = active.first(where: { $0.offered != nil }) ?? active.first(where: \.isReady),
+                let value = delivery.pinned?.value, let object = delivery.claim?.object.id
+            else { return }
+            // A value that was computed again may have other bytes.
+            if delivery.offered?.object != object {
+                delivery.offered = (object, ChunkCursor(value.layout, chunkBytes: Limits.pieceBytesMax))
+                client.link.write(.offer(delivery.sequence, sizes: value.layout.sizes))
+                client.deliveries.active = [delivery] + active.filter { $0 !== delivery }
+            }
+            if let next = delivery.offered?.next, !next.isAtEnd {
+                let chunk = ClientTransfer.Chunk(
+                    number: client.deliveries.window.add(now: now), sequence: delivery.sequence,
+                    part: next.part, range: next.range)
+                // A copy, because a shared part would stay in memory until the client acknowledges it.
+                client.link.write(.chunk(chunk), value.copy(next.range, ofPart: next.part))
+                delivery.offered?.next.advance()
+            }
+            guard delivery.offered?.next.isAtEnd == true else { continue }
+            if let outcome = tasks[delivery.task].outcome {
+                client.hasPendingRecords = true
+                markDirty(client)
+                Self.write(outcome, tasks[delivery.task], with: .transferred(value), over: client.link)
+            }
+            end(delivery, to: client, isComplete: true, objects)
+        }
+    }
+}
+
+extension ChunkedDelivery {
+    fileprivate var isReady: Bool { pinned != nil }
+}

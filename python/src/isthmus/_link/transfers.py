@@ -1,0 +1,101 @@
+"""Large values that cross a TCP link in chunks, so that small tasks do not wait behind them.
+
+The scheduler sets the pace in both directions, and the client only answers. After an interrupt, a frame is
+processed again. It then finds the state that its own later records left, so a chunk or a request that does
+not fit is ignored. The scheduler ignores repeated answers.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Sequence
+
+from .. import _transfer_records as records
+from .. import _wire as wire
+from .._ledger import Ledger
+from .._transport.memory import allocate
+from .outbox import Frame
+
+
+class _Download:
+    """A value that is arriving. If there is no memory for it, its chunks are dropped."""
+
+    def __init__(self, sizes: Sequence[int]) -> None:
+        self.sizes = sizes
+        self.lacking = sum(sizes)
+        #: The number of the last chunk that was stored.
+        self.last = 0
+        try:
+            self.memory: list[memoryview] | None = [allocate(size) for size in sizes]
+        except MemoryError:
+            self.memory = None
+
+    def store(self, chunk: records.Chunk, data: wire.Bytes) -> None:
+        end = chunk.offset + chunk.size
+        if chunk.number <= self.last or chunk.part >= len(self.sizes) or end > self.sizes[chunk.part]:
+            return
+        if isinstance(data, wire.Missing):
+            self.memory = None
+        elif len(data) != chunk.size:
+            raise wire.WireError(f"a chunk of {len(data)} bytes instead of {chunk.size}")
+        if self.memory is not None:
+            self.memory[chunk.part][chunk.offset : end] = data
+        # No calls in this line; see `_interrupts`.
+        self.last, self.lacking = chunk.number, self.lacking - chunk.size
+
+
+class Transfers:
+    """The transfers of one session. The caller holds the lock of the link."""
+
+    def __init__(self, ledger: Ledger) -> None:
+        self._uploads = ledger.uploads
+        self._downloads: dict[int, _Download] = {}
+        #: They bypass the outbox, where a frame may wait for the credit that only these uploads can free.
+        self.answers: deque[Frame] = deque()
+
+    def take(self, frame: bytes, record: wire.Record, attachments: Sequence[wire.Bytes]) -> None:
+        """Process a `transfer` record with its attachments. Raises `WireError`."""
+        message = records.decode(frame, record)
+        if isinstance(message, records.Offer):
+            self._downloads.pop(message.sequence, None)
+            self._downloads[message.sequence] = _Download(message.sizes)
+        elif isinstance(message, records.Chunk):
+            if len(attachments) != 1:
+                raise wire.WireError("a chunk without its bytes")
+            if message.sequence in self._downloads:
+                self._downloads[message.sequence].store(message, attachments[0])
+            self.answers.append(Frame(1, 0, 0, records.received(message.number), ()))
+        elif isinstance(message, records.Read):
+            self._serve(message.chunk)
+        else:
+            self._uploads.pop(message.sequence, None)
+            self._downloads.pop(message.sequence, None)
+
+    def _serve(self, chunk: records.Chunk) -> None:
+        parts = self._uploads.get(chunk.sequence)
+        if parts is None:
+            return
+        end = chunk.offset + chunk.size
+        if chunk.part >= len(parts) or end > len(parts[chunk.part]):
+            raise wire.WireError("a request for bytes that were not announced")
+        data = memoryview(parts[chunk.part])[chunk.offset : end]
+        self.answers.append(Frame(1, 0, 0, records.chunk(chunk), (data,)))
+
+    def parts(self, sequence: int) -> Sequence[wire.Bytes]:
+        """The parts of a value whose outcome has arrived; none if its future has them already."""
+        download = self._downloads.get(sequence)
+        if download is None:
+            return ()
+        if download.lacking:
+            raise wire.WireError("an outcome without the chunks of its value")
+        return download.memory or [wire.Missing.of(size) for size in download.sizes]
+
+    def delivered(self, sequences: Iterable[int]) -> None:
+        """These values are in their futures now."""
+        for sequence in sequences:
+            self._downloads.pop(sequence, None)
+
+    def clear(self) -> None:
+        """Drop everything, because the session has ended."""
+        self._uploads.clear()
+        self._downloads.clear()
