@@ -345,7 +345,9 @@ extension ClientLoop {
     /// Handles a record that is not an outcome. Most say how far unfinished tasks have got: if the scheduler
     /// is lost, their errors report it.
     private func note(_ record: Record, _ bytes: RawSpan, _ frame: ReceivedFrame) throws(WireError) {
-        if record.type == .transfer { try transfers.take(record, bytes, of: frame, answering: connector.link) }
+        if record.type == .transfer {
+            try transfers.take(record, bytes, of: frame, answering: connector.link)
+        }
         var body = ByteReader(body: record, of: bytes)
         if record.type == .accepted { session.accepted(try body.uint64("accepted")) }
         if record.type == .backends {

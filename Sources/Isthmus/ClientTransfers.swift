@@ -8,8 +8,8 @@ import ZeroMQ
 /// The scheduler sets the pace, so the answers need no limit of their own. They are written at once, ahead of
 /// requests that wait.
 struct ClientTransfers {
-    /// A value that is arriving. The neutral and raw codecs have a single part; of a pickle, which this client
-    /// cannot read, only the main part is kept.
+    /// A value that is arriving. The neutral and raw codecs have a single part; of a pickle, which this
+    /// client cannot read, only the main part is kept.
     private final class Download {
         let size: Int
         /// Nil if this process has no memory for it.

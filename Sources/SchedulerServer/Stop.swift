@@ -73,7 +73,7 @@ extension SchedulerLoop {
         let canFinish = unfinished > 0 && status.slots + status.held > 0
         let isDelivered =
             peers.allClients().allSatisfy { $0.link.isDrained && $0.deferred.isEmpty }
-            && objects?.uses.isEmpty != false
+            && objects?.uses.isEmpty != false && objects?.receivers.isEmpty != false
         if !signal.isUrgent, now < until, canFinish || !isDelivered { return }
         if unfinished > 0 {
             logger.warning("scheduler ends with unfinished tasks", metadata: ["tasks": "\(unfinished)"])

@@ -60,6 +60,12 @@ def remote(cluster: Cluster) -> Iterator[Remote]:
     proxy.bytes_per_second = FAST
     for client in cluster.clients:
         client.shutdown(cancel_futures=True)
+
+    def count(words: str) -> int:
+        return cluster.log("scheduler").count(words)
+
+    # A scheduler that stops would wait for a client whose goodbye was cut off.
+    eventually(lambda: count("client left") == count("client connected"), "the clients have left")
     proxy.close()
 
 
@@ -166,18 +172,22 @@ def test_a_value_arrives_although_its_holder_is_killed(remote: Remote) -> None:
     assert [value.result(60) for value in values] == [tasks.repeated(letter, LARGE) for letter in "ab"]
 
 
-def test_a_slow_client_gives_way_to_others(remote: Remote) -> None:
-    slow, other = remote.client(), remote.client(remote.proxy.target_port)
-    remote.proxy.bytes_per_second = MIB
-    # Its bytes differ each time that it is computed.
-    large = slow.submit(tasks.repeated_random_word, LARGE)
+@pytest.mark.parametrize("is_lost", [False, True], ids=["goes on", "starts again"])
+def test_a_stopped_client_gives_way_to_others(remote: Remote, is_lost: bool) -> None:
+    stopped, other = remote.client(), remote.client(remote.proxy.target_port)
+    large = stopped.submit(tasks.repeated_random_word, LARGE)
     arrived = fetch(large)
     remote.wait_for_chunks()
-    remote.cluster.kill("worker")
-    remote.cluster.worker(name="other")
-    assert other.submit(tasks.noise, LARGE).result(60) == tasks.noise(LARGE)
+    # With this lock held, the client answers nothing.
+    with stopped._engine.ledger.link_lock:
+        assert len(other.submit(bytes, LARGE * MIB).result(60)) == LARGE * MIB
+        eventually(lambda: other.memory()[-1].objects == 0, "only the worker has the value")
+        if is_lost:
+            remote.cluster.kill("worker")
+            remote.cluster.worker(name="other")
     assert not arrived
     remote.proxy.bytes_per_second = FAST
+    # The bytes differ each time that they are computed, and must not be mixed.
     assert large.result(60) == large.result()[:8] * (LARGE * MIB // 8)
 
 

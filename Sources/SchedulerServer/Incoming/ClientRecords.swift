@@ -44,7 +44,7 @@ extension SchedulerLoop {
                 let count = try body.uint64("count")
                 absorb(.released(client.handle, first: first, count: count))
             }
-            if hasObjects, !client.deliveries.active.isEmpty { objects?.deliveriesDue = .origin }
+            if hasObjects, !client.deliveries.active.isEmpty { reviewDeliveries() }
         case .want:
             let sequence = try body.uint64("sequence")
             try Self.expectEnd(body, record)

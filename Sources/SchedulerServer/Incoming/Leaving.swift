@@ -53,7 +53,7 @@ extension SchedulerLoop {
         observer?.closes(client.about.session, departure)
         client.isClosed = true
         absorb(.sessionClosed(client.handle))
-        if !client.deliveries.sequences.isEmpty { objects?.deliveriesDue = .origin }
+        if !client.deliveries.sequences.isEmpty { reviewDeliveries() }
         peers.disconnect(client)
         closedPeers.append(.client(client))
         let lost = departure != .closed

@@ -3,9 +3,9 @@ import Wire
 
 /// Limits the chunks that are on their way in one direction of a client's link.
 ///
-/// Small tasks wait behind every chunk that is queued, and a long link needs many chunks to be full. As in TCP
-/// Vegas (Brakmo and Peterson 1995), the window is therefore what the link carries in its shortest round trip
-/// plus a small delay.
+/// Small tasks wait behind every chunk that is queued, and a long link needs many chunks to be full. As in
+/// TCP Vegas (Brakmo and Peterson 1995), the window is therefore what the link carries in its shortest round
+/// trip plus a small delay.
 struct ChunkWindow {
     private(set) var size = Limits.relayWindowChunks
     /// The unanswered chunks, oldest first. `queued` is their number when this one was added.

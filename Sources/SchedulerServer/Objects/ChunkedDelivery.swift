@@ -49,6 +49,11 @@ extension SchedulerLoop {
         objects.deliveriesDue = .origin
     }
 
+    /// Has `tendDeliveries` run in this turn.
+    func reviewDeliveries() {
+        if let objects { objects.deliveriesDue = .origin }
+    }
+
     /// - Parameter isCrowded: whether others wait for room in the store.
     mutating func tendDeliveries(isCrowded: Bool, _ objects: ObjectTables) {
         objects.deliveriesDue = .distantFuture

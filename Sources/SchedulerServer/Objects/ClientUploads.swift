@@ -79,7 +79,7 @@ extension SchedulerLoop {
             requestChunks(from: client)
         case .received(let number):
             try Self.expectEnd(body, record)
-            if try client.deliveries.window.answer(number, now: now) { objects?.deliveriesDue = .origin }
+            if try client.deliveries.window.answer(number, now: now) { reviewDeliveries() }
         case .offer, .read, .ended: throw WireError("a client only answers in transfers")
         }
     }
