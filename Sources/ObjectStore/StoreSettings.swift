@@ -28,7 +28,7 @@ package struct StoreSettings: Hashable, Sendable {
 }
 
 /// A size for messages, for example "1.5 GiB".
-package func describe(bytes: Int) -> String {
+package func sizeText(_ bytes: Int) -> String {
     let units = [(30, "GiB"), (20, "MiB"), (10, "KiB")]
     guard let (shift, unit) = units.first(where: { bytes >> $0.0 > 0 }) else { return "\(bytes) bytes" }
     let tenths = (bytes >> (shift - 10)) * 10 / 1_024

@@ -9,8 +9,8 @@
 // worker is divided into two halves. The worker fills one with the values that it produces. The other is for
 // values that are sent to it, which this table accounts for.
 //
-// Stored values are the exception. The object stores manage their space, and their holders are only noted here
-// for the placement of tasks. They count as produced there.
+// Stored values are the exception. The object stores manage their space, and their holders are only noted
+// here for the placement of tasks. They count as produced there.
 
 import TaskModel
 

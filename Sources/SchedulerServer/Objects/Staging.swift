@@ -171,7 +171,7 @@ extension SchedulerLoop {
 
     private mutating func refuse(_ dispatch: Dispatch, bytes: Int, in place: String) {
         let why =
-            "was refused: its arguments have \(ObjectStore.describe(bytes: bytes)) together, more than the object "
+            "was refused: its arguments have \(sizeText(bytes)) together, more than the object "
             + "store of \(place); raise --object-memory, or combine the values in several steps"
         end(dispatch, .refused, .limitExceeded, why)
     }

@@ -225,8 +225,8 @@ extension SchedulerLoop {
         let name = FirstCause.name(tasks[task].id, function: displayName(of: tasks[task]))
         let why =
             objects?[task].recomputationFailure.map { "computing it again failed: \($0)" }
-            ?? "it cannot be computed again: it was put, its task has idempotent=False, or its lineage was over "
-            + "the limit (lineageBytesMax). Submit it again; the option replicas keeps more copies"
+            ?? "it cannot be computed again: it was put, its task has idempotent=False, or its lineage was "
+            + "over the limit (lineageBytesMax). Submit it again; the option replicas keeps more copies"
         return "the value of \(name) was lost with the stores that held it, and \(why)"
     }
 }

@@ -43,8 +43,8 @@ extension WorkerLoop {
         guard isObject, let link = connector?.link else { return false }
         guard bytes <= configuration.objects.memoryMax else {
             let detail =
-                "Its result has \(ObjectStore.describe(bytes: bytes)), more than the object store of worker "
-                + "\(configuration.name) (\(ObjectStore.describe(bytes: configuration.objects.memoryMax))); raise "
+                "Its result has \(sizeText(bytes)), more than the object store of worker "
+                + "\(configuration.name) (\(sizeText(configuration.objects.memoryMax))); raise "
                 + "--object-memory, or return less."
             writeOutcome(head.attempt, .exception, .limitExceeded, detail, parts: [])
             return true
