@@ -401,6 +401,7 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
     case .value: _ = try SentValue(decoding: &body)
     case .forgetValues: _ = try body.taskIDs()
     case .store: _ = try StoreMessage(decoding: &body)
+    case .transfer: _ = try ClientTransfer(decoding: &body)
     case .memoryReport:
         _ = try body.uint64("request")
         _ = try body.payload()

@@ -128,6 +128,7 @@ extension RoundTrip {
             writer.uint32(0)
             for task in tasks { writer.taskID(task) }
         case .store: try storeMessage(&body, &writer)
+        case .transfer: try ClientTransfer(decoding: &body).encode(into: &writer)
         case .memoryReport:
             writer.uint64(try body.uint64("request"))
             try payload(try body.payload(), frame, &writer)
