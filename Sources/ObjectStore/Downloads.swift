@@ -93,7 +93,8 @@ extension LocalStore {
         guard let endpoint = download.endpoint.take() else { return }
         if unreachable.updateValue(now + Limits.directRetryDelay, forKey: endpoint) == nil {
             warn(
-                "the store at \(endpoint.address) cannot be reached (\(why)); its objects are relayed by the scheduler"
+                "the store at \(endpoint.address) cannot be reached (\(why)); its objects are relayed "
+                    + "by the scheduler"
             )
         }
         port?.disconnect(endpoint)

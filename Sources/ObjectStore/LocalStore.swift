@@ -140,6 +140,8 @@ package final class LocalStore {
     package var keepsObjects: Bool { core.keepsObjects }
     /// Negative while the store is over its bound.
     package var freeBytes: Int { settings.memoryMax - core.memoryBytes }
+    /// Whether claims wait for room, or the store is over its bound. It is up to date after `turn`.
+    package var isCrowded: Bool { core.waitingClaims > 0 || freeBytes < 0 }
 
     // MARK: Turns
 
@@ -247,7 +249,7 @@ package final class LocalStore {
         switch core.trouble {
         case .limitReached:
             report.trouble =
-                "it may spill at most \(describe(bytes: settings.spillMax)); release values, or raise "
+                "it may spill at most \(sizeText(settings.spillMax)); release values, or raise "
                 + "--spill-max or --object-memory"
         case .writeFailed:
             report.trouble =

@@ -13,6 +13,7 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case expect = 10
     case skip = 11
     case memory = 12
+    case transfer = 13
     case accepted = 17
     case outcome = 18
     case started = 20
@@ -40,6 +41,7 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case failed = 66
     case shutdown = 67
     case devices = 68
+    case forgetSegment = 69
 }
 
 /// A record in a frame: the position of its body, and which attachments of the message belong to it.
@@ -47,6 +49,8 @@ package struct Record: Hashable, Sendable, BitwiseCopyable {
     package static let headerBytes = 8
     /// Set in the length of an attachment on an executor's socket: a segment is passed instead of the bytes.
     package static let segmentFlag: UInt64 = 1 << 63
+    /// Set in the length of an attachment for an executor: the number of a segment that it keeps follows.
+    package static let keptSegmentFlag: UInt64 = 1 << 62
     /// Flag of `stop`: the attempts exceeded their time limit; they were not cancelled.
     package static let stopIsTimeout: UInt8 = 1
     /// Flag of `blocked`: the attempts continue.
@@ -59,6 +63,8 @@ package struct Record: Hashable, Sendable, BitwiseCopyable {
     package static let valueIsHeld: UInt8 = 1
     /// Flag of `outcome`: the value was left out, and is sent when the client requests it.
     package static let valueIsLeft: UInt8 = 1
+    /// Flag of `outcome`: the attachments of its value have come before it, in `transfer` records.
+    package static let valueIsTransferred: UInt8 = 2
     /// Flag of `assign`: some of its payloads are in object stores.
     package static let needsObjects: UInt8 = 8
     /// Flag of `returned`: the worker's store has no room for the attempts.

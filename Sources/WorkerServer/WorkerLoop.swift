@@ -234,7 +234,7 @@ final class WorkerLoop {
         if case .handingOver = stage, !store.keepsObjects || !isWelcome { leave() }
         if now >= drainDeadline {
             logger.warning(
-                "running attempts are killed, and objects that only this worker has are lost: the drain has timed out"
+                "running attempts are killed and objects are dropped: the drain has timed out"
             )
             leave()
         }

@@ -10,7 +10,8 @@ import Wire
 
 extension SchedulerLoop {
     /// Starts to fetch the value of an outcome for its client.
-    mutating func fetchValue(of task: TaskHandle, _ objects: ObjectTables) {
+    mutating func fetchValue(of task: TaskHandle, for client: ClientPeer, _ objects: ObjectTables) {
+        if client.takesChunks { return queueDelivery(of: task, to: client, objects) }
         guard let reference = objects[task].value else { return tell(.wanted(task)) }
         objects.uses[objects.store.claim([reference.object], mayWait: true, now: now)] = .delivery(task)
     }
@@ -25,7 +26,7 @@ extension SchedulerLoop {
         }
         client.hasPendingRecords = true
         markDirty(client)
-        Self.write(outcome, tasks[task], withValue: objects.store.value(id), over: client.link)
+        Self.write(outcome, tasks[task], with: .whole(objects.store.value(id)), over: client.link)
     }
 
     mutating func failDelivery(of task: TaskHandle, _ failure: ClaimFailure) {
@@ -35,7 +36,7 @@ extension SchedulerLoop {
         case .unavailable, .noRoom: deliver(task)
         case .tooLarge(let bytes):
             let why =
-                "it has \(ObjectStore.describe(bytes: bytes)), more than the object store of the scheduler, which "
+                "it has \(sizeText(bytes)), more than the object store of the scheduler, which "
                 + "passes it on; raise its --object-memory"
             sendLoss(of: task, .limitExceeded, "\(value): \(why)")
         case .noMemory(let bytes):
