@@ -66,16 +66,16 @@ extension SchedulerLoop {
             let options = tasks[task].options
             let quiet = options != 0 && client.options.usable(options).quiet
             let objectBytes = objectsInUse?.tasks[task.index].flatMap { $0.hasValue ? $0.valueBytes : nil }
-            // An object that was released may be discarded at any time, also right after it was computed again.
+            // A released object is discarded, also right after it was computed again for this delivery.
             let isReleased = objectBytes != nil && core.isReleased(task)
             let omitsValue = isReleased || omitsValue(outcome, objectBytes, of: tasks[task], to: client)
             tasks[task].omitsValue = omitsValue
             if quiet, outcome.head().status == .value {
                 Self.writeHead(of: outcome, tasks[task], omitsValue: omitsValue, over: client.link)
             } else if omitsValue {
-                Self.write(outcome, tasks[task], withValue: nil, over: client.link)
+                Self.write(outcome, tasks[task], with: .left, over: client.link)
             } else if objectBytes != nil, let objects {
-                fetchValue(of: task, objects)
+                fetchValue(of: task, for: client, objects)
             } else {
                 Self.write(outcome, tasks[task], over: client.link)
             }
@@ -129,22 +129,43 @@ extension SchedulerLoop {
         link.endRecord()
     }
 
-    /// Sends an outcome with the bytes of its stored value, or without its value, which the client can still
-    /// request.
+    /// How an outcome contains its value.
+    enum OutcomeValue {
+        /// Not at all. The client can still request it.
+        case left
+        case whole(StoredValue)
+        /// The client has its parts already.
+        case transferred(StoredValue)
+
+        var flags: UInt8 {
+            switch self {
+            case .left: Record.valueIsLeft
+            case .whole: 0
+            case .transferred: Record.valueIsTransferred
+            }
+        }
+    }
+
+    /// Sends an outcome with another value than the one in the worker's record.
     static func write(
-        _ outcome: StoredRecord, _ entry: TaskEntry, withValue value: StoredValue?, over link: OutgoingLink
+        _ outcome: StoredRecord, _ entry: TaskEntry, with value: OutcomeValue, over link: OutgoingLink
     ) {
-        link.beginRecord(.outcome, flags: value == nil ? Record.valueIsLeft : 0)
+        link.beginRecord(.outcome, flags: value.flags)
         var head = outcome.head()
         let detail = outcome.detail()
         let parts = outcome.parts { $0 != .value }
-        head.parts = parts.count + (value == nil ? 0 : 1)
+        head.parts = parts.count + (value.flags == Record.valueIsLeft ? 0 : 1)
         entry.complete(&head)
         link.writer.outcomeHead(head)
         link.writer.text(detail)
-        if let value {
+        switch value {
+        case .left: break
+        case .whole(let value):
             link.writer.outcomePartHead(.value)
             link.appendPayload(value)
+        case .transferred(let value):
+            link.writer.outcomePartHead(.value)
+            link.writer.payloadHeader(value.codec, .attached, buffers: value.buffers, count: 0)
         }
         append(parts, of: outcome, over: link)
         link.endRecord()
