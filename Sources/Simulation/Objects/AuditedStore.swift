@@ -8,6 +8,7 @@ final class AuditedStore {
     let disk: SimulatedDisk
     /// Whether it is in the scheduler's process.
     let isSafe: Bool
+    var evictions = EvictionOrder()
 
     private unowned let world: ObjectWorld
     /// The objects of the transfers that it serves.
@@ -31,6 +32,8 @@ final class AuditedStore {
     /// Only results may take a store beyond its bound, and they are not added in a turn. The exceptions are
     /// uploads, and one claim while the disk takes nothing.
     func turn() {
+        for id in uploads.values { evictions.wanted(id) }
+        evictions.beginTurn(isInMemory: local.isInMemory)
         let before = local.freeBytes
         local.turn(now: world.now)
         let excess = min(before, 0) - local.freeBytes
@@ -43,8 +46,16 @@ final class AuditedStore {
             "a store grants \(excess) bytes beyond its bound: \(local.report)")
     }
 
+    /// Call it when the outputs of the turn have been taken.
+    func checkEvictions() {
+        let broken = evictions.endTurn(isInMemory: local.isInMemory, isFreed: world.auditor.isFreed)
+        if let broken { world.expect(false, broken) }
+    }
+
     func willTake(_ message: StoreMessage) {
-        if case .command(.close(let number)) = message { uploads[number] = nil }
+        if case .command(.close(let number)) = message, let id = uploads.removeValue(forKey: number) {
+            evictions.wanted(id)
+        }
         guard case .command(.serve(let transfer)) = message else { return }
         uploads[transfer.number] = transfer.object
         world.expect(uploads.count <= Limits.uploadsPerStoreMax, "a store serves \(uploads.count) transfers")
@@ -55,9 +66,12 @@ final class AuditedStore {
         switch notice {
         case .requested(let id):
             world.expect(!present.contains(id), "a store fetches \(id), which it has", id.task)
-        case .dropped(let id): present.remove(id)
+        case .dropped(let id):
+            present.remove(id)
+            evictions.dropped(id)
         case .stored(let id, let isKept):
             present.insert(id)
+            evictions.stored(id, isKept: isKept)
             world.expect(has(id) || !isKept || world.auditor.isFreed(id), "\(id) is not stored", id.task)
             guard !isKept, !fetched.insert(id).inserted else { return }
             world.count(.fetchedAgain)
@@ -69,7 +83,7 @@ final class AuditedStore {
 
     func expel() {
         local.expel(now: world.now)
-        (uploads, present, fetched) = ([:], [], [])
+        (uploads, present, fetched, evictions) = ([:], [], [], EvictionOrder())
     }
 
     func checkAtRest() {

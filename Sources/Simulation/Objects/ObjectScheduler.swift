@@ -101,6 +101,8 @@ final class ObjectScheduler {
             loop.turn(at: world.now)
             world.expect(sendFrames() == 0, "the scheduler had more to do, and did not ask for a turn")
         }
+        let (lineage, limit) = (loop.core.storedValueCounts.lineageBytes, world.setting.lineageBytesMax)
+        world.expect(lineage <= limit, "the lineage takes \(lineage) bytes, and may take \(limit)")
         if world.auditor.turn % 8 == 0 { checkInvariants() }
         wake(at: max(loop.wakeUp, world.now + .microseconds(1)))
     }

@@ -14,6 +14,8 @@ final class SimulatedDisk: Disk {
     private let bytesMax: Int
     /// Whether its store counts as one that cannot fail.
     private let isSafe: Bool
+    /// Damage is permanent, so a store must give these up.
+    private var damaged: Set<ObjectID> = []
     private var results: [DiskResult] = []
     private var busyUntil = Instant.origin
 
@@ -52,6 +54,7 @@ final class SimulatedDisk: Disk {
             return .written(id)
         case .read(let id): return read(id)
         case .erase(let id):
+            damaged.remove(id)
             world.expect(contents.removeValue(forKey: id) != nil, "\(id) is erased and not there", id.task)
             return nil
         }
@@ -62,10 +65,12 @@ final class SimulatedDisk: Disk {
             world.expect(false, "\(id) is read and not on the disk", id.task)
             return .damaged(id, why: "it was never written")
         }
+        world.expect(!damaged.contains(id), "\(id) is read again although it is damaged", id.task)
         world.count(lacksMemory ? .readPostponed : damagesNextRead ? .damaged : .readBack)
         if lacksMemory { return .noMemory(id) }
         guard damagesNextRead else { return .read(id, value) }
         damagesNextRead = false
+        damaged.insert(id)
         world.note("\(id) is damaged")
         world.auditor.noteDamage(to: id, inSafeStore: isSafe)
         return .damaged(id, why: "its checksum is wrong")

@@ -112,7 +112,9 @@ final class StoreWorker {
 
     func tendStore() {
         guard let store else { return }
+        for (_, object) in attempts.flatMap(\.objects) { store.evictions.wanted(object.id) }
         store.turn()
+        defer { store.checkEvictions() }
         while let output = store.local.nextOutput() {
             switch output {
             case .message(let message, let attachments):
@@ -126,6 +128,7 @@ final class StoreWorker {
                 guard let attempt = attempts.first(where: { $0.claim == claim }) else { continue }
                 for (position, object) in attempt.objects {
                     attempt.payloads[position] = store.local.value(object.id)
+                    store.evictions.used(object.id)
                 }
                 admit(attempt)
             case .failed(let claim, let failure):

@@ -109,6 +109,7 @@ extension StoreWorker {
 
     func remove(_ attempt: Attempt) {
         attempts.removeAll { $0 === attempt }
+        for (_, object) in attempt.objects { store?.evictions.wanted(object.id) }
         if let claim = attempt.claim { store?.local.release(claim, now: world.now) }
     }
 
@@ -190,6 +191,7 @@ extension StoreWorker {
                 return link.appendPayload(value)
             }
             world.auditor.made(SizedObject(id, bytes: value.byteCount), by: line.session)
+            store.evictions.stored(id, isKept: true)
             link.writer.stored(store.local.add(value, as: id, now: world.now))
         }
     }
