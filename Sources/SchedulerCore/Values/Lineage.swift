@@ -26,7 +26,8 @@ struct StoredValue {
     }
 
     var state = State.present
-    /// The dependencies of its task, in order; nil if it cannot be computed again.
+    /// The dependencies of its task, in order; nil if it cannot be computed again. A conversion has none,
+    /// because it only exists together with its source.
     var inputs: [TaskRow]?
     /// What its lineage counts for, without the values of the inputs.
     var lineageBytes = 0
@@ -71,9 +72,7 @@ extension Scheduler {
     /// Whether the value of an unfinished task can have a lineage. O(number of dependencies).
     /// - Parameter submissionBytes: what the server would have to keep to run the task again.
     package func canRecompute(_ task: TaskHandle, submissionBytes: Int) -> Bool {
-        guard isLive(task), tasks[task.row].flags.contains(.idempotent), !tasks[task.row].isInternal else {
-            return false
-        }
+        guard isLive(task), tasks[task.row].flags.contains(.idempotent) else { return false }
         let inputs = inputs(of: task.row)
         var (bytes, counted) = (Limits.lineageBytesPerTask + submissionBytes, Set<TaskRow>())
         for input in inputs where stored.ancestors[input] == nil && counted.insert(input).inserted {
@@ -142,7 +141,9 @@ extension Scheduler {
 
     /// Whether a task must stay although its client and its consumers are done with it.
     func isKeptForLineage(_ task: TaskRow) -> Bool {
-        stored.ancestors[task] != nil || stored.rows[task]?.state == .recomputing
+        let conversion = tasks[task].phase.ending?.conversion ?? .none
+        return stored.ancestors[task] != nil || stored.rows[task]?.state == .recomputing
+            || stored.rows[conversion]?.state == .recomputing
     }
 
     /// Frees the value of a task that only stays for the lineage of others, if it can be computed again.

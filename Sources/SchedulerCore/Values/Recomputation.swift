@@ -126,6 +126,7 @@ extension Scheduler {
             retries: row.retriesLeft, needsNeutral: row.flags.contains(.needsNeutral), priority: row.priority)
         let task = makeTask(row.session, row.function, row.requirement, options, now: now)
         makeInternal(task)
+        if row.source != .none { edges.add(from: row.source, to: task, in: &tasks) }
         for input in inputs.reversed() { edges.add(from: input, to: task, in: &tasks) }
         stored.originals[task] = original
         stored.rows[original]?.state = .recomputing
@@ -141,9 +142,9 @@ extension Scheduler {
         stored.rows[original]?.state = ending.status == .value ? .present : .absent
         if ending.status == .value { stored.missing -= 1 }
         drop(task, into: &actions)
-        let handle = tasks.handle(original)
+        let owner = tasks.handle(tasks[original].source == .none ? original : tasks[original].source)
         endWaits(for: original, now: now, into: &actions)
-        if isLive(handle) { forgetIfUnneeded(original, into: &actions) }
+        if isLive(owner) { forgetIfUnneeded(owner.row, into: &actions) }
     }
 
     /// Those who wait for a value go on if it is present, and fail otherwise.

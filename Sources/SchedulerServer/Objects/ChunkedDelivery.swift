@@ -87,14 +87,11 @@ extension SchedulerLoop {
         objects.deliveriesDue = .origin
     }
 
-    /// A client that has cancelled the task counts it against its credit until it gets an outcome.
     private mutating func abandon(
         _ delivery: ChunkedDelivery, to client: ClientPeer, _ objects: ObjectTables
     ) {
         end(delivery, to: client, objects)
-        if client.isClosed { return }
-        let id = TaskID(session: client.about.session, sequence: delivery.sequence)
-        sendLoss(id, .sessionClosed, "task \(id) was released while its value was on its way", to: client)
+        sendAbandoned(TaskID(session: client.about.session, sequence: delivery.sequence), to: client)
     }
 
     private func releaseClaim(of delivery: ChunkedDelivery, _ objects: ObjectTables) {

@@ -12,6 +12,7 @@ extension SchedulerLoop {
     /// Starts to fetch the value of an outcome for its client.
     mutating func fetchValue(of task: TaskHandle, for client: ClientPeer, _ objects: ObjectTables) {
         if client.takesChunks { return queueDelivery(of: task, to: client, objects) }
+        objects[task].isDeliveryOwed = true
         guard let reference = objects[task].value else { return tell(.wanted(task)) }
         objects.uses[objects.store.claim([reference.object], mayWait: true, now: now)] = .delivery(task)
     }
@@ -24,6 +25,7 @@ extension SchedulerLoop {
         else {
             return deliver(task)
         }
+        objects[task].isDeliveryOwed = false
         client.hasPendingRecords = true
         markDirty(client)
         Self.write(outcome, tasks[task], with: .whole(objects.store.value(id)), over: client.link)
@@ -46,7 +48,14 @@ extension SchedulerLoop {
 
     mutating func sendLoss(of task: TaskHandle, _ reason: OutcomeReason, _ detail: String) {
         guard tasks.holds(task), let client = peers.client(tasks[task].client) else { return }
+        if let objects, objects[task].isDeliveryOwed { objects[task].isDeliveryOwed = false }
         sendLoss(tasks[task].id, reason, detail, to: client)
+    }
+
+    /// A client that has cancelled the task counts it against its credit until it gets an outcome.
+    mutating func sendAbandoned(_ id: TaskID, to client: ClientPeer) {
+        if client.isClosed { return }
+        sendLoss(id, .sessionClosed, "task \(id) was released while its value was on its way", to: client)
     }
 
     mutating func deliverSettledPuts(_ objects: ObjectTables) {

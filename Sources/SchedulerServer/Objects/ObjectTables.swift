@@ -37,13 +37,16 @@ struct TaskObjects {
     var lineage: Lineage?
     /// Why the last recomputation of its value failed.
     var recomputationFailure: String?
+    /// Whether the outcome waits for its value, to be sent in one piece.
+    var isDeliveryOwed = false
     /// For a recomputation, the task whose value it computes.
     var original: TaskHandle?
 }
 
 /// What is needed to run a task again. The client may have forgotten its function by then.
 struct Lineage {
-    let submission: StoredRecord
+    /// Nil for a conversion.
+    let submission: StoredRecord?
     let function: FunctionEntry
     let functionName: String
 }

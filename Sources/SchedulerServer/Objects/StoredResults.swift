@@ -151,11 +151,11 @@ extension SchedulerLoop {
         }
         var storage = ValueStorage.stored
         let original = objects[task].original
-        if original == nil, protection.isRecomputable, let submission = tasks[task].submission {
+        if original == nil, protection.isRecomputable {
             storage = .recomputable(submissionBytes: lineageBytes(of: task))
             let function = tasks[task].function
             objects[task].lineage = Lineage(
-                submission: submission.detached(), function: functions[function],
+                submission: tasks[task].submission?.detached(), function: functions[function],
                 functionName: functions.name(function))
         }
         guard commit(ended, storage: storage) else {
@@ -197,7 +197,9 @@ extension SchedulerLoop {
             let client = peers.client(tasks[original].client)
         else { return }
         var function = client.callable ?? FunctionKey(0)
-        if lineage.function.number != 0 {
+        if lineage.submission == nil {
+            function = conversion(of: client)
+        } else if lineage.function.number != 0 {
             let last = objects.lastFunctionNumber
             objects.lastFunctionNumber =
                 last + 1 == ConversionFunction.number ? Limits.reservedFunctionsStart : last + 1
@@ -228,6 +230,9 @@ extension SchedulerLoop {
     mutating func forgetObjects(of task: TaskHandle, _ objects: ObjectTables) {
         if objects.tasks[task.index]?.isUploading == true { endUpload(of: task, objects) }
         guard let entry = objects.tasks.removeValue(forKey: task.index) else { return }
+        if entry.isDeliveryOwed, let client = peers.client(tasks[task].client) {
+            sendAbandoned(tasks[task].id, to: client)
+        }
         objects.remove(entry.arguments?.object.id, now)
         objects.remove(entry.value?.object.id, now)
         guard let original = entry.original, core.isCurrent(original), objects[original].value == nil,

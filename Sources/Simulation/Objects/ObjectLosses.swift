@@ -25,7 +25,7 @@ extension ObjectAuditor {
         let isBeyondProtection = failures > 1 || world.setting.mayLackRoom
         guard let task else {
             isConversionLost = true
-            return world.expect(isBeyondProtection, "a converted value is lost by a single failure")
+            return world.expect(failures > 0, "a converted value is lost without a failure")
         }
         world.note("the scheduler declares the value of \(task.id) lost")
         guard let object = task.object.take() else {
@@ -113,9 +113,11 @@ extension ObjectAuditor {
         harmed.contains(ObjectID(task: task.id, attempt: 0))
     }
 
+    private var mayLackLineage: Bool { world.setting.lineageBytesMax < Limits.lineageBytesMax }
+
     private func mayLackConversion(_ task: ObjectTask) -> Bool {
         task.kind == .swift
-            && (isConversionLost || lostWorkers.count >= Limits.workerLossesMax
+            && (isConversionLost && mayLackLineage || lostWorkers.count >= Limits.workerLossesMax
                 || task.inputs.contains { mayStayMissing($0) || $0.bytesMax == ObjectSetting.giantBytes })
     }
 
@@ -126,7 +128,6 @@ extension ObjectAuditor {
     /// Whether the value was missing, and there is a reason why it cannot be computed again.
     private func mayStayMissing(_ task: ObjectTask) -> Bool {
         guard task.wasMissing else { return false }
-        let mayLackLineage = world.setting.lineageBytesMax < Limits.lineageBytesMax
         if task.wasLostBeyondProtection, task.isPut || !task.isIdempotent || mayLackLineage { return true }
         // A recomputation that lacks an input may end before the observer hears of it.
         guard task.recomputedInWave >= 0 else { return mayLackInput(task) }
