@@ -167,11 +167,6 @@ extension Scheduler {
         }
     }
 
-    /// Whether the client has let go of the task.
-    package func isReleased(_ task: TaskHandle) -> Bool {
-        !isLive(task) || tasks[task.row].flags.contains(.released)
-    }
-
     /// The task whose value a recomputation computes; nil for other tasks.
     package func original(of task: TaskHandle) -> TaskHandle? {
         guard isLive(task) else { return nil }
