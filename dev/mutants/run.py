@@ -36,7 +36,9 @@ BYTES_MAX = 4 << 30
 SIMULATOR_SHARE = 0.85
 NOBODY = "**nobody**"
 #: The files that only `isthmus simulate --objects` runs.
-OBJECT_SOURCES = re.compile(r"Sources/(ObjectCore|ObjectStore|\w+/Objects)/|.*/(Lineage|Recomputation)\.swift")
+OBJECT_SOURCES = re.compile(
+    r"Sources/(ObjectCore|ObjectStore|\w+/Objects)/|.*/(Lineage|Recomputation)\.swift"
+)
 
 
 @dataclass
@@ -119,7 +121,8 @@ def what_was_seen(done: subprocess.CompletedProcess[str]) -> str:
     output = done.stdout + done.stderr
     for mark, words in (("broken promise: ", ""), ("Fatal error: ", "a core traps: ")):
         if mark in output:
-            return words + output.split(mark, 1)[1].splitlines()[0].replace("|", "/")
+            line = output.split(mark, 1)[1].splitlines()[0].replace("|", "/")
+            return words + re.sub(r" \(task \S+\)$|(:|, and says) StoreReport\(.*", "", line)
     return "runs in circles" if done.returncode == -signal.SIGXCPU else "a core traps"
 
 
