@@ -111,7 +111,7 @@ def test_intake_stops_while_the_disk_takes_nothing(cluster: Cluster, tmp_path: P
 
     # Using the values and releasing them makes room for the others.
     numbers = [client.submit(number_of, value) for value in values]
-    del values
+    values.clear()
     assert [number.result(60) for number in numbers] == list(range(30))
     assert sorted(runs(log)) == list(range(30))
 
