@@ -89,6 +89,8 @@ extension ObjectAuditor {
         case .timedOut: return task.hasDeadline
         case .refused: return reason == .limitExceeded && isTooLarge(task)
         case .lost:
+            // The answer to a request for a value that the client has released meanwhile.
+            if reason == .sessionClosed { return task.isReleased }
             if reason == .valueLost { return mayStayMissing(task) || mayLackInput(task) }
             if reason == .limitExceeded {
                 return task.bytesMax > world.scheduler.store.local.settings.memoryMax
