@@ -35,7 +35,7 @@ struct Copy: BitwiseCopyable {
 
 struct ObjectRecord {
     let object: SizedObject
-    let protection: Protection
+    var protection: Protection
     var copies: [Copy] = []
     /// Whether it is in `Directory.unprotected`.
     var isListed = false
@@ -75,6 +75,9 @@ package struct Directory: ~Copyable {
             precondition(objects[object.id] == nil, "an object is added once")
             objects[object.id] = ObjectRecord(object: object, protection: protection)
             setCopy(of: object.id, Copy(store: store, isComplete: true, duty: .kept))
+        case .lineageDenied(let id):
+            objects[id]?.protection.isRecomputable = false
+            review(id)
         case .removed(let id): remove(id, into: &actions)
         case .noticed(let notice, let store):
             if stores[store] != nil { take(notice, from: store, now: now, into: &actions) }

@@ -37,6 +37,8 @@ package enum DirectoryEvent: Hashable, Sendable, BitwiseCopyable {
     case left(SessionID)
     /// A new object is kept by this store.
     case added(SizedObject, by: SessionID, Protection)
+    /// The object gets no lineage after all, so only copies protect it.
+    case lineageDenied(ObjectID)
     /// Nobody needs the object any more.
     case removed(ObjectID)
     case noticed(StoreNotice, by: SessionID)

@@ -120,7 +120,8 @@ extension SchedulerLoop {
     mutating func commitProtected(_ objects: ObjectTables, orOf stopped: TaskHandle? = nil) {
         let waiting = objects.uncommitted
         objects.uncommitted = []
-        for (ended, id) in waiting {
+        for (var ended, id) in waiting {
+            reviewLineage(of: &ended, objects)
             let report = ended.report
             if let id, !objects.directory.contains(id) {
                 // The only copy is gone. If its worker is gone too, the attempt has ended with it.
@@ -138,6 +139,17 @@ extension SchedulerLoop {
                 objects.uncommitted.append((ended, id))
             }
         }
+    }
+
+    /// A lineage only counts once its value is committed, so others may have taken its room meanwhile.
+    private func reviewLineage(of ended: inout EndedAttempt, _ objects: ObjectTables) {
+        let task = ended.report.task
+        guard let (reference, protection) = ended.stored, protection.isRecomputable,
+            isCurrent(task, ended.report.attempt, on: ended.report.worker), objects[task].original == nil,
+            !core.canRecompute(task, submissionBytes: lineageBytes(of: task))
+        else { return }
+        ended.stored?.protection.isRecomputable = false
+        objects.absorb(.lineageDenied(reference.object.id), now)
     }
 
     private mutating func commit(stored ended: EndedAttempt, _ objects: ObjectTables) {
