@@ -148,7 +148,7 @@ extension SchedulerLoop {
             isCurrent(task, ended.report.attempt, on: ended.report.worker), objects[task].original == nil,
             !core.canRecompute(task, submissionBytes: lineageBytes(of: task))
         else { return }
-        ended.stored?.protection.isRecomputable = false
+        ended.stored = (reference, Protection(replicas: protection.replicas, isRecomputable: false))
         objects.absorb(.lineageDenied(reference.object.id), now)
     }
 
