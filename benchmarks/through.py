@@ -108,6 +108,7 @@ def main() -> None:
         watching() as peaks,
     ):
         store = ["--object-memory", f"{options.store}MiB", "--spill", spill]
+        store += ["--spill-max", f"{options.total}GiB"]
         with (
             serving("up", "--directory", folder, "--python", sys.executable, *store) as ready,
             Client(ready["address"]) as client,

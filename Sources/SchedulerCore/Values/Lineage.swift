@@ -89,20 +89,19 @@ extension Scheduler {
 
     /// Notes a stored value when its task ends. The task must still have its edges.
     mutating func addStoredValue(of task: TaskRow, _ storage: ValueStorage) {
+        if case .outcome = storage { return }
+        stored.isInUse = true
+        // A recomputation only hands its value over.
+        guard stored.originals[task] == nil else { return }
         var value = StoredValue()
-        switch storage {
-        case .outcome: return
-        case .stored: break
-        case .recomputable(let submissionBytes):
+        if case .recomputable(let submissionBytes) = storage {
             let inputs = inputs(of: task)
             (value.inputs, value.depth) = (inputs, depth(above: inputs))
             value.lineageBytes = Limits.lineageBytesPerTask + submissionBytes
             stored.lineageBytes += value.lineageBytes
             for input in inputs { addDescendant(to: input) }
         }
-        stored.isInUse = true
-        // A recomputation only hands its value over.
-        if stored.originals[task] == nil { stored.rows[task] = value }
+        stored.rows[task] = value
     }
 
     private mutating func addDescendant(to task: TaskRow) {
