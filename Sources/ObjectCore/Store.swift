@@ -149,10 +149,9 @@ package struct Store: ~Copyable {
     mutating func remove(_ object: StoredObject, into actions: inout [StoreAction]) {
         objects[object.id] = nil
         if object.memory != .absent { actions.append(.unload(object.id)) }
-        if object.disk == .written {
-            actions.append(.erase(object.id))
-            trouble = nil
-        }
+        if object.disk == .written { actions.append(.erase(object.id)) }
+        // If that has not helped, the next write shows it.
+        if object.disk == .written || object.isFreed { trouble = nil }
         if !object.isFreed { actions.append(.notify(.dropped(object.id))) }
     }
 }

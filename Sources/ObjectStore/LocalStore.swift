@@ -38,6 +38,8 @@ package final class LocalStore {
     private let poller: Poller
     private var hasInput = false
     private var lastClaim: UInt64 = 0
+    /// What objects have given back to `malloc`, which keeps it from the system until the heap is trimmed.
+    private var untrimmedBytes = 0
     /// Why the last write failed.
     private var diskError = ""
     /// Only the totals of transfers are kept here.
@@ -133,11 +135,18 @@ package final class LocalStore {
     package func expel(now: Instant) {
         absorb(.expelled, now)
         outputs.removeAll()
+    }
+
+    /// Reports the figures to a scheduler that may not have them.
+    package func reportAgain() {
         reported = StoreReport()
+        noteChange()
     }
 
     /// Whether the cluster relies on any object here.
     package var keepsObjects: Bool { core.keepsObjects }
+    /// Whether the disk takes no more.
+    package var isInTrouble: Bool { core.trouble != nil }
     /// Negative while the store is over its bound.
     package var freeBytes: Int { settings.memoryMax - core.memoryBytes }
     /// Whether claims wait for room, or the store is over its bound. It is up to date after `turn`.
@@ -166,6 +175,10 @@ package final class LocalStore {
             runActions()
         }
         if now >= reportAt { sendReport() }
+        if untrimmedBytes > max(settings.memoryMax / Limits.untrimmedShare, Limits.objectBytesMin) {
+            untrimmedBytes = 0
+            Heap.trim()
+        }
     }
 
     package func nextOutput() -> StoreOutput? {
@@ -224,7 +237,7 @@ package final class LocalStore {
             case .read(let id): disk.submit(.read(id))
             case .erase(let id): disk.submit(.erase(id))
             case .unload(let id):
-                values[id] = nil
+                untrimmedBytes += values.removeValue(forKey: id)?.heapBytes ?? 0
                 downloads.removeAll { $0.offer.object == id }
             }
         }

@@ -41,6 +41,9 @@ package struct StoredValue: @unchecked Sendable {
     /// The number of out-of-band buffers of a pickle.
     package var buffers: Int { attachments.count - (inline == nil ? 1 : 0) }
 
+    /// The size of the parts that are not in shared memory.
+    var heapBytes: Int { attachments.reduce(byteCount) { $0 - ($1.segment == nil ? 0 : $1.message.count) } }
+
     /// The main part, followed by the buffers.
     var parts: [MessagePart] { (inline.map { [MessagePart(Message(sharing: $0))] } ?? []) + attachments }
 

@@ -26,7 +26,7 @@ package enum Limits {
     package static let attachedBytesPerFrame = 8 << 20
     /// Maximum number of message parts in one received frame. It leaves room for one record with the
     /// maximum of attachments in a frame that is nearly full.
-    package static let attachmentsPerFrameMax = 2_048
+    package static let attachmentsPerFrameMax = 2 * attachmentsPerRecordMax
     /// Received frames up to this size are copied. Otherwise a single small task that waits would keep
     /// libzmq's receive buffer of 8 KiB in memory.
     package static let frameBytesCopiedMax = 4 << 10
@@ -60,7 +60,9 @@ package enum Limits {
     package static let framesPerTurnMax = 256
     package static let frameBytesPerTurnMax = 4 << 20
     package static let recordsPerFrameMax = 65_536
-    package static let attachmentsPerRecordMax = 1_024
+    /// Each column of each partition is one when a task puts a data frame together. They may all be mapped at
+    /// once, and Linux allows 65,530 mappings per process.
+    package static let attachmentsPerRecordMax = 16_384
     package static let dependenciesPerTaskMax = 100_000
     package static let fieldsMax = 256
     package static let fieldNameBytesMax = 64

@@ -12,6 +12,9 @@ extension Limits {
     package static let objectMemoryMin = 8 << 20
     /// Objects that a store keeps in memory. Each needs a mapping, and Linux allows 65,530 per process.
     package static let objectsInMemoryMax = 16_384
+    /// A store returns freed heap to the system when that has reached one in so many bytes of its bound. It
+    /// takes milliseconds.
+    package static let untrimmedShare = 32
     /// How long an attempt waits for room that other attempts use, before it returns to the scheduler. They
     /// may be waiting for it.
     package static let roomPatience = Interval.seconds(5)

@@ -17,6 +17,7 @@ extension WorkerLoop {
                     "joined", metadata: ["session": "\(connector.session)", "resumed": "\(resumed)"])
                 isWelcome = true
                 storesValues = welcome.fields["objects"]?.flag == true
+                store.reportAgain()
                 giveUpAt = .distantFuture
                 reportRunning()
                 reportAt = now

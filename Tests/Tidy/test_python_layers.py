@@ -24,7 +24,7 @@ LAYERS = {
     "_engine.blocking _engine.engine",
     "submitter": "_current _argument_types _task _submitter _put",
     "many calls": "_map.element_errors _map.pace _map.source _map.feed "
-    "_graph.dask_graph _graph.dask_callbacks _graph.nodes _graph.run",
+    "_graph.dask_graph _graph.dask_callbacks _graph.dask_shuffle _graph.nodes _graph.run",
     "client": "_running_task _completion _async_signatures _signatures _progress _view _embedded "
     "_memory client _current_client",
     "backend workers": "_backend_worker.clients _backend_worker.link _backend_worker.attempts "

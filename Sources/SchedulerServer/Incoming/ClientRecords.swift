@@ -140,6 +140,7 @@ extension SchedulerLoop {
             let missing = frame.missingBytes(of: record)
             guard missing == 0 else { throw SubmitRefusal(lacking: missing) }
             asked = try usable(options, size: size, of: client)
+            if record.flags & Submission.isValue != 0 { try checkRoom(forPut: size) }
             let base = try self.requirement(function, codec: arguments.codec)
             requirement = try refine(base, asked.placement, options: options, of: client)
         } catch {

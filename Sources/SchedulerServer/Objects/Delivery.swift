@@ -63,7 +63,8 @@ extension SchedulerLoop {
         objects.unsettledPuts = []
         for task in waiting where core.isCurrent(task) {
             let isProtected = objects[task].value.map { objects.directory.isProtected($0.object.id) } ?? true
-            if isProtected, objects.store.freeBytes >= 0 {
+            // Without a disk, only the release of a value makes room, and that follows its outcome.
+            if isProtected && objects.store.freeBytes >= 0 || objects.store.isInTrouble {
                 deliver(task)
             } else {
                 objects.unsettledPuts.append(task)

@@ -192,9 +192,14 @@ extension SchedulerLoop {
                     : "its value of \(size) is held by \(names.joined(separator: ", "))")
         }
         if snapshot.hasEnded { return details }
-        for (name, _, report) in storeReports() {
+        for (name, session, report) in storeReports() {
             if !report.trouble.isEmpty {
                 details.append("the object store of \(name) cannot make room: \(report.trouble)")
+            } else if report.transfers > 0, !snapshot.started, let worker = snapshot.worker,
+                worker == core.worker(session)
+            {
+                details.append(
+                    "it may wait for its values: the store of \(name) is in the middle of a transfer")
             } else if report.waiting > 0 {
                 details.append(
                     "the object store of \(name) is full: \(report.waiting) attempts and transfers wait"

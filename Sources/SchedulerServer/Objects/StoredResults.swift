@@ -25,6 +25,19 @@ extension SchedulerLoop {
 
     func isObject(bytes: Int) -> Bool { bytes > objectBytesMin && objects != nil }
 
+    /// Refuses a value that is put while the store cannot make room for it. Arguments need no such check: the
+    /// credit of their client bounds them, and they go when their task has run.
+    func checkRoom(forPut bytes: Int) throws(SubmitRefusal) {
+        guard isObject(bytes: bytes), let store = objects?.store, store.isInTrouble, store.freeBytes < bytes
+        else { return }
+        throw SubmitRefusal(
+            reason: .limitExceeded,
+            message:
+                "the object store of the scheduler has no room for \(sizeText(bytes)): "
+                + store.report.trouble
+        )
+    }
+
     /// Keeps the value of a task that a client has put, as if a worker had returned it.
     mutating func keepPut(
         _ payload: PayloadView, _ record: Record, of frame: ReceivedFrame, for task: TaskHandle, replicas: Int
@@ -264,7 +277,8 @@ extension SchedulerLoop {
         let why =
             objects?[task].recomputationFailure.map { "computing it again failed: \($0)" }
             ?? "it cannot be computed again: it was put, its task has idempotent=False, or its lineage was "
-            + "over the limit (lineageBytesMax). Submit it again; the option replicas keeps more copies"
+            + "too long or too large for the scheduler's --object-memory. Submit it again; the option "
+            + "replicas keeps more copies"
         return "the value of \(name) was lost with the stores that held it, and \(why)"
     }
 }

@@ -87,7 +87,8 @@ extension ObjectAuditor {
         case .exception: return task.hasRaised
         case .cancelled: return task.isCancelled
         case .timedOut: return task.hasDeadline
-        case .refused: return reason == .limitExceeded && isTooLarge(task)
+        case .refused:
+            return reason == .limitExceeded && (isTooLarge(task) || task.isPut && world.setting.mayLackRoom)
         case .lost:
             // The answer to a request for a value that the client has released meanwhile.
             if reason == .sessionClosed { return task.isReleased }

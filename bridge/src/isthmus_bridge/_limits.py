@@ -7,7 +7,7 @@ INLINE_BYTES_MAX = 64 << 10
 """Data of at least this size is sent outside the pickle and the record, without being copied."""
 
 ATTACHMENTS_MAX = 1_000
-"""Out-of-band buffers of one pickle. The protocol allows 1,024 attachments for a whole record."""
+"""Out-of-band buffers of one pickle. A task may need many such values, with 16,384 in all."""
 
 NEUTRAL_DEPTH_MAX = 128
 """Nesting depth of lists and dicts in a neutral value. This depth fits the stack of every reader."""
