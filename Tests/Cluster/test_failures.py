@@ -184,7 +184,8 @@ def test_tasks_of_a_dead_client_are_dropped(cluster: Cluster, tmp_path: Path) ->
         from isthmus import Client
         import cluster_tasks as tasks
         client = Client({cluster.address!r})
-        futures = [client.submit(tasks.wait_for_file, "/nonexistent", b"x" * 10_000) for _ in range(5_000)]
+        never = {str(tmp_path / "never")!r}
+        futures = [client.submit(tasks.wait_for_file, never, b"x" * 10_000) for _ in range(5_000)]
         print("submitted", flush=True)
         signal.pause()
         """

@@ -59,7 +59,11 @@ class Proxy:
     def pump(self, source: socket.socket, sink: socket.socket) -> None:
         try:
             while data := source.recv(65_536):
-                sink.sendall(data)
+                try:
+                    sink.sendall(data)
+                except OSError:
+                    # The other pump closes both ends, after it has passed on the last words of this peer.
+                    return
                 with self.lock:
                     self.forwarded += len(data)
                 time.sleep(len(data) / self.bytes_per_second)

@@ -109,7 +109,7 @@ def test_values_are_copied_if_the_size_of_files_is_limited(cluster: Cluster) -> 
     arguments = ("--connect", cluster.address, "--slots", "1", "--python", sys.executable)
     cluster.start("worker", "worker", *arguments, prefix=("prlimit", f"--fsize={8 * COUNT - 1}"))
     client = cluster.client()
-    assert not use(client, client.put(np.arange(COUNT)))
+    assert not use(client, client.submit(np.arange, COUNT))
 
 
 def test_values_are_copied_if_too_many_descriptors_are_in_sockets(cluster: Cluster) -> None:

@@ -80,6 +80,19 @@ def test_values_that_are_put_are_spilled_too(cluster: Cluster, tmp_path: Path, v
     assert [number_of(value.result(60)) for value in values] == list(range(60))
 
 
+def test_a_put_is_refused_while_neither_memory_nor_disk_has_room(cluster: Cluster) -> None:
+    cluster.scheduler("--object-memory", str(BOUND), "--spill-max", "0")
+    client = cluster.client()
+    values = [client.put(block(number, 8)) for number in range(100)]
+    assert not concurrent.futures.wait(values, timeout=60).not_done
+    assert number_of(values[0].result(60)) == 0
+    with pytest.raises(isthmus.LimitExceeded, match=r"no room.*--spill-max"):
+        values[-1].result(60)
+    values.clear()
+    wait_until_empty(client)
+    assert number_of(client.put(block(7, 8)).result(60)) == 7
+
+
 def explanations(cluster: Cluster, futures: list[isthmus.Future[Any]]) -> str:
     waiting = [future for future in futures if not future.done()][:2]
     return "".join(cluster.verb("explain", future.task_id).stdout for future in waiting)
