@@ -79,7 +79,7 @@ extension ObjectAuditor {
     private func mayFail(_ task: ObjectTask, _ status: OutcomeStatus, _ reason: OutcomeReason) -> Bool {
         if reason == .dependencyFailed {
             // Those of released tasks are not sent, so a failure may be known only by its cause.
-            return task.inputs.contains { $0.hasFailed || isTooLarge($0) || lacksArguments($0) }
+            return task.inputs.contains { $0.hasFailed || mayBeRefused($0) || lacksArguments($0) }
                 || mayLackConversion(task)
         }
         switch status {
@@ -87,8 +87,7 @@ extension ObjectAuditor {
         case .exception: return task.hasRaised
         case .cancelled: return task.isCancelled
         case .timedOut: return task.hasDeadline
-        case .refused:
-            return reason == .limitExceeded && (isTooLarge(task) || task.isPut && world.setting.mayLackRoom)
+        case .refused: return reason == .limitExceeded && mayBeRefused(task)
         case .lost:
             // The answer to a request for a value that the client has released meanwhile.
             if reason == .sessionClosed { return task.isReleased }
@@ -105,6 +104,10 @@ extension ObjectAuditor {
         (wasOnLostWorker(task) || world.setting.hasStoreless && !lostWorkers.isEmpty)
             && (!task.isIdempotent || lostWorkers.count >= Limits.workerLossesMax)
             || !task.isIdempotent && wasOnLostWorker(task)
+    }
+
+    private func mayBeRefused(_ task: ObjectTask) -> Bool {
+        isTooLarge(task) || task.isPut && world.setting.mayLackRoom
     }
 
     private func isTooLarge(_ task: ObjectTask) -> Bool {
