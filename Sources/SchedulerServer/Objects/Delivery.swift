@@ -64,7 +64,7 @@ extension SchedulerLoop {
         for task in waiting where core.isCurrent(task) {
             let isProtected = objects[task].value.map { objects.directory.isProtected($0.object.id) } ?? true
             // Without a disk, only the release of a value makes room, and that follows its outcome.
-            if isProtected && objects.store.freeBytes >= 0 || objects.store.isInTrouble {
+            if isProtected, objects.store.freeBytes >= 0 || objects.store.isInTrouble {
                 deliver(task)
             } else {
                 objects.unsettledPuts.append(task)
