@@ -12,6 +12,8 @@ import pytest
 from cluster_kit import eventually
 from executor_driver import Executor
 
+from isthmus_bridge import neutral
+
 CLIENT_REQUEST, EXECUTION_TIMEOUT = 12, 11
 
 
@@ -42,6 +44,14 @@ class TestStop:
         # The task may be stopped shortly before it sleeps, so only check that it was in this function.
         assert ", in sleep\n" in outcome.traceback
         assert executor.call(quick).value() == 1
+
+    def test_a_task_may_be_stopped_while_its_source_runs(self, executor: Executor, tmp_path: Path) -> None:
+        source = f"import time; open({str(tmp_path / 'on')!r}, 'w').close(); time.sleep(60)"
+        executor.define(1, driver.Payload(driver.NEUTRAL, neutral.pack({"source": source, "name": "late"})))
+        task = executor.assign(driver.pickled(((), {})), 1)
+        eventually((tmp_path / "on").exists, "the source to run")
+        executor.stop(task)
+        assert executor.outcome(task, 10).status == driver.CANCELLED
 
     def test_a_computing_task_is_interrupted(self, executor: Executor, tmp_path: Path) -> None:
         def compute(path: str) -> None:

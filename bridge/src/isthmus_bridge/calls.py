@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import dependencies, namespaces, neutral
 from isthmus_bridge._limits import SOURCE_MODULES_MAX
+from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.errors import MISSING_MODULE
 from isthmus_bridge.namespaces import loading
 
@@ -256,6 +257,8 @@ def _from_source(source: str, name: str) -> Callable[..., Any]:
             exec(compile(source, filename, "exec"), module.__dict__)
         except BaseException as error:
             del sys.modules[title]
+            if isinstance(error, TaskCancelled):
+                raise
             raise FunctionError(
                 f"the source text of {name} raised {type(error).__name__}: {error}"
             ) from error
