@@ -189,7 +189,12 @@ extension ObjectAuditor: SchedulerObserver {
 
     func finished(_ attempt: AttemptID, _ status: OutcomeStatus, _ verdict: Verdict) {
         world.note("the scheduler judges \(attempt): \(status), \(verdict)")
-        guard verdict == .committed, let task = tasks[attempt.task] ?? originals[attempt.task] else { return }
+        guard verdict == .committed else { return }
+        guard let task = tasks[attempt.task] ?? originals[attempt.task] else {
+            // A conversion. If it replaces a lost one, the scheduler makes an object of what it returns.
+            if let bytes = returnedBytes[attempt] { sizes[ObjectID(task: attempt.task, attempt: 0)] = bytes }
+            return
+        }
         if status != .value, task.id == attempt.task { task.hasFailed = true }
         guard status == .value else { return }
         var id = ObjectID(task: attempt.task, attempt: attempt.number)
