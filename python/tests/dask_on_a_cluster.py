@@ -27,5 +27,6 @@ def client() -> Iterator[isthmus.Client]:
 @pytest.fixture(autouse=True)
 def default(client: isthmus.Client) -> Iterator[None]:
     """Replace the default schedulers of collections, which are used if a test names no scheduler."""
-    with dask.config.set(scheduler=isthmus.dask_get):
+    # The tests of bags expect the shuffle of the local schedulers.
+    with dask.config.set({"dataframe.shuffle.method": "disk"}, scheduler=isthmus.dask_get):
         yield

@@ -73,6 +73,7 @@ class StandIn:
     """The cluster, which handles all messages in one loop."""
 
     def __init__(self, address: str, *, echo: bool, slots: int, credit: int, away: Path) -> None:
+        self.puts: set[tuple[int, int]] = set()
         self.echo = echo
         self.away = away
         self.credit = credit
@@ -196,7 +197,11 @@ class StandIn:
     def lose_value(self, peer: Peer, sequence: int, is_wanted: bool) -> None:
         """Answer `put` with an outcome that lacks its value, and the request for the value with its loss."""
         how, detail, flags = (0, 0), b"", wire.VALUE_IS_LEFT
-        if is_wanted:
+        if not is_wanted:
+            self.puts.add((peer.session, sequence))
+        elif (peer.session, sequence) not in self.puts:
+            return
+        else:
             how, flags = (wire.STATUSES.index("lost"), wire.REASONS.index("valueLost")), 0
             detail = f"the value of task {peer.session:016x}-{sequence} was lost".encode()
         head = OUTCOME.pack(peer.session, sequence, 0, *how, 0, 0, 0, 0, 0, len(detail), 0)

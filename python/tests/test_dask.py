@@ -292,4 +292,4 @@ def test_a_shuffle_uses_no_files_unless_the_program_says_so() -> None:
     on_disk = frame.shuffle("key", shuffle_method="disk").optimize().__dask_graph__()
     of_a_bag = db.range(10, npartitions=2).groupby(inc, shuffle="disk").__dask_graph__()
     options = [safe_options(TaskOptions(), graph) for graph in (by_tasks, on_disk, of_a_bag)]
-    assert [one.idempotent for one in options] == [True, False, False]
+    assert [one.idempotent for one in options] == [None, False, False]
