@@ -58,6 +58,7 @@ class Peer:
     values: dict[int, Any] = field(default_factory=dict)
     failed: dict[int, tuple[int, bytes]] = field(default_factory=dict)
     waiting: dict[int, Any] = field(default_factory=dict)
+    puts: set[int] = field(default_factory=set)
     setup: Any = None
     #: The backend that each set of options requests.
     requests: dict[int, str] = field(default_factory=dict)
@@ -73,7 +74,6 @@ class StandIn:
     """The cluster, which handles all messages in one loop."""
 
     def __init__(self, address: str, *, echo: bool, slots: int, credit: int, away: Path) -> None:
-        self.puts: set[tuple[int, int]] = set()
         self.echo = echo
         self.away = away
         self.credit = credit
@@ -198,8 +198,8 @@ class StandIn:
         """Answer `put` with an outcome that lacks its value, and the request for the value with its loss."""
         how, detail, flags = (0, 0), b"", wire.VALUE_IS_LEFT
         if not is_wanted:
-            self.puts.add((peer.session, sequence))
-        elif (peer.session, sequence) not in self.puts:
+            peer.puts.add(sequence)
+        elif sequence not in peer.puts:
             return
         else:
             how, flags = (wire.STATUSES.index("lost"), wire.REASONS.index("valueLost")), 0

@@ -176,7 +176,8 @@ extension ObjectAuditor: SchedulerObserver {
     func lost(_ session: SessionID, _ departure: Departure) {}
     func closes(_ session: SessionID, _ departure: Departure) { world.note("session \(session) ends") }
     func takes(record: Int, ofFrame number: UInt64, from session: SessionID) {}
-    func refused(_ task: TaskID) {}
+
+    func refused(_ task: TaskID) { tasks[task]?.foundDiskFull = world.scheduler.store.local.isInTrouble }
 
     func expels(_ session: SessionID, _ reason: String) {
         world.expect(world.lines[Int(session.rawValue) - 1].isCut, "\(session) is expelled: \(reason)")

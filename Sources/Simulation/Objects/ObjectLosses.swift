@@ -107,7 +107,7 @@ extension ObjectAuditor {
     }
 
     private func mayBeRefused(_ task: ObjectTask) -> Bool {
-        isTooLarge(task) || task.isPut && world.setting.mayLackRoom
+        isTooLarge(task) || task.isPut && task.foundDiskFull
     }
 
     private func isTooLarge(_ task: ObjectTask) -> Bool {

@@ -41,6 +41,7 @@ final class ObjectTask {
     var recomputedInWave = -1
     var recomputationDepth = 0
     var hasFailed = false
+    var foundDiskFull = false
     var isOutcomeSent = false
     /// Its value, while that is an object.
     var object: ObjectID?
