@@ -9,6 +9,9 @@ INLINE_BYTES_MAX = 64 << 10
 ATTACHMENTS_MAX = 1_000
 """Out-of-band buffers of one pickle. A task may need many such values, with 16,384 in all."""
 
+LAYOUTS_MAX = 64
+"""Pickles of arrays and data frames that an executor recognises. Each has up to `INLINE_BYTES_MAX` bytes."""
+
 NEUTRAL_DEPTH_MAX = 128
 """Nesting depth of lists and dicts in a neutral value. This depth fits the stack of every reader."""
 

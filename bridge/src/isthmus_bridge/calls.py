@@ -9,9 +9,10 @@ import sys
 import types
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import dependencies, namespaces, neutral
+from isthmus_bridge import dependencies, layouts, namespaces, neutral
 from isthmus_bridge._limits import SOURCE_MODULES_MAX
 from isthmus_bridge.cancellation import TaskCancelled
+from isthmus_bridge.dependencies import only_dependencies
 from isthmus_bridge.errors import MISSING_MODULE
 from isthmus_bridge.namespaces import loading
 
@@ -53,6 +54,8 @@ def load_value(payload: Payload) -> Any:
     """Decode a payload that contains one value."""
     codec, data, buffers = payload
     if codec == PICKLE:
+        if buffers and type(data) is bytes:
+            return layouts.loads(data, buffers)
         return pickle.loads(data, buffers=buffers)
     if codec == NEUTRAL:
         return neutral.unpack(memoryview(data))
@@ -99,6 +102,10 @@ def load_arguments(
 
 def load_linked(arguments: Buffer, values: Sequence[Payload]) -> Any:
     """Unpickle the arguments of a plain call, in which futures are replaced by `values`."""
+    if arguments == only_dependencies(len(values)):
+        # The most frequent case. Unpickling would import `dependency`, which takes longer than a small task.
+        loading.session = None
+        return list(map(load_value, values)), {}
     current = dependencies.current
     found = dependencies.Dependencies(values, _load_dependency)
     before, current.dependencies = current.dependencies, found

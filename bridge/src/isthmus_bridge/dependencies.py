@@ -7,13 +7,15 @@ attempt, it provides the values for these calls.
 
 from __future__ import annotations
 
+import functools
+import pickle
 import threading
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-__all__ = ["Dependencies", "current", "dependency"]
+__all__ = ["Dependencies", "current", "dependency", "only_dependencies"]
 
 
 class Dependencies:
@@ -49,3 +51,18 @@ def dependency(index: int) -> Any:
     if dependencies is None:
         raise LookupError("a future was unpickled outside the task of which it is an argument")
     return dependencies.value(index)
+
+
+@functools.lru_cache(maxsize=128)
+def only_dependencies(count: int) -> bytes:
+    """The pickle of `(args, kwargs)` for a call whose arguments are its dependencies, in order."""
+    return pickle.dumps((tuple(map(_Reference, range(count))), {}), 5)
+
+
+class _Reference(NamedTuple):
+    """Pickled like the future in this place among the dependencies."""
+
+    place: int
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return dependency, (self.place,)

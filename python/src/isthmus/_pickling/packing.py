@@ -8,7 +8,6 @@ call.
 
 from __future__ import annotations
 
-import functools
 import pickle
 import sys
 import threading
@@ -19,7 +18,7 @@ from typing import Any, Final, NamedTuple, Protocol
 import cloudpickle
 
 from isthmus_bridge import arrays, by_value
-from isthmus_bridge.dependencies import dependency
+from isthmus_bridge.dependencies import only_dependencies
 from isthmus_bridge.graphs import Listing
 from isthmus_bridge.payload_limit import ADVICE
 from isthmus_bridge.pickling import MAIN
@@ -142,21 +141,7 @@ def pack_futures(client: PickleOwner, futures: tuple[Dependency, ...]) -> Packed
     dependencies = [future.sequence_in(client) for future in futures]
     if len(set(dependencies)) < len(dependencies):
         return pack(client, (futures, {}))
-    return Packed(_pickled_futures(len(futures)), [], dependencies)
-
-
-@functools.lru_cache(maxsize=128)
-def _pickled_futures(count: int) -> bytes:
-    return _dumps((tuple(map(_Reference, range(count))), {}), PROTOCOL)
-
-
-class _Reference(NamedTuple):
-    """Pickled like the future in this place among the dependencies."""
-
-    place: int
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return dependency, (self.place,)
+    return Packed(only_dependencies(len(futures)), [], dependencies)
 
 
 def neutral_arguments(client: PickleOwner, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Packed:
