@@ -26,6 +26,14 @@ func ours(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
     .target(name: name, dependencies: dependencies, swiftSettings: settings)
 }
 
+/// A module whose small functions and constants are used for every task. The compiler inlines `package`
+/// declarations into other modules only with this flag; even `@inlinable` has no effect on them.
+func inlined(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
+    .target(
+        name: name, dependencies: dependencies,
+        swiftSettings: settings + [.unsafeFlags(["-enable-cmo-everything"], .when(configuration: .release))])
+}
+
 /// Tests read their scenarios and vectors from the source tree; `exclude` names what is not Swift there.
 func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
     .testTarget(name: name, dependencies: dependencies, exclude: exclude, swiftSettings: settings)
@@ -53,11 +61,11 @@ let package = Package(
     ],
     targets: [
         // MARK: The words
-        ours("TaskModel"),
+        inlined("TaskModel"),
         ours("Wire", ["TaskModel"]),
 
         // MARK: Deciding
-        ours("SessionCore", ["TaskModel"]),
+        inlined("SessionCore", ["TaskModel"]),
         ours("SchedulerCore", ["TaskModel"]),
         ours("WorkerCore", ["TaskModel"]),
         ours("ObjectCore", ["TaskModel"]),

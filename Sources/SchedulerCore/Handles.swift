@@ -11,7 +11,7 @@ package struct TaskHandle: Hashable, Sendable, BitwiseCopyable {
     package let index: UInt32
     package let generation: UInt32
 
-    @inlinable package init(index: UInt32, generation: UInt32) {
+    package init(index: UInt32, generation: UInt32) {
         self.index = index
         self.generation = generation
     }
@@ -22,7 +22,7 @@ package struct SessionHandle: Hashable, Sendable, BitwiseCopyable {
     package let index: UInt32
     package let generation: UInt32
 
-    @inlinable package init(index: UInt32, generation: UInt32) {
+    package init(index: UInt32, generation: UInt32) {
         self.index = index
         self.generation = generation
     }
@@ -33,7 +33,7 @@ package struct WorkerHandle: Hashable, Sendable, BitwiseCopyable {
     package let index: UInt32
     package let generation: UInt32
 
-    @inlinable package init(index: UInt32, generation: UInt32) {
+    package init(index: UInt32, generation: UInt32) {
         self.index = index
         self.generation = generation
     }
@@ -44,9 +44,9 @@ package struct WorkerHandle: Hashable, Sendable, BitwiseCopyable {
 package struct RequirementID: TableIndex, Comparable {
     package let rawValue: UInt32
 
-    @inlinable package init(_ rawValue: UInt32) { self.rawValue = rawValue }
+    package init(_ rawValue: UInt32) { self.rawValue = rawValue }
 
-    @inlinable package static func < (left: RequirementID, right: RequirementID) -> Bool {
+    package static func < (left: RequirementID, right: RequirementID) -> Bool {
         left.rawValue < right.rawValue
     }
 }
@@ -56,7 +56,7 @@ package struct RequirementID: TableIndex, Comparable {
 package struct FunctionKey: TableIndex {
     package let rawValue: UInt32
 
-    @inlinable package init(_ rawValue: UInt32) { self.rawValue = rawValue }
+    package init(_ rawValue: UInt32) { self.rawValue = rawValue }
 }
 
 // Inside the core, only rows are used.

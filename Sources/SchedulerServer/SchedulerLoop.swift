@@ -107,25 +107,21 @@ package struct SchedulerLoop: ~Copyable {
         for offer in configuration.expected { expect(offer) }
     }
 
-    private static var mailboxToken: UInt64 { 1 }
-    private static var storeToken: UInt64 { 2 }
+    private static var mailboxBit: Int { 0 }
+    private static var storeBit: Int { 1 }
 
     /// Runs until a requested stop is complete.
     mutating func run() throws(PosixError) {
-        var poller = try Poller()
-        try poller.watch(acceptor.pollDescriptor, for: .readable, token: 0)
-        try poller.watch(mailbox.pollDescriptor, for: .readable, token: Self.mailboxToken)
-        if let objects { try poller.watch(objects.store.pollDescriptor, token: Self.storeToken) }
+        try acceptor.watch(mailbox.pollDescriptor, bit: Self.mailboxBit)
+        if let objects { try acceptor.watch(objects.store.pollDescriptor, bit: Self.storeBit) }
         while !stop.isDone {
             turn(at: MonotonicClock.now)
             now = MonotonicClock.now
             let wakeUp = wakeUp
             if wakeUp > now {
-                let ready = try poller.wait(until: wakeUp, now: now)
-                mayHaveRequests = ready.contains { $0.token == Self.mailboxToken }
-                if hasObjects, ready.contains(where: { $0.token == Self.storeToken }) {
-                    objects?.store.noteInput()
-                }
+                let readable = try acceptor.wait(until: wakeUp, now: now)
+                mayHaveRequests = readable & 1 << Self.mailboxBit != 0
+                if readable & 1 << Self.storeBit != 0 { objectsInUse?.store.noteInput() }
             } else {
                 mayHaveRequests = true
                 objectsInUse?.store.noteInput()

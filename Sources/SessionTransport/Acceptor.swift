@@ -1,4 +1,4 @@
-import Posix
+package import Posix
 internal import SessionCore
 package import TaskModel
 package import Wire
@@ -6,9 +6,9 @@ package import ZeroMQ
 
 /// The scheduler's side of all sessions, on any number of addresses.
 ///
-/// In each turn of the loop, poll `pollDescriptor` until `wakeUp`; call `next` until it returns nil; write
-/// records into the links of sessions; then call `flush`. Use it from one thread only. Calls with an invalid
-/// handle are ignored.
+/// In each turn of the loop, call `wait` or poll `pollDescriptor` until `wakeUp`; call `next` until it
+/// returns nil; write records into the links of sessions; then call `flush`. Use it from one thread only.
+/// Calls with an invalid handle are ignored.
 package final class Acceptor {
     let configuration: AcceptorConfiguration
     let listeners: [Listener]
@@ -19,7 +19,7 @@ package final class Acceptor {
     var tally = AcceptorCounters()
 
     private var authenticator: Authenticator?
-    private let poller: Poller
+    private var poller: Poller
     private let reserve = DescriptorReserve()
     var turn = TurnBudget()
     /// The earliest time at which a session may need `decide`.
@@ -27,6 +27,9 @@ package final class Acceptor {
     /// No lease expires before this time, because the loop was stalled and has not read what its peers sent.
     private var graceUntil = Instant.origin
     private var plannedTurn = Instant.distantFuture
+
+    /// Tokens below this one are those of the caller.
+    private static let firstToken = UInt64(UInt64.bitWidth)
 
     /// Binds all addresses, after the allow-list has been installed.
     package init(_ configuration: AcceptorConfiguration, context: Context) throws(TransportError) {
@@ -41,8 +44,10 @@ package final class Acceptor {
         }
         do {
             let poller = try Poller()
-            for descriptor in listeners.flatMap(\.descriptors) { try poller.watch(descriptor, token: 0) }
-            if let descriptor = authenticator?.descriptor { try poller.watch(descriptor, token: 1) }
+            for (token, listener) in zip(Self.firstToken..., listeners) {
+                for descriptor in listener.descriptors { try poller.watch(descriptor, token: token) }
+            }
+            if let descriptor = authenticator?.descriptor { try poller.watch(descriptor, token: .max) }
             self.poller = poller
         } catch {
             throw TransportError("the scheduler cannot wait for its sockets: \(error)")
@@ -71,6 +76,28 @@ package final class Acceptor {
 
     /// Readable when there is something to do. The descriptor stays the same for the life of the acceptor.
     package var pollDescriptor: Int32 { poller.rawValue }
+
+    /// Lets `wait` also end when a descriptor of the caller is readable.
+    /// - Parameter bit: from 0 to 63; it stands for the descriptor in the result of `wait`.
+    package func watch(_ descriptor: Int32, bit: Int) throws(PosixError) {
+        try poller.watch(descriptor, token: UInt64(bit))
+    }
+
+    /// Sleeps until there is input, or until the deadline. Unlike polling `pollDescriptor`, this tells the
+    /// acceptor which addresses have input, so the next turn does not ask the system about the others.
+    /// - Returns: the bits of the caller's descriptors that are readable.
+    package func wait(until deadline: Instant, now: Instant) throws(PosixError) -> UInt64 {
+        var readable: UInt64 = 0
+        for listener in listeners { listener.isQuiet = !listener.channel.hasInput }
+        for ready in try poller.wait(until: deadline, now: now) {
+            if ready.token < Self.firstToken {
+                readable |= 1 << ready.token
+            } else if ready.token != .max {
+                listeners[Int(ready.token - Self.firstToken)].isQuiet = false
+            }
+        }
+        return readable
+    }
 
     /// When the loop must run again even if nothing arrives. It is in the past if input is already waiting.
     package var wakeUp: Instant {

@@ -9,7 +9,7 @@ extension Acceptor {
     /// Receives messages until a frame is to be delivered or an event has occurred. Nil if nothing is
     /// waiting or the budget of this turn is used up.
     func receive(_ now: Instant) -> AcceptorEvent? {
-        for (index, listener) in listeners.enumerated() {
+        for (index, listener) in listeners.enumerated() where !listener.isQuiet {
             while turn.hasRoom && events.isEmpty, let raw = listener.channel.receive() {
                 turn.took(bytes: raw.frame.count)
                 guard let peer = raw.peer else {

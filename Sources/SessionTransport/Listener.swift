@@ -20,7 +20,10 @@ final class Listener {
     let isKeyed: Bool
     /// Whether the kernel closes a connection when the process at the other end dies.
     let isLocal: Bool
+    /// Whether the channel is known to have had no input when this turn began.
+    var isQuiet = false
     private let path: ListeningPath?
+    private let unix: UnixAcceptingChannel?
     private let keyed: KeyedListener?
 
     /// The allow-list must be installed before, because peers may connect immediately.
@@ -62,6 +65,7 @@ final class Listener {
             throw TransportError("cannot listen at \(address): \(error)")
         }
         path = claimed
+        unix = channel as? UnixAcceptingChannel
         self.keyed = keyed
     }
 
@@ -72,14 +76,16 @@ final class Listener {
         isKeyed = false
         address = .inproc(name: "")
         path = nil
+        unix = nil
         keyed = nil
     }
 
     /// Ends the turn, and reports who could not connect since the last one.
     func endTurn(now: Instant, _ reserve: DescriptorReserve, _ tell: (AdmissionFailure) -> Void) {
+        isQuiet = false
         keyed?.endTurn(now: now, reserve, tell)
         channel.endTurn(now: now)
-        if let unix = channel as? UnixAcceptingChannel, unix.releaseReserveIfNeeded(reserve) {
+        if let unix, unix.releaseReserveIfNeeded(reserve) {
             tell(.noDescriptors(at: address.description))
         }
     }

@@ -2,7 +2,7 @@
 package struct SessionID: Hashable, Sendable, BitwiseCopyable {
     package let rawValue: UInt64
 
-    @inlinable package init(_ rawValue: UInt64) { self.rawValue = rawValue }
+    package init(_ rawValue: UInt64) { self.rawValue = rawValue }
 }
 
 /// Identifies a task: one call of a function with arguments. The client chooses the id, so submitting the
@@ -12,7 +12,7 @@ package struct TaskID: Hashable, Sendable, BitwiseCopyable {
     /// Counts from 1 within the session, without gaps.
     package let sequence: UInt64
 
-    @inlinable package init(session: SessionID, sequence: UInt64) {
+    package init(session: SessionID, sequence: UInt64) {
         self.session = session
         self.sequence = sequence
     }
@@ -25,7 +25,7 @@ package struct AttemptID: Hashable, Sendable, BitwiseCopyable {
     /// Counts from 1 within the task.
     package let number: UInt32
 
-    @inlinable package init(task: TaskID, number: UInt32) {
+    package init(task: TaskID, number: UInt32) {
         self.task = task
         self.number = number
     }
@@ -35,9 +35,9 @@ package struct AttemptID: Hashable, Sendable, BitwiseCopyable {
 package struct Epoch: Hashable, Comparable, Sendable, BitwiseCopyable {
     package let rawValue: UInt64
 
-    @inlinable package init(_ rawValue: UInt64) { self.rawValue = rawValue }
+    package init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
-    @inlinable package static func < (left: Epoch, right: Epoch) -> Bool { left.rawValue < right.rawValue }
+    package static func < (left: Epoch, right: Epoch) -> Bool { left.rawValue < right.rawValue }
 }
 
 extension SessionID: CustomStringConvertible {

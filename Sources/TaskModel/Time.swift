@@ -4,23 +4,23 @@
 package struct Instant: Hashable, Comparable, Sendable, BitwiseCopyable {
     package let nanoseconds: Int64
 
-    @inlinable package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
+    package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
     package static let origin = Instant(nanoseconds: 0)
     /// Later than any instant that a clock can return. It means "never".
     package static let distantFuture = Instant(nanoseconds: .max)
 
-    @inlinable package static func < (left: Instant, right: Instant) -> Bool {
+    package static func < (left: Instant, right: Instant) -> Bool {
         left.nanoseconds < right.nanoseconds
     }
 
     /// Saturates, so that adding to "never" gives "never".
-    @inlinable package static func + (left: Instant, right: Interval) -> Instant {
+    package static func + (left: Instant, right: Interval) -> Instant {
         let (sum, overflow) = left.nanoseconds.addingReportingOverflow(right.nanoseconds)
         return overflow ? .distantFuture : Instant(nanoseconds: sum)
     }
 
-    @inlinable package static func - (left: Instant, right: Instant) -> Interval {
+    package static func - (left: Instant, right: Instant) -> Interval {
         Interval(nanoseconds: left.nanoseconds &- right.nanoseconds)
     }
 }
@@ -29,36 +29,36 @@ package struct Instant: Hashable, Comparable, Sendable, BitwiseCopyable {
 package struct Interval: Hashable, Comparable, Sendable, BitwiseCopyable {
     package let nanoseconds: Int64
 
-    @inlinable package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
+    package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
     package static let zero = Interval(nanoseconds: 0)
 
-    @inlinable package static func microseconds(_ count: Int64) -> Interval {
+    package static func microseconds(_ count: Int64) -> Interval {
         Interval(nanoseconds: saturated(count, 1_000))
     }
-    @inlinable package static func milliseconds(_ count: Int64) -> Interval {
+    package static func milliseconds(_ count: Int64) -> Interval {
         Interval(nanoseconds: saturated(count, 1_000_000))
     }
-    @inlinable package static func seconds(_ count: Int64) -> Interval {
+    package static func seconds(_ count: Int64) -> Interval {
         Interval(nanoseconds: saturated(count, 1_000_000_000))
     }
 
-    @usableFromInline package static func saturated(_ count: Int64, _ unit: Int64) -> Int64 {
+    package static func saturated(_ count: Int64, _ unit: Int64) -> Int64 {
         let (product, overflow) = count.multipliedReportingOverflow(by: unit)
         return overflow ? (count < 0 ? .min : .max) : product
     }
 
     /// Whole microseconds, as timings are sent. Saturates at the maximum of `UInt32`, which is 71 minutes.
-    @inlinable package var wireMicroseconds: UInt32 { UInt32(clamping: nanoseconds / 1_000) }
+    package var wireMicroseconds: UInt32 { UInt32(clamping: nanoseconds / 1_000) }
 
-    @inlinable package static func < (left: Interval, right: Interval) -> Bool {
+    package static func < (left: Interval, right: Interval) -> Bool {
         left.nanoseconds < right.nanoseconds
     }
-    @inlinable package static func + (left: Interval, right: Interval) -> Interval {
+    package static func + (left: Interval, right: Interval) -> Interval {
         let (sum, overflow) = left.nanoseconds.addingReportingOverflow(right.nanoseconds)
         return Interval(nanoseconds: overflow ? .max : sum)
     }
-    @inlinable package static func * (left: Interval, right: Int64) -> Interval {
+    package static func * (left: Interval, right: Int64) -> Interval {
         Interval(nanoseconds: saturated(left.nanoseconds, right))
     }
 }

@@ -9,7 +9,7 @@ package enum Codec: UInt8, Sendable, BitwiseCopyable, CaseIterable {
 }
 
 /// The kind of executor that can run a function.
-@usableFromInline package enum ExecutorKind: UInt8, Sendable, BitwiseCopyable, CaseIterable {
+package enum ExecutorKind: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case python = 1
     case swift = 2
 }

@@ -7,7 +7,7 @@ package struct WireError: Error, Hashable, CustomStringConvertible {
 
 /// Reads little-endian values from borrowed bytes. Every read checks the bounds and throws past the end.
 package struct ByteReader: ~Escapable {
-    @usableFromInline let bytes: RawSpan
+    let bytes: RawSpan
     package private(set) var offset: Int
 
     @_lifetime(copy bytes)
