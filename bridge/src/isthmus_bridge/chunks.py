@@ -38,19 +38,18 @@ def run_chunk(
     """Call `function` for each row of `columns`. The module's docstring describes the result."""
     values: list[Any] = []
     failure = None
-    # A generator converts `StopIteration` to `RuntimeError`; otherwise it would silently end the `map`.
-    # `extend` keeps the items that it has appended if the iterator raises an exception.
-    calls = (
-        (function(value) for value in columns[0])
-        if len(columns) == 1
-        else (function(*row) for row in zip(*columns, strict=True))
-    )
+    # Not the built-in `map`, which would end silently if the function raises `StopIteration`.
     try:
-        values.extend(calls)
+        if len(columns) == 1:
+            for value in columns[0]:
+                values.append(function(value))  # noqa: PERF401 - the values before an exception are kept
+        else:
+            for row in zip(*columns, strict=True):
+                values.append(function(*row))  # noqa: PERF401
     except TaskCancelled:
         raise
     except BaseException as error:
-        failure = describe(_raised_by_function(error))
+        failure = describe(error)
     if values and type(values[0]) is CoroutineType:
         return _awaited(values, failure)
     return values, failure
@@ -72,15 +71,6 @@ async def _awaited(waiting: list[Any], failure: Failure | None) -> Chunk:
                 raise
             return values, describe(error)
     return values, failure
-
-
-def _raised_by_function(error: BaseException) -> BaseException:
-    """The function's own exception, if the surrounding generator has converted it."""
-    inner = error.__traceback__ and error.__traceback__.tb_next
-    ours = run_chunk.__code__.co_filename
-    made_here = inner is None or (inner.tb_frame.f_code.co_filename == ours and inner.tb_next is None)
-    cause = error.__cause__
-    return cause if made_here and isinstance(cause, StopIteration) and type(error) is RuntimeError else error
 
 
 def run_neutral_chunk(

@@ -96,9 +96,8 @@ class _Parts:
         if not is_plain or len(self.unused) < before:
             return builder
         template = builder(())
-        if type(axis) is pandas.RangeIndex:
-            return lambda _: template[:]
-        return lambda _: template.copy(deep=True)
+        # The labels of an index cannot be changed, but its name can.
+        return lambda _: template[:]
 
     def _pickled(self, part: Any) -> Builder:
         used: list[int] = []

@@ -97,10 +97,11 @@ class Keeper:
         Runs for each task, so it is short.
         """
         current = self.current
+        stdin, stdout, stderr = current.streams
         return (
-            sys.stdout is not current.streams[1]
-            or sys.stderr is not current.streams[2]
-            or sys.stdin is not current.streams[0]
+            sys.stdout is not stdout
+            or sys.stderr is not stderr
+            or sys.stdin is not stdin
             or sys.getrecursionlimit() != current.recursion
             or sys.path is not self._path
             # Unchanged items are identical, so this compares a few pointers.

@@ -187,6 +187,15 @@ Received: TypeAlias = tuple[bytes, wire.Record, Sequence[wire.Bytes]]
 class Ledger:
     """The tasks of one session. Unless stated otherwise, `link_lock` must be held to change it."""
 
+    # CPython reads the attributes of an object more slowly if it has over 30 of them and no slots.
+    __slots__ = (
+        "_released_at", "accepted", "backends", "bytes_finished", "bytes_submitted", "call_back", "cells",
+        "credit_bytes", "credit_tasks", "failures", "functions_lock", "given_up", "granted_bytes",
+        "granted_tasks", "has_failed", "has_unfetched", "inner", "labels_tasks", "lead_lock", "link_lock",
+        "memory_reports", "memory_requests", "noted_choices", "outbox_lock", "refusal", "released",
+        "releases_large", "sequence", "session", "table", "upload_bytes", "uploads",
+    )  # fmt: skip
+
     def __init__(self, call_back: Callable[[Any, Callbacks], None], session: int = 0) -> None:
         #: The id of the session.
         self.session = session

@@ -42,7 +42,6 @@ T = TypeVar("T")
 _dumps = pickle.dumps
 #: Arguments of these types contain nothing that `pack` has to look for.
 _PLAIN: Final = frozenset({type(None), bool, int, float, complex, str, bytes})
-_FUTURE: Final = frozenset({Future})
 #: Contains "ps1" in interactive sessions; see `_interrupts.is_interactive`.
 _system: Final = vars(sys)
 #: The size of a submit record without its inline arguments.
@@ -115,9 +114,15 @@ class Submitter:
         future: Future[T] | None = None
         try:
             try:
-                if number and not kwargs and _PLAIN.issuperset(map(type, args)):
+                is_plain = are_futures = number != 0 and not kwargs
+                for argument in args:
+                    if type(argument) is not Future:
+                        are_futures = False
+                    if type(argument) not in _PLAIN:
+                        is_plain = False
+                if is_plain:
                     data, buffers, dependencies = _dumps((args, kwargs), PROTOCOL), None, None
-                elif number and not kwargs and _FUTURE.issuperset(map(type, args)):
+                elif are_futures:
                     data, buffers, dependencies = pack_futures(engine, args)
                 else:
                     value = (args, kwargs) if number else (function, args, kwargs)
@@ -167,7 +172,8 @@ class Submitter:
                         outbox.tasks += 1
                         outbox.task_bytes += size
                         ledger.bytes_submitted += size
-            engine.send_gathered(is_first)
+            if is_first or not 0 < outbox.size < limits.FRAME_BYTES:
+                engine.send_gathered(is_first)
         except (StaleNumber, LimitExceeded) as error:
             return self._not_submitted(error, function, args, kwargs, options)
         except BaseException as error:

@@ -86,6 +86,8 @@ class View(Calls):
             `submit` is interrupted, the task is cancelled, because the caller did not receive its future.
             """
             number = self._number
+            if not self._has_backend and self._time_limits is None and type(fn) is not TaskFunction:
+                return self._submitter.submit(fn, args, kwargs, number)
             found: list[Reference] = []
             if (self._has_backend or type(fn) is TaskFunction) and are_possible() and self._has_engine(fn):
                 args, kwargs = replaced((args, kwargs), found)

@@ -27,7 +27,7 @@ from .. import _limits as limits
 from .._ledger import sleep_until_done
 from .._link.link import Link
 from ..future import Arrival, Awaited, Future
-from .waiting import CancellationCheck
+from .waiting import CancellationCheck, running_loop
 from .waker import CLOSED, Waker
 
 _monotonic = time.monotonic
@@ -76,8 +76,13 @@ class Lead:
         if awaited.done():
             return True
         deadline = None if timeout is None else _monotonic() + timeout
-        cancellation = CancellationCheck.of_this_thread()
-        self._refuse_to_deadlock()
+        cancellation = None if running_loop() is None else CancellationCheck()
+        if self._ledger.link_lock._is_owned() or self._ledger.is_changing_here():
+            # Driving the link needs these locks.
+            raise RuntimeError(
+                "a signal handler cannot wait for a task here: it interrupted an operation of the client "
+                "that continues only after the handler. Set a flag in the handler, and wait later"
+            )
         lead = self._ledger.lead_lock
         while True:
             leads = True
@@ -103,14 +108,6 @@ class Lead:
             self._follow(awaited, remaining)
             if awaited.done():
                 return True
-
-    def _refuse_to_deadlock(self) -> None:
-        """Raise `RuntimeError` if this thread already holds a lock that is needed to drive the link."""
-        if self._ledger.link_lock._is_owned() or self._ledger.is_changing_here():
-            raise RuntimeError(
-                "a signal handler cannot wait for a task here: it interrupted an operation of the client "
-                "that continues only after the handler. Set a flag in the handler, and wait later"
-            )
 
     def _drive(
         self, awaited: Awaited, deadline: float | None, cancellation: CancellationCheck | None

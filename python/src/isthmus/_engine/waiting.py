@@ -7,7 +7,8 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
-_running_loop = asyncio._get_running_loop
+#: The event loop of this thread, or None.
+running_loop = asyncio._get_running_loop
 
 
 class Condition:
@@ -18,10 +19,7 @@ class Condition:
 
 
 class CancellationCheck:
-    """The asyncio task that runs in this thread, and whether it is cancelled during the wait.
-
-    `of_this_thread` returns None if there is no event loop.
-    """
+    """The asyncio task that runs in this thread, and whether it is cancelled during the wait."""
 
     __slots__ = ("_before", "task")
 
@@ -34,11 +32,6 @@ class CancellationCheck:
             if getattr(task, "_must_cancel", False) and task not in _notified:
                 # It was cancelled earlier but has not reached an `await` since.
                 self._before -= 1
-
-    @classmethod
-    def of_this_thread(cls) -> CancellationCheck | None:
-        """The request of the asyncio task that runs in this thread, if any."""
-        return None if _running_loop() is None else cls()
 
     def raise_if_cancelled(self) -> None:
         """Raise `CancelledError` if the task was cancelled, as its next `await` would."""

@@ -106,6 +106,7 @@ _MANAGERS: Final = "multiprocessing.managers"
 
 _current = _Pickling()
 _dumps = pickle.dumps
+_ONE_FUTURE: Final = only_dependencies(1)
 
 
 def pack(
@@ -136,12 +137,16 @@ def pack(
         current.client, current.buffers, current.dependencies, current.keep = outer
 
 
-def pack_futures(client: PickleOwner, futures: tuple[Dependency, ...]) -> Packed:
+def pack_futures(
+    client: PickleOwner, futures: tuple[Dependency, ...]
+) -> tuple[bytes, list[bytes], list[int]]:
     """Like `pack` for `(futures, {})`. If all futures are different, the pickle is always the same."""
+    if len(futures) == 1:
+        return _ONE_FUTURE, [], [futures[0].sequence_in(client)]
     dependencies = [future.sequence_in(client) for future in futures]
     if len(set(dependencies)) < len(dependencies):
         return pack(client, (futures, {}))
-    return Packed(only_dependencies(len(futures)), [], dependencies)
+    return only_dependencies(len(futures)), [], dependencies
 
 
 def neutral_arguments(client: PickleOwner, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Packed:
