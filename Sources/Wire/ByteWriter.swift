@@ -47,6 +47,12 @@ package struct ByteWriter: Sendable {
 
     package mutating func patch(_ value: UInt8, at offset: Int) { bytes[offset] = value }
 
+    /// Appends a tuple of integers with a single copy. Each must begin at a multiple of its size.
+    mutating func packed(_ fields: some BitwiseCopyable) {
+        // Safe: such a tuple has no padding, and the machine is little-endian.
+        unsafe withUnsafeBytes(of: fields) { unsafe bytes.append(contentsOf: $0) }
+    }
+
     mutating func integer(_ value: some FixedWidthInteger) {
         unsafe withUnsafeBytes(of: value.littleEndian) { unsafe bytes.append(contentsOf: $0) }
     }

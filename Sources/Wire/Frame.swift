@@ -58,14 +58,11 @@ package struct FrameHeader: Hashable, Sendable, BitwiseCopyable {
 
 extension ByteWriter {
     package mutating func frameHeader(_ header: FrameHeader) {
-        uint8(FrameHeader.version)
-        uint8(header.kind.rawValue)
-        uint16(header.attachmentsInPieces)
-        uint32(header.records)
-        uint64(header.session.rawValue)
-        uint64(header.epoch.rawValue)
-        uint64(header.number)
-        uint64(header.acknowledged)
+        let fields = (
+            FrameHeader.version, header.kind.rawValue, header.attachmentsInPieces, header.records,
+            header.session.rawValue, header.epoch.rawValue, header.number, header.acknowledged
+        )
+        packed(fields)
     }
 }
 

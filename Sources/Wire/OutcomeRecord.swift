@@ -83,18 +83,13 @@ extension ByteReader {
 
 extension ByteWriter {
     package mutating func outcomeHead(_ head: OutcomeHead) {
-        uint64(head.attempt.task.session.rawValue)
-        uint64(head.attempt.task.sequence)
-        uint32(head.attempt.number)
-        uint8(head.status.rawValue)
-        uint8(head.reason.rawValue)
-        uint8(head.choice.rawValue)
-        uint8(UInt8(head.parts))
-        uint32(head.waitedMicroseconds)
-        uint32(head.ranMicroseconds)
-        uint64(head.worker.rawValue)
-        uint32(UInt32(head.detailCount))
-        uint32(head.estimatedMicroseconds)
+        let fields = (
+            head.attempt.task.session.rawValue, head.attempt.task.sequence, head.attempt.number,
+            head.status.rawValue, head.reason.rawValue, head.choice.rawValue, UInt8(head.parts),
+            head.waitedMicroseconds, head.ranMicroseconds, head.worker.rawValue, UInt32(head.detailCount),
+            head.estimatedMicroseconds
+        )
+        packed(fields)
     }
 
     /// Fills in what only the scheduler knows, in an outcome that a worker has written.
@@ -109,10 +104,7 @@ extension ByteWriter {
 
     /// Writes the 8 bytes that precede the payload of a part.
     package mutating func outcomePartHead(_ kind: OutcomePart) {
-        uint8(kind.rawValue)
-        uint8(0)
-        uint16(0)
-        uint32(0)
+        packed((kind.rawValue, UInt8(0), UInt16(0), UInt32(0)))
     }
 
     /// Writes a complete outcome without a value, for tasks that the system itself ends.

@@ -87,10 +87,7 @@ extension ByteReader {
 
 extension ByteWriter {
     package mutating func payloadHeader(_ codec: Codec, _ form: PayloadForm, buffers: Int = 0, count: Int) {
-        uint8(codec.rawValue)
-        uint8(form.rawValue)
-        uint16(UInt16(buffers))
-        uint32(UInt32(count))
+        packed((codec.rawValue, form.rawValue, UInt16(buffers), UInt32(count)))
     }
 
     package mutating func inlinePayload(_ codec: Codec, _ bytes: [UInt8]) {

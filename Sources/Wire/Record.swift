@@ -134,10 +134,7 @@ extension ByteReader {
 extension ByteWriter {
     /// Begins a record. Pass the result to `endRecord`.
     package mutating func beginRecord(_ type: RecordType, flags: UInt8 = 0, attachments: Int = 0) -> Int {
-        uint8(type.rawValue)
-        uint8(flags)
-        uint16(UInt16(attachments))
-        uint32(0)
+        packed((type.rawValue, flags, UInt16(attachments), UInt32(0)))
         return count
     }
 

@@ -200,17 +200,13 @@ extension ByteWriter {
     /// Writes the part of an `assign` record that precedes the payloads. The record must have
     /// `assignment.flags`.
     package mutating func assignmentHead(_ assignment: Assignment) {
-        uint64(assignment.attempt.task.session.rawValue)
-        uint64(assignment.attempt.task.sequence)
-        uint32(assignment.attempt.number)
-        uint32(assignment.function)
-        uint8(assignment.kind.rawValue)
-        uint8(assignment.resultCodec.rawValue)
-        uint8(assignment.mode.rawValue)
-        uint8(UInt8(bitPattern: assignment.rank))
-        uint32(assignment.timeoutMilliseconds)
-        uint32(assignment.graceMilliseconds)
-        uint32(UInt32(assignment.dependencies))
+        let fields = (
+            assignment.attempt.task.session.rawValue, assignment.attempt.task.sequence,
+            assignment.attempt.number, assignment.function, assignment.kind.rawValue,
+            assignment.resultCodec.rawValue, assignment.mode.rawValue, UInt8(bitPattern: assignment.rank),
+            assignment.timeoutMilliseconds, assignment.graceMilliseconds, UInt32(assignment.dependencies)
+        )
+        packed(fields)
         if assignment.devices != 0 { uint64(assignment.devices) }
         if let leader = assignment.leader {
             uint64(leader.attempt.task.sequence)

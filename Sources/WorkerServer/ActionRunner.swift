@@ -59,11 +59,9 @@ extension WorkerLoop {
     }
 
     func release(_ handle: AttemptHandle) {
-        payloads[Int(handle.index)].frame = nil
-        payloads[Int(handle.index)].values = []
-        payloads[Int(handle.index)].objects = []
-        releaseClaim(of: handle)
-        definitions.release(payloads[Int(handle.index)].function)
+        let (claim, function) = payloads[Int(handle.index)].release()
+        if let claim { store.release(claim, now: now) }
+        definitions.release(function)
     }
 
     // MARK: To executors

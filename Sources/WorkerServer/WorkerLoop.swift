@@ -30,6 +30,14 @@ struct AttemptPayload {
     var claim: ClaimID?
     var resultBytes = 0
     var handle: AttemptHandle?
+
+    /// Drops the bytes, and returns what else has to be released.
+    mutating func release() -> (claim: ClaimID?, function: Int) {
+        frame = nil
+        if !values.isEmpty { values = [] }
+        if !objects.isEmpty { objects = [] }
+        return (claim.take(), function)
+    }
 }
 
 /// The single thread of a worker. In each turn it polls the scheduler's connection, the sockets and
