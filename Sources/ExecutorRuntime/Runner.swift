@@ -114,6 +114,7 @@ extension ExecutorChannel {
     package func append(_ outcome: TaskOutcome) -> Bool {
         let now = MonotonicClock.now
         let output = capturedOutput()
+        activity.become(.nothing)
         var head = endRunning(outcome.status, outcome.reason, now)
         if outcome.status == .value, let value = outcome.parts.first, value.kind == .value {
             keep(unsafe value.bytes.span.bytes, value.codec, of: head.attempt)
@@ -134,6 +135,7 @@ extension ExecutorChannel {
             let copy = bytes.copied(0..<bytes.byteCount)
             return append(TaskOutcome(.value, parts: [TaskOutcome.Part(.value, codec, copy)] + captured))
         }
+        activity.become(.nothing)
         var head = endRunning(.value, .none, now)
         keep(bytes, codec, of: head.attempt)
         head.parts = 1
@@ -180,6 +182,8 @@ extension ExecutorChannel {
                 return flushed ?? .endOfFile
             }
         }
+        // Only now, because a large value can take long, and an executor that does nothing is killed.
+        activity.become(.nothing)
         if case .endOfFile = flushed { abandoned() }
         if isDue { flush() }
     }
@@ -230,7 +234,6 @@ extension ExecutorChannel {
     }
 
     private func endRunning(_ status: OutcomeStatus, _ reason: OutcomeReason, _ now: Instant) -> OutcomeHead {
-        activity.become(.nothing)
         let running = state.withLock { $0.running.take() }
         guard let running else { preconditionFailure("no attempt is running") }
         var head = OutcomeHead(
