@@ -214,7 +214,8 @@ let package = Package(
         tests(
             "SchedulerServerTests",
             [
-                "TestSupport", "SchedulerServer", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix",
+                "TestSupport", "SchedulerServer", "ObjectStore", "SessionTransport", "Wire", "TaskModel",
+                "ZeroMQ", "Posix",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
                 .product(name: "ServiceLifecycleTestKit", package: "swift-service-lifecycle"),

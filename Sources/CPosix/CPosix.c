@@ -116,6 +116,13 @@ void cposix_trim_heap(void) {
     malloc_trim(0);
 }
 
+void cposix_reuse_blocks(size_t count) {
+    // glibc raises both thresholds when such a block is freed. mallopt(3) would also stop it from raising
+    // them further.
+    void *volatile block = malloc(count);
+    free(block);
+}
+
 void cposix_prefer_huge_pages(void *start, size_t count) {
     uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE);
     uintptr_t first = ((uintptr_t)start + page - 1) & ~(page - 1);

@@ -3,6 +3,7 @@
 // if the holder fails, the scheduler has another one make an offer, or frees the object.
 
 import ObjectCore
+import SessionTransport
 import TaskModel
 import Wire
 import ZeroMQ
@@ -11,9 +12,11 @@ final class Download {
     let offer: TransferOffer
     let holder: SessionID
     let builder: ValueBuilder
-    /// The next chunk to request, and the number of those that are on their way.
+    /// To a holder on this machine; see `Sharing.swift`. No chunks are requested while it exists.
+    var line: NeighbourLine?
+    /// The next chunk to request, and those that are on their way.
     var requested: ChunkCursor
-    var outstanding = 0
+    var window = ChunkWindow()
     /// Nil while the chunks come through the scheduler.
     var endpoint: StoreEndpoint?
     var silenceEnd = Instant.distantFuture
@@ -24,6 +27,16 @@ final class Download {
         builder = ValueBuilder(offer.layout, chunkBytes: chunkBytes)
         requested = builder.next
     }
+
+    /// Goes on behind the chunks that have arrived: directly, or through the scheduler for nil.
+    func route(to endpoint: StoreEndpoint?) {
+        let direct = Limits.directWindowChunks...Limits.windowChunksMax
+        let relayed = Limits.relayWindowChunks...Limits.relayWindowChunks
+        self.endpoint = endpoint
+        line = nil
+        requested = builder.next
+        window = ChunkWindow(sizes: endpoint == nil ? relayed : direct)
+    }
 }
 
 extension LocalStore {
@@ -32,20 +45,29 @@ extension LocalStore {
         guard let bytes = requestedBytes(of: offer.object) else { return }
         downloads.removeAll { $0.offer.object == offer.object }
         guard bytes == offer.layout.byteCount else { return absorb(.receiveFailed(offer.object), now) }
-        if parts.map({ $0.message.count }) == offer.layout.sizes {
-            totals.receivedBytes += bytes
-            return finish(offer.object, StoredValue(offer.layout, parts: parts))
-        }
+        if finish(offer, sharing: parts) { return }
         let download = Download(offer, from: holder, chunkBytes: settings.chunkBytes)
-        unreachable = unreachable.filter { $0.value > now }
-        if let endpoint = offer.endpoint, unreachable[endpoint] == nil { download.endpoint = endpoint }
         downloads.append(download)
+        if !askNeighbour(download) { requestChunks(download) }
+    }
+
+    /// Returns false if these are not all parts of the object.
+    func finish(_ offer: TransferOffer, sharing parts: [MessagePart]) -> Bool {
+        guard parts.map({ $0.message.count }) == offer.layout.sizes else { return false }
+        totals.receivedBytes += offer.layout.byteCount
+        finish(offer.object, StoredValue(offer.layout, parts: parts))
+        return true
+    }
+
+    func requestChunks(_ download: Download) {
+        unreachable = unreachable.filter { $0.value > now }
+        download.route(to: download.offer.endpoint.flatMap { unreachable[$0] == nil ? $0 : nil })
         proceed(download)
     }
 
     func receive(_ attachments: [MessagePart], at address: ChunkAddress, isRelayed: Bool) {
         guard let download = downloads.first(where: { $0.offer.permit == address.permit }),
-            isRelayed == (download.endpoint == nil)
+            download.line == nil, isRelayed == (download.endpoint == nil)
         else { return }
         let next = download.builder.next
         guard address.part == next.part, address.offset == next.offset else { return }
@@ -53,14 +75,21 @@ extension LocalStore {
             (try? chunk.message.withBytes(download.builder.append)) != nil
         else { return absorb(.receiveFailed(download.offer.object), now) }
         totals.receivedBytes += chunk.message.count
-        if isRelayed, download.offer.endpoint != nil { totals.relayedBytes += chunk.message.count }
-        download.outstanding -= 1
+        // What the scheduler itself sends or receives takes no detour.
+        if isRelayed, download.holder != .scheduler, !isOfScheduler {
+            totals.relayedBytes += chunk.message.count
+        }
+        download.window.answerOldest(now: now)
         proceed(download)
     }
 
-    func relaySilentDownloads() {
+    func rerouteSilentDownloads() {
         for download in downloads where now >= download.silenceEnd {
-            relay(download, because: "it does not answer")
+            if download.line != nil {
+                requestChunks(download)
+            } else {
+                relay(download, because: "it does not answer")
+            }
         }
     }
 
@@ -69,14 +98,13 @@ extension LocalStore {
         if download.builder.next.isAtEnd { return finish(download.offer.object, download.builder.finish()) }
         let isDirect = download.endpoint != nil
         download.silenceEnd = isDirect ? now + Limits.directSilenceMax : .distantFuture
-        let window = isDirect ? Limits.directWindowChunks : Limits.relayWindowChunks
-        while download.outstanding < window, !download.requested.isAtEnd {
+        while download.window.hasRoom, !download.requested.isAtEnd {
             let read = TransferMessage.read(
                 ChunkAddress(
                     permit: download.offer.permit, part: download.requested.part,
                     offset: download.requested.offset))
             download.requested.advance()
-            download.outstanding += 1
+            _ = download.window.add(now: now)
             guard let endpoint = download.endpoint else {
                 send(.relayed(download.holder, read))
                 continue
@@ -90,7 +118,7 @@ extension LocalStore {
     }
 
     private func relay(_ download: Download, because why: String) {
-        guard let endpoint = download.endpoint.take() else { return }
+        guard let endpoint = download.endpoint else { return }
         if unreachable.updateValue(now + Limits.directRetryDelay, forKey: endpoint) == nil {
             warn(
                 "the store at \(endpoint.address) cannot be reached (\(why)); its objects are relayed "
@@ -98,7 +126,7 @@ extension LocalStore {
             )
         }
         port?.disconnect(endpoint)
-        (download.requested, download.outstanding) = (download.builder.next, 0)
+        download.route(to: nil)
         proceed(download)
     }
 

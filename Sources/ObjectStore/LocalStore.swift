@@ -24,6 +24,8 @@ package enum StoreOutput {
 /// come, and then `nextOutput` until it returns nil. Call `noteInput` when `pollDescriptor` is readable.
 package final class LocalStore {
     package let settings: StoreSettings
+    /// Whether this is the scheduler's own store, and not a worker's.
+    package var isOfScheduler = false
     private var core: Store
     private var actions: [StoreAction] = []
     private var outputs: ArraySlice<StoreOutput> = []
@@ -34,6 +36,8 @@ package final class LocalStore {
     var unreachable: [StoreEndpoint: Instant] = [:]
     /// Made when it is first needed, because it has threads.
     private(set) var port: TransferPort?
+    /// Nil if objects are always copied.
+    let neighbours: Neighbours?
     private let disk: any Disk
     private let poller: Poller
     private var hasInput = false
@@ -64,6 +68,9 @@ package final class LocalStore {
         do throws(PosixError) {
             let poller = try Poller()
             if let descriptor = disk.descriptor { try poller.watch(descriptor, token: 0) }
+            let neighbours = settings.sharesWithNeighbours ? try Neighbours() : nil
+            if let neighbours { try poller.watch(neighbours.descriptor, token: 0) }
+            self.neighbours = neighbours
             self.poller = poller
         } catch {
             throw TransportError("the object store cannot wait for its disk: \(error)")
@@ -168,8 +175,12 @@ package final class LocalStore {
         self.now = now
         if hasInput { for result in disk.takeResults() { take(result) } }
         if let port, hasInput || port.mayHaveInput { receive(from: port) }
+        if hasInput {
+            for upload in uploads { serveNeighbour(upload) }
+            for download in downloads { hearNeighbour(download) }
+        }
         hasInput = false
-        relaySilentDownloads()
+        rerouteSilentDownloads()
         if now >= core.wakeUp {
             core.decide(now: now, into: &actions)
             runActions()
@@ -273,7 +284,7 @@ package final class LocalStore {
         return report
     }
 
-    private func noteChange() { reportAt = nextReport }
+    func noteChange() { reportAt = nextReport }
 
     private func sendReport() {
         reportAt = .distantFuture

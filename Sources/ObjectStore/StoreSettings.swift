@@ -10,6 +10,8 @@ package struct StoreSettings: Hashable, Sendable {
     package var objectBytesMin = Limits.objectBytesMin
     /// The size of the chunks of a transfer. All stores of a cluster must have the same.
     package var chunkBytes = Limits.pieceBytesMax
+    /// Whether a transfer first looks for the other store on this machine, to share the memory.
+    package var sharesWithNeighbours = false
 
     /// Unlike /tmp, it is on a disk in all common distributions.
     package static let defaultSpillFolder = "/var/tmp"

@@ -26,7 +26,7 @@ final class TransferPort {
             socket = try Socket(kind, in: context)
             try socket.set(.linger, 0)
             try socket.set(.handshakeInterval, Int32(Limits.handshakeTimeout.nanoseconds / 1_000_000))
-            try socket.set(.sendHighWaterMark, Int32(Limits.receivedMessagesMax))
+            try socket.set(.sendHighWaterMark, Int32(Limits.directQueueMessages))
             try socket.set(.receiveHighWaterMark, Int32(Limits.receivedMessagesMax))
             try socket.setMessageBytesMax(bytesMax)
         }
@@ -42,6 +42,7 @@ final class TransferPort {
     init() throws {
         keys = try makeCurveKeyPair()
         poller = try Poller()
+        Heap.reuseBlocks(upTo: Limits.transferHeapBytes)
     }
 
     var descriptor: Int32 { poller.rawValue }
@@ -68,11 +69,11 @@ final class TransferPort {
         if lines[holder] == nil, lines.count >= Limits.storeConnectionsMax {
             for idle in Set(lines.keys).subtracting(busy()) { disconnect(idle) }
         }
-        send([Self.encoded(message)], nil, over: try lines[holder] ?? connect(holder))
+        send([message.bytes], nil, over: try lines[holder] ?? connect(holder))
     }
 
     func reply(_ message: TransferMessage, _ bytes: MessagePart, to receiver: [UInt8]) {
-        if let listener { send([receiver, Self.encoded(message)], bytes, over: listener) }
+        if let listener { send([receiver, message.bytes], bytes, over: listener) }
     }
 
     func disconnect(_ holder: StoreEndpoint) {
@@ -139,12 +140,6 @@ final class TransferPort {
             if parts.count < 2 { parts.append(MessagePart(part)) }
         }
         return parts
-    }
-
-    private static func encoded(_ message: TransferMessage) -> [UInt8] {
-        var writer = ByteWriter()
-        message.encode(into: &writer)
-        return writer.take()
     }
 
     private static func decoded(_ part: MessagePart) -> TransferMessage? {

@@ -2,14 +2,24 @@
 // that has the permit.
 
 import Posix
+import SessionTransport
 import TaskModel
 import Wire
 import ZeroMQ
 
-struct Upload {
+final class Upload {
     let transfer: UInt64
-    let permit: Permit
+    let permit = Permit(high: randomUInt64(), low: randomUInt64())
     let parts: [MessagePart]
+    /// For a receiver on this machine; see `Sharing.swift`.
+    var listener: NeighbourListener?
+    var line: NeighbourLine?
+    var isLinePermitted = false
+
+    init(transfer: UInt64, parts: [MessagePart]) {
+        self.transfer = transfer
+        self.parts = parts
+    }
 }
 
 extension LocalStore {
@@ -17,11 +27,10 @@ extension LocalStore {
         guard let value = values[transfer.object] else {
             preconditionFailure("an offered object is in memory")
         }
-        let upload = Upload(
-            transfer: transfer.number, permit: Permit(high: randomUInt64(), low: randomUInt64()),
-            parts: value.parts)
+        let upload = Upload(transfer: transfer.number, parts: value.parts)
         uploads.append(upload)
         let isShared = transfer.isShared && upload.parts.count <= Limits.attachmentsPerRecordMax
+        if !isShared { listenForNeighbour(upload) }
         // The scheduler is at the other end of this worker's session anyway.
         let isDirect = !transfer.isShared && transfer.receiver != .scheduler
         let offer = TransferOffer(

@@ -5,6 +5,10 @@ package enum Heap {
     /// Returns free pages to the system, including those between allocations in use. It takes milliseconds,
     /// and longer the more memory is returned.
     package static func trim() { cposix_trim_heap() }
+
+    /// Lets `malloc` reuse freed blocks of up to this size, and keep twice as many free bytes, instead of
+    /// returning them to the system at once.
+    package static func reuseBlocks(upTo bytes: Int) { cposix_reuse_blocks(bytes) }
 }
 
 /// Memory for large values. The system provides each page when it is first written. With huge pages this

@@ -1,15 +1,15 @@
 internal import CPosix
 internal import Glibc
 
-/// A listening Unix socket that only its owner can open.
+/// A listening Unix socket.
 package struct UnixListener: ~Copyable {
     /// The maximum length of a path in a socket address.
     package static let pathBytesMax = 107
 
     private let descriptor: FileDescriptor
 
-    /// Binds `path`. The file of a dead process is replaced; if another process is listening there, this
-    /// throws.
+    /// Binds `path`, which only this user can open. The file of a dead process is replaced; if another
+    /// process is listening there, this throws.
     ///
     /// The mode is set before binding, so the file never exists with another mode.
     package init(path: String, backlog: Int32 = 128) throws(PosixError) {
@@ -21,6 +21,19 @@ package struct UnixListener: ~Copyable {
         _ = try checked(
             "bind \(path)", unsafe withGeneric(&address) { unsafe bind(socket.rawValue, $0, $1) })
         _ = try checked("listen \(path)", listen(socket.rawValue, backlog))
+        try socket.setNonBlocking()
+        descriptor = socket
+    }
+
+    /// Binds a name in the abstract namespace. Every user can connect to it; see `requireOwnUser`.
+    package init(abstractName name: String, backlog: Int32 = 8) throws(PosixError) {
+        var address = try socketAddress("\0" + name)
+        let socket = try unixSocket()
+        let bound = unsafe withGeneric(&address) { generic, _ in
+            unsafe bind(socket.rawValue, generic, abstractLength(name))
+        }
+        _ = try checked("bind @\(name)", bound)
+        _ = try checked("listen @\(name)", listen(socket.rawValue, backlog))
         try socket.setNonBlocking()
         descriptor = socket
     }
@@ -61,6 +74,28 @@ extension FileDescriptor {
         return socket
     }
 
+    /// The same for a name in the abstract namespace. Any user may listen there; see `requireOwnUser`.
+    package static func connected(toAbstractName name: String) throws(PosixError) -> FileDescriptor {
+        var address = try socketAddress("\0" + name)
+        let socket = try unixSocket()
+        try socket.setNonBlocking()
+        let connected = unsafe withGeneric(&address) { generic, _ in
+            unsafe connect(socket.rawValue, generic, abstractLength(name))
+        }
+        _ = try checked("connect", connected)
+        return socket
+    }
+
+    /// Throws unless the other end of a Unix socket belongs to the user of this process.
+    package func requireOwnUser() throws(PosixError) {
+        // All users that a user namespace does not map appear under this id.
+        let unmapped: UInt32 = 65_534
+        let user = try peer().user
+        guard user == CurrentUser.id, user != unmapped else {
+            throw PosixError("talking to user \(user)", code: EPERM)
+        }
+    }
+
     /// Sets how much unread data the socket holds. The system may allow less.
     package func setSendBuffer(bytes: Int32) throws(PosixError) {
         let code = unsafe withUnsafeBytes(of: bytes) { value in
@@ -97,6 +132,11 @@ private func socketAddress(_ path: String) throws(PosixError) -> sockaddr_un {
     }
     unsafe withUnsafeMutableBytes(of: &address.sun_path) { target in unsafe target.copyBytes(from: bytes) }
     return address
+}
+
+/// An abstract name has no terminator: all bytes of the address belong to it.
+private func abstractLength(_ name: String) -> socklen_t {
+    socklen_t(MemoryLayout<sa_family_t>.size + 1 + name.utf8.count)
 }
 
 private func withGeneric(

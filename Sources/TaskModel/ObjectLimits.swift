@@ -35,11 +35,20 @@ extension Limits {
     package static let uploadsPerStoreMax = 2
     /// Transfers that one store receives at once. A few of them fill its network link.
     package static let downloadsPerStoreMax = 4
-    /// Chunks of `pieceBytesMax` that a receiver has requested and not received: 10 Gbit/s for a round trip
-    /// of 1.6 ms.
+    /// Chunks of `pieceBytesMax` that a receiver may always have requested and not received: 10 Gbit/s for a
+    /// round trip of 1.6 ms.
     package static let directWindowChunks = 8
     /// The same through the scheduler, where tasks wait behind them: 4 ms at 1 Gbit/s.
     package static let relayWindowChunks = 2
+    /// The largest window of a direct connection or a client's link, 16 MiB: 1 Gbit/s for a round trip of
+    /// 130 ms.
+    package static let windowChunksMax = 64
+    /// Messages that a direct connection queues before it drops one. libzmq learns of sent messages only
+    /// when half of them have gone, so this is more than twice the windows of all uploads.
+    package static let directQueueMessages = 4 * uploadsPerStoreMax * windowChunksMax
+    /// libzmq allocates several blocks to encrypt or decrypt a chunk. Unless `malloc` reuses blocks of this
+    /// size, it returns their pages to the system after each window, and they fault again.
+    package static let transferHeapBytes = 4 << 20
     /// A transfer goes on through the scheduler if the direct connection brings nothing for this long.
     package static let directSilenceMax = Interval.seconds(2)
     /// How long no further direct connection to that store is tried.
@@ -54,8 +63,6 @@ extension Limits {
     /// How long chunks may queue up on a client's link, where its small tasks wait behind them. The window is
     /// never smaller than `relayWindowChunks`, and a long link is allowed half of its round trip.
     package static let chunkQueueDelay = Interval.milliseconds(4)
-    /// The largest window, 16 MiB: 1 Gbit/s for a round trip of 130 ms.
-    package static let clientWindowChunksMax = 64
     /// Values that the scheduler holds for one client. While one is sent, it fetches the next ones.
     package static let deliveriesPerClientMax = 4
     /// It only fetches ahead while they take at most one in so many bytes of its store.

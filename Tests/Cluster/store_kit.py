@@ -50,6 +50,15 @@ def number_of(value: Any) -> int:
     return number
 
 
+def file_of(value: Any) -> int:
+    """The inode of the shared memory that contains an array."""
+    for line in Path("/proc/self/maps").read_text().splitlines():
+        start, end = (int(address, 16) for address in line.split()[0].split("-"))
+        if start <= value.ctypes.data < end and "isthmus-value" in line:
+            return int(line.split()[4])
+    raise AssertionError("the array is not in shared memory")
+
+
 def note(log: str, number: int) -> None:
     if log:
         with open(log, "a") as file:

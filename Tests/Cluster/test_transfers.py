@@ -26,14 +26,18 @@ class Network:
 
     cluster: Cluster
     address: str
+    #: The arguments of all its processes.
+    common: tuple[str, ...]
 
     @classmethod
-    def start(cls, cluster: Cluster, host: str = "127.0.0.1") -> Network:
+    def start(cls, cluster: Cluster, host: str = "127.0.0.1", *, shares: bool = False) -> Network:
+        """Unless it `shares`, its stores copy values as if each were on a machine of its own."""
+        common = () if shares else ("--no-transfer-sharing",)
         assert cluster.start("keys", "keys", "--directory", str(cluster.directory / "keys")).wait(30) == 0
         cluster.expected_dead.add("keys")
         address = f"tcp://{host}:{free_port()}"
-        cluster.scheduler("--listen", address, "--keys", str(cluster.directory / "keys"))
-        return cls(cluster, address)
+        cluster.scheduler("--listen", address, "--keys", str(cluster.directory / "keys"), *common)
+        return cls(cluster, address, common)
 
     def workers(self, *names: str, arguments: tuple[str, ...] = (), host: str = "") -> None:
         for name in names:
@@ -41,7 +45,7 @@ class Network:
             self.cluster.start(
                 name,
                 *("worker", "--connect", self.address, "--keys", key, "--slots", "1", "--name", name),
-                *("--python", sys.executable, "--label", f"name={name}", *arguments),
+                *("--python", sys.executable, "--label", f"name={name}", *self.common, *arguments),
                 prefix=("ip", "netns", "exec", host) if host else (),
             )
         eventually(lambda: set(names) <= {node["name"] for node in self.cluster.nodes()}, "the workers join")
@@ -168,6 +172,17 @@ def test_a_value_behind_a_firewall_is_relayed(cluster: Cluster, second_host: str
     wait_for(client, "user", relayed_bytes=24 * MEBIBYTE)
     assert cluster.log("user").count("relayed by the scheduler") == 1
     assert "relayed" in cluster.verb("status").stdout
+
+
+def test_what_a_holder_without_a_port_sends_counts_as_relayed(cluster: Cluster) -> None:
+    Network.start(cluster).workers("maker", "user", arguments=("--transfer-listen", "none"))
+    client = cluster.client()
+    value, put = on(client, "maker").submit(block, 5, 4), client.put(block(6, 4))
+    assert [on(client, "user").submit(number_of, each).result(60) for each in (value, put)] == [5, 6]
+    assert number_of(value.result(60)) == 5
+    assert wait_for(client, "user", received_bytes=8 * MEBIBYTE).relayed_bytes // MEBIBYTE == 4
+    assert wait_for(client, "scheduler", received_bytes=4 * MEBIBYTE).relayed_bytes == 0
+    assert "--transfer-listen" in cluster.verb("status").stdout
 
 
 @pytest.mark.parametrize("route", ["direct", "relayed"])

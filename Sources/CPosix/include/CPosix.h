@@ -49,6 +49,9 @@ int cposix_epoll_wait(int descriptor, struct cposix_ready *ready, int capacity, 
 // Gives the free pages of the heap back to the system, also those between what is in use.
 void cposix_trim_heap(void);
 
+// Raises the threshold of malloc for separate mappings to this size, and that for trimming to twice as much.
+void cposix_reuse_blocks(size_t count);
+
 // Asks for huge pages where a range of memory has not been touched yet.
 void cposix_prefer_huge_pages(void *start, size_t count);
 

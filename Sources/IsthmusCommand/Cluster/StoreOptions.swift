@@ -27,6 +27,9 @@ struct StoreOptions: ParsableArguments {
         transform: Self.diskSize)
     var spillMax: ByteCount?
 
+    @Flag(help: "Do not share the memory of large values with processes of this machine that use tcp.")
+    var noTransferSharing = false
+
     func validate() throws { try OptionChecks.text(spill, "--spill", "a folder") }
 
     private static func memorySize(_ text: String) throws -> ByteCount {
@@ -65,8 +68,10 @@ struct StoreOptions: ParsableArguments {
             }
         }
         Machine.allowDescriptors(Limits.objectsInMemoryMax * Limits.segmentDescriptorShare)
-        return StoreSettings(
+        var settings = StoreSettings(
             memoryMax: objectMemory.map { Int($0.bytes) }, spillFolder: folder,
             spillMax: spillMax.map { Int($0.bytes) })
+        settings.sharesWithNeighbours = !noTransferSharing
+        return settings
     }
 }

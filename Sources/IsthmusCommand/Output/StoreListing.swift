@@ -72,7 +72,7 @@ extension Pretty {
             let text =
                 "\(bytes(total(\.relayedBytes))) passed through the scheduler, because "
                 + "\(receivers.joined(separator: ", ")) could not connect to other workers; "
-                + "their logs name the addresses"
+                + "their logs name the addresses, unless the others have no port (--transfer-listen)"
             lines.append(("relayed", text))
         }
         for store in stores where !store.trouble.isEmpty {

@@ -83,6 +83,7 @@ final class ObjectTables {
 
     init(_ store: LocalStore, now: Instant) {
         self.store = store
+        store.isOfScheduler = true
         let joined = DirectoryEvent.joined(.scheduler, .scheduler, memoryMax: store.settings.memoryMax)
         directory.absorb(joined, now: now, into: &actions)
     }
