@@ -16,7 +16,7 @@ from .. import work
 from ..children import result_of
 from ..measurements import Figures
 from . import measurements, programs, report
-from .clusters import ENGINES, LOCAL, TCP, UNIX, Layout
+from .clusters import ENGINES, LOCAL, NEAR, TCP, UNIX, Layout
 
 MEASUREMENTS = {
     "gigabyte": measurements.gigabyte,
@@ -29,10 +29,14 @@ MEASUREMENTS = {
 PLAN = [
     (Layout(LOCAL, os.cpu_count() or 2), ["gigabyte", "shared", "frame"]),
     (Layout(UNIX, 8), ["broadcast"]),
+    (Layout(NEAR, 8), ["broadcast"]),
     (Layout(TCP, 8), ["broadcast"]),
     (Layout(UNIX, 4), ["shuffle", "programs"]),
+    (Layout(NEAR, 4), ["shuffle"]),
     (Layout(TCP, 4), ["shuffle"]),
 ]
+#: Further kinds of layouts for which the figures of an engine count, because it would run in the same way.
+SAME = {("dask", UNIX): [NEAR, TCP], ("ray", TCP): [NEAR]}
 
 
 def main() -> None:
@@ -64,15 +68,14 @@ def run(engines: list[str], wanted: list[str], scale: float) -> dict[str, Figure
     for layout, planned in PLAN:
         for engine in engines:
             names = [name for name in planned if name in wanted and (engine, name) != ("ray", "programs")]
-            # Dask has only one layout, so its figures count for both.
-            if not names or (engine, layout.kind) == ("dask", TCP):
+            if not names or any(engine == key[0] and layout.kind in kinds for key, kinds in SAME.items()):
                 continue
             started = time.perf_counter()
             command = ["benchmarks.transfers", "--child", engine, layout.kind, str(layout.workers)]
             figures = result_of([*command, "--only", ",".join(names), "--scale", str(scale)])
             what = f"{engine}, {layout.workers} workers, {layout.kind}: {', '.join(names)}"
             print(f"{what} took {time.perf_counter() - started:.0f} s", file=sys.stderr)
-            for kind in [UNIX, TCP] if (engine, layout.kind) == ("dask", UNIX) else [layout.kind]:
+            for kind in [layout.kind, *SAME.get((engine, layout.kind), [])]:
                 results[engine] |= {f"{kind} {key}": value for key, value in figures.items()}
     return results
 

@@ -16,6 +16,8 @@ from typing import Any, NamedTuple
 
 #: One node with a slot for each worker; separate workers that use Unix sockets; separate workers on TCP.
 LOCAL, UNIX, TCP = "local", "unix", "tcp"
+#: Workers that reach their scheduler over TCP, but may share memory. Those of `TCP` must copy every value.
+NEAR = "near"
 COMMAND = str(Path(sys.executable).with_name("isthmus"))
 #: The environment in which a worker finds the functions of the tasks.
 TASKS_IMPORTABLE = {"PYTHONPATH": str(Path(__file__).resolve().parents[2])}
@@ -89,6 +91,9 @@ def _start_servers(layout: Layout, stack: contextlib.ExitStack) -> Any:
     scheduler, worker = ["--directory", folder], ["--slots", "1", "--python", sys.executable]
     address, keys = f"ipc://{folder}/scheduler.ipc", None
     if layout.kind == TCP:
+        scheduler.append("--no-transfer-sharing")
+        worker.append("--no-transfer-sharing")
+    if layout.kind in (TCP, NEAR):
         subprocess.run([COMMAND, "keys", "--directory", f"{folder}/keys"], check=True, capture_output=True)
         with socket.create_server(("127.0.0.1", 0)) as probe:
             address = f"tcp://127.0.0.1:{probe.getsockname()[1]}"

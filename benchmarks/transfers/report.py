@@ -20,8 +20,10 @@ ROWS = [
     ("local shared_tiny", "the same, relative to a `put` array of one element", "", "1.5"),
     ("local frame_us", "2,500 tasks on one frame of 2.4 MB, each", "µs", "100 µs"),
     ("unix broadcast_s", "broadcast of 100 MB to 8 workers, one machine", "s", "faster"),
+    ("near broadcast_s", "broadcast of 100 MB to 8 workers, one machine, joined by TCP", "s", "faster"),
     ("tcp broadcast_s", "broadcast of 100 MB to 8 workers, TCP", "s", "faster"),
     ("unix shuffle_s", "shuffle of 2 GB over 4 workers, one machine", "s", "faster"),
+    ("near shuffle_s", "shuffle of 2 GB over 4 workers, one machine, joined by TCP", "s", "faster"),
     ("tcp shuffle_s", "shuffle of 2 GB over 4 workers, TCP", "s", "faster"),
     ("unix rechunk_s", "Dask, 4 workers: rechunk of 512 MB", "s", "faster"),
     ("unix groupby_s", "Dask: groupby of 8 million rows", "s", "faster"),
@@ -34,8 +36,10 @@ LAYOUTS = (
     "All processes run on this machine. Rows without a number of workers use each engine's local cluster "
     'with a slot for each core. In the others, Isthmus has separate `isthmus worker` processes. For "one '
     'machine" and the Dask programs, they use Unix sockets, and Ray has one node with one object store. For '
-    '"TCP", they use the loopback interface with encryption, and Ray has a node with its own store for each '
-    "worker. Dask always has a process for each worker and uses TCP. Ray and Dask do not encrypt. An engine "
+    '"joined by TCP", they and the client reach the scheduler over TCP, and the stores share memory. For '
+    '"TCP", `--no-transfer-sharing` makes them send every value over the loopback interface with encryption, '
+    "as between machines. In both, Ray has a node with its own store for each worker. "
+    "Dask always has a process for each worker and uses TCP. Ray and Dask do not encrypt. An engine "
     "that would need several seconds for thousands of tasks gets fewer. Times in seconds are the best "
     "of two to five runs."
 )
