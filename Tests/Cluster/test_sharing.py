@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-import pytest
 from cluster_kit import DEADLINE_SECONDS, Cluster, eventually
 from store_kit import MEBIBYTE, block, file_of, lose, number_of, on, stores, wait_until_empty
 from test_network import second_host  # noqa: F401

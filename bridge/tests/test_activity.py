@@ -13,7 +13,7 @@ IN_AN_ATTEMPT = b"\x02\0\0\0"
 
 
 def more_than_a_socket_holds() -> object:
-    import pickle  # noqa: PLC0415
+    import pickle
 
     return [pickle.PickleBuffer(bytearray(512 << 10)) for _ in range(32)]
 
