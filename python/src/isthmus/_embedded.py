@@ -6,6 +6,7 @@ the child stops immediately with everything that it started.
 
 from __future__ import annotations
 
+import ctypes
 import fcntl
 import json
 import os
@@ -30,6 +31,8 @@ from .errors import ClusterError
 _LOG_TAIL_BYTES: Final = 4_000
 #: Matches a line of the log with level "error".
 _ERROR: Final = re.compile(r"^\S+ error ", re.MULTILINE)
+#: The number of the system call, which is the same on x86-64 and on Arm.
+_PIDFD_OPEN: Final = 434
 
 
 def find_binary() -> Path:
@@ -200,7 +203,10 @@ class Cluster:
             self.address, self.control = str(ready["address"]), str(ready["control"])
         except (ValueError, KeyError, TypeError):
             self._give_up(f"did not say where it listens: {line[:200]!r}")
-        self.descriptor = os.pidfd_open(self.process.pid)
+        try:
+            self.descriptor = _open_process(self.process.pid)
+        except OSError as error:
+            self._give_up(f"cannot be watched, which needs pidfd_open of Linux 5.3: {error.strerror}")
 
     def say_why_it_ended(self) -> str:
         """Wait for the child to end and describe how it ended."""
@@ -247,6 +253,16 @@ class Cluster:
         """The end of the log, to be appended to a sentence; empty if there is none."""
         tail = self._log_tail()
         return f". The end of its log:\n{tail}" if tail else ""
+
+
+def _open_process(pid: int) -> int:
+    """A descriptor that becomes readable when the process ends. Raises `OSError`."""
+    # A Python that was built for old systems, such as that of conda-forge, has no `os.pidfd_open`.
+    syscall = ctypes.CDLL(None, use_errno=True).syscall
+    descriptor: int = syscall(ctypes.c_long(_PIDFD_OPEN), ctypes.c_long(pid), ctypes.c_long(0))
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return descriptor
 
 
 def _stream(stream: IO[bytes] | None) -> IO[bytes]:
