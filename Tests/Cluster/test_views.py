@@ -1,7 +1,10 @@
-"""Arrays, frames and tables arrive as views of shared memory, as arguments and as results."""
+"""Arrays, frames, tables and tensors arrive as views of shared memory, as arguments and as results."""
 
 from __future__ import annotations
 
+import os
+import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -67,3 +70,21 @@ def test_a_python_without_memfd_create_shares_arguments(
     monkeypatch.delattr("os.memfd_create")
     maps = client.submit(lambda _: Path("/proc/self/maps").read_text(), NUMBERS)
     assert "isthmus-value" in maps.result(60)
+
+
+def test_tensors_are_writable_views() -> None:
+    folder = Path(sys.prefix, "torch")
+    if not (folder / "torch").is_dir():
+        if os.environ.get("CI"):
+            pytest.fail("dev/setup.sh could not install PyTorch")
+        pytest.skip("dev/setup.sh could not install PyTorch: this test runs in CI")
+    # In a process of its own, because PyTorch would add its memory and threads to all later tests.
+    done = subprocess.run(
+        [sys.executable, str(Path(__file__).with_name("tensor_program.py"))],
+        env=os.environ | {"PYTHONPATH": str(folder)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stderr
+    assert done.stdout.split() == ["plain", "bfloat16", "permuted", "strided", "gradient", "parameter"]
