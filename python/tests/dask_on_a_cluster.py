@@ -1,9 +1,14 @@
-"""A pytest plugin that runs the graphs of Dask's own tests on a cluster, whichever scheduler they name."""
+"""A pytest plugin that runs the graphs of Dask's own tests on a cluster, whichever scheduler they name.
+
+`ISTHMUS_TEST_ADDRESS` names the cluster. For comparisons, `DASK_TEST_ADDRESS` names one of `distributed`.
+"""
 
 from __future__ import annotations
 
+import functools
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import Any
 
 import dask
 import dask.base
@@ -13,20 +18,43 @@ import pytest
 
 import isthmus
 
-dask.threaded.get = dask.local.get_sync = dask.multiprocessing.get = isthmus.dask_get
+_scheduler: Callable[..., Any] = isthmus.dask_get
+_graphs = 0
+
+
+def get(graph: Any, keys: Any, **options: Any) -> Any:
+    """Compute a graph on the cluster, and count it."""
+    global _graphs  # noqa: PLW0603
+    _graphs += 1
+    return _scheduler(graph, keys, **options)
+
+
+# `assert_eq` names the scheduler "sync".
+dask.get = dask.threaded.get = dask.local.get_sync = get
+# Another object, because Dask uses locks of `multiprocessing` if the scheduler is this function.
+dask.multiprocessing.get = functools.partial(get)
 for _name in dask.base.named_schedulers:
-    dask.base.named_schedulers[_name] = isthmus.dask_get
+    dask.base.named_schedulers[_name] = get
 
 
 @pytest.fixture(scope="session")
-def client() -> Iterator[isthmus.Client]:
-    with isthmus.Client(os.environ["ISTHMUS_TEST_ADDRESS"]) as client:
-        yield client
+def connection() -> Iterator[None]:
+    global _scheduler  # noqa: PLW0603
+    if address := os.environ.get("DASK_TEST_ADDRESS"):
+        import distributed
+
+        with distributed.Client(address) as other:
+            _scheduler = other.get
+            yield
+    else:
+        with isthmus.Client(os.environ["ISTHMUS_TEST_ADDRESS"]):
+            yield
 
 
 @pytest.fixture(autouse=True)
-def default(client: isthmus.Client) -> Iterator[None]:
-    """Replace the default schedulers of collections, which are used if a test names no scheduler."""
-    # The tests of bags expect the shuffle of the local schedulers.
-    with dask.config.set({"dataframe.shuffle.method": "disk"}, scheduler=isthmus.dask_get):
+def default_scheduler(connection: None, request: pytest.FixtureRequest) -> Iterator[None]:
+    """Replace the default schedulers of collections, and report how many graphs the test has computed."""
+    before = _graphs
+    with dask.config.set(scheduler=get):
         yield
+    request.node.user_properties.append(("graphs", _graphs - before))

@@ -33,9 +33,7 @@ from isthmus import Client
 from isthmus import _limits as limits
 from isthmus._graph.dask_callbacks import Observer
 from isthmus._graph.dask_graph import Graph
-from isthmus._graph.dask_shuffle import safe_options
 from isthmus._graph.run import Plan
-from isthmus.options import TaskOptions
 
 
 @pytest.fixture(autouse=True)
@@ -283,13 +281,3 @@ def test_errors_name_the_function_of_a_node(cluster: Client) -> None:
 
 def test_a_result_may_have_more_than_a_thousand_large_parts(cluster: Client) -> None:
     assert cluster.compute(da.ones(1_100 * 10_000, chunks=10_000)).result(120).sum() == 1_100 * 10_000
-
-
-def test_a_shuffle_uses_no_files_unless_the_program_says_so() -> None:
-    frame = dd.from_pandas(pd.DataFrame({"key": np.arange(100) % 7}), npartitions=4)
-    assert len(frame.compute(scheduler=isthmus.dask_get)) == 100
-    by_tasks = frame.shuffle("key").optimize().__dask_graph__()
-    on_disk = frame.shuffle("key", shuffle_method="disk").optimize().__dask_graph__()
-    of_a_bag = db.range(10, npartitions=2).groupby(inc, shuffle="disk").__dask_graph__()
-    options = [safe_options(TaskOptions(), graph) for graph in (by_tasks, on_disk, of_a_bag)]
-    assert [one.idempotent for one in options] == [None, False, False]

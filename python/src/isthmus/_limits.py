@@ -114,6 +114,9 @@ GRAPH_TASKS_MAX: Final = 32_768
 #: Dask graphs up to this size are submitted in Dask's order, which keeps fewer values at a time. Finding this
 #: order costs about 30 microseconds per node, as much as a task; larger graphs are submitted depth first.
 ORDERED_NODES_MAX: Final = 20_000
+#: A shuffle with more input and output partitions than this has several stages. Each stage moves all rows
+#: again, but a single one needs a task for each pair of partitions. Dask's own limit is the same.
+SHUFFLE_BRANCHES_MAX: Final = 32
 
 # `map` chooses the size of its chunks within these bounds.
 #: The run time of a chunk. It is also read from the input for at most this time, and so is the input while a

@@ -22,7 +22,6 @@ from . import _limits as limits
 from ._current import enter, leave
 from ._embedded import Cluster
 from ._engine.engine import Engine
-from ._graph.dask_shuffle import prefer_tasks
 from ._interrupts import is_interactive
 from ._ledger import reset_outcome_lock
 from ._submitter import Submitter
@@ -126,7 +125,6 @@ class Client(View, Executor):  # type: ignore[misc]
         #: The control socket of an embedded cluster, for `isthmus status --control`; otherwise empty.
         self.control: str = cluster.control if cluster is not None else ""
         _send_main_by_value()
-        prefer_tasks()
         try:
             check_address(address, loaded)
             engine = Engine(

@@ -1,33 +1,160 @@
-"""Keeps Dask's shuffle on disk from returning wrong data.
+"""Replaces Dask's shuffle on disk with tasks that pass values.
 
-Outside of `distributed`, Dask shuffles by tasks that append to local files. Workers on other machines do not
-see these files, and a task that runs a second time appends its rows twice.
+Outside of `distributed`, Dask shuffles through local files. A *store* node creates them, *writers* append to
+them, a *barrier* waits for all writers, and each *reader* then loads one output partition. Workers on other
+machines do not see these files, and a writer that runs twice appends its rows twice. So here each writer
+returns its rows, and each reader depends on its share of them (`isthmus_bridge.shuffle`).
 """
 
 from __future__ import annotations
 
+import math
+import secrets
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
-from ..options import TaskOptions
+from isthmus_bridge import shuffle
 
-_SETTING: Final = "dataframe.shuffle.method"
-#: The names of the nodes that create these files, for data frames and for bags.
-_FILE_NODES: Final = ("zpartd-", "partd-")
+from .. import _limits as limits
+
+#: The names of store nodes, for data frames and for bags.
+_STORES: Final = ("zpartd-", "partd-")
+_WRITERS: Final = {
+    ("dask.bag.core", "partition"),
+    ("dask.dataframe.dask_expr._shuffle", "DiskShuffle._shuffle_group"),
+}
+#: In both functions, the second argument is the output partition and the last one is the barrier.
+_READERS: Final = {("dask.bag.core", "collect"), ("dask.dataframe.shuffle", "collect")}
 
 
-def prefer_tasks() -> None:
-    """Let Dask shuffle by ordinary tasks, if it is imported and the program has not chosen a method."""
-    config: Any = sys.modules.get("dask.config")
-    if hasattr(config, "set") and config.get(_SETTING, None) is None:
-        config.set({_SETTING: "tasks"})
+def without_files(nodes: Mapping[Any, Any], wanted: list[Any]) -> Mapping[Any, Any]:
+    """A graph with the same values for `wanted` that does not shuffle on disk.
+
+    Raises `ValueError` if it has such a shuffle in an unknown form.
+    """
+    dask: Any = sys.modules.get("dask._task_spec")
+    stores = {key for key in nodes if type(key) is tuple and len(key) == 1 and _is_store(key[0])}
+    if dask is None or not stores:
+        return nodes
+    graph = _needed(dask, dask.convert_legacy_graph(nodes), wanted)
+    rewriter = _Rewriter(dask, graph)
+    for (store, barrier), readers in rewriter.readers(stores).items():
+        rewriter.replace(store, barrier, readers)
+    graph = _needed(dask, graph, wanted)
+    for store in stores & graph.keys():
+        raise _unknown(store)
+    return graph
 
 
-def safe_options(options: TaskOptions, keys: Iterable[Any]) -> TaskOptions:
-    """The options for a graph with these keys. If it shuffles on disk, none of its tasks may run twice."""
-    prefer_tasks()
-    for key in keys:
-        if type(key) is tuple and len(key) == 1 and type(key[0]) is str and key[0].startswith(_FILE_NODES):
-            return options.changed({"idempotent": False, "retries": 0})
-    return options
+def _is_store(name: object) -> bool:
+    return type(name) is str and name.startswith(_STORES)
+
+
+def _needed(dask: Any, graph: dict[Any, Any], wanted: list[Any]) -> dict[Any, Any]:
+    culled: dict[Any, Any] = dask.cull(graph, set(wanted))
+    return culled
+
+
+def _unknown(store: Any) -> ValueError:
+    return ValueError(
+        f"the graph shuffles through local files (the node {store!r}) in a way that cannot be replaced with "
+        "tasks, and on a cluster it could return wrong rows. Build it within "
+        '`with dask.config.set({"dataframe.shuffle.method": "tasks"})`.'
+    )
+
+
+class _Rewriter:
+    """Changes a graph of Dask's objects in place. The replaced nodes stay, but nothing needs them."""
+
+    def __init__(self, dask: Any, graph: dict[Any, Any]) -> None:
+        self._dask = dask
+        self._graph = graph
+        self._token = secrets.token_hex(16)
+
+    def readers(self, stores: set[Any]) -> dict[tuple[Any, Any], dict[Any, int]]:
+        """For each store and barrier, the keys of the readers with their output partitions."""
+        found: dict[tuple[Any, Any], dict[Any, int]] = {}
+        for key, node in self._graph.items():
+            used = stores & node.dependencies
+            calls = self._calls(node, _READERS) if len(used) == 1 else []
+            if len(calls) == 1 and not self._calls(node, _WRITERS):
+                partition, barrier = calls[0].args[1], self._target(calls[0].args[-1])
+                if barrier in node.dependencies:
+                    found.setdefault((*used, barrier), {})[key] = partition
+        return found
+
+    def replace(self, store: Any, barrier: Any, readers: dict[Any, int]) -> None:
+        """Let these readers get their rows from the writers behind this barrier."""
+        dask, graph = self._dask, self._graph
+        sources = []
+        for writer in self._writers(store, barrier):
+            keys = list(writer.dependencies - {store})
+            node = dask.DataNode(None, writer)
+            sources.append(self._add(shuffle.write, node, store, keys, *map(dask.TaskRef, keys)))
+        shares = self._route(sources, sorted(set(readers.values())))
+        for key, partition in readers.items():
+            rows = dask.Task(None, shuffle.Store, *shares[partition])
+            graph[key] = graph[key].substitute({store: rows, barrier: dask.DataNode(None, None)})
+
+    def _writers(self, store: Any, key: Any) -> Iterator[Any]:
+        """The writers that this node is or waits for, in the order of the input partitions."""
+        node = self._graph[key]
+        if store in node.dependencies:
+            if not self._calls(node, _WRITERS):
+                raise _unknown(store)
+            yield node
+            return
+        if not node.dependencies:
+            raise _unknown(store)
+        for target in dict.fromkeys(map(self._target, self._parts(node))):
+            if target in node.dependencies:
+                yield from self._writers(store, target)
+
+    def _route(self, sources: list[Any], partitions: list[int]) -> dict[int, list[Any]]:
+        """For each output partition, references to its pieces in the order of their sources."""
+        add, fewer = self._add, min(len(sources), len(partitions))
+        if len(partitions) == 1:
+            return {partitions[0]: sources}
+        if fewer <= limits.SHUFFLE_BRANCHES_MAX:
+            return {one: [add(shuffle.pick, source, [one]) for source in sources] for one in partitions}
+        # A task for each pair would be too many. Divide the rows coarsely first, and each share again.
+        branches = min(limits.SHUFFLE_BRANCHES_MAX, math.ceil(math.sqrt(fewer)))
+        shares: dict[int, list[Any]] = {}
+        for branch in range(branches):
+            share = partitions[branch::branches]
+            picked = [add(shuffle.pick, source, share) for source in sources]
+            merged = [
+                add(shuffle.merge, *picked[at : at + branches]) for at in range(0, len(picked), branches)
+            ]
+            shares |= self._route(merged, share)
+        return shares
+
+    def _add(self, function: Callable[..., Any], *args: Any) -> Any:
+        """Add a task, and return a reference to it."""
+        key = (f"shuffle-{function.__name__}-{self._token}", len(self._graph))
+        self._graph[key] = self._dask.Task(key, function, *args)
+        return self._dask.TaskRef(key)
+
+    def _calls(self, node: Any, functions: set[tuple[str, str]]) -> list[Any]:
+        """The calls of these functions within a node."""
+        return [
+            part
+            for part in self._parts(node)
+            if isinstance(part, self._dask.Task)
+            and (getattr(part.func, "__module__", ""), getattr(part.func, "__qualname__", "")) in functions
+        ]
+
+    def _parts(self, node: Any) -> Iterator[Any]:
+        """The node and its arguments at any depth, also those of the nodes that Dask has fused into it."""
+        yield node
+        if isinstance(node, self._dask.Task):
+            fused = node.args[0].values() if node.func is self._dask._execute_subgraph else ()
+            for part in (*fused, *node.args, *node.kwargs.values()):
+                yield from self._parts(part)
+
+    def _target(self, value: Any) -> Any:
+        """The key that a reference names, or None for other values."""
+        if isinstance(value, self._dask.Alias):
+            return value.target
+        return value.key if isinstance(value, self._dask.TaskRef) else None

@@ -25,7 +25,7 @@ from ..future import Future
 from ..options import TaskOptions
 from .dask_callbacks import Observer, observed
 from .dask_graph import Graph, Invocation
-from .dask_shuffle import prefer_tasks, safe_options
+from .dask_shuffle import without_files
 from .nodes import Nodes
 
 #: Values of these types are copied into each task that uses them, because that costs less than another task.
@@ -95,22 +95,13 @@ class Run:
         self._raises = raises
         self._ledger = engine.ledger
         self._submitter = submitter
-        self._use(options)
+        self._gathered = submitter.options(options)
+        self._inner = submitter.options(replace(options, quiet=True))
         #: The sequence numbers of submitted tasks, oldest first. Finished ones are removed from time to time.
         self._tasks: deque[int] = deque()
         #: Notified of each submitted task.
         self.observer: Observer | None = None
         self._failures = engine.ledger.failures
-
-    def _use(self, options: TaskOptions) -> None:
-        self._options = options
-        self._gathered = self._submitter.options(options)
-        self._inner = self._submitter.options(replace(options, quiet=True))
-
-    def plan_dask(self, nodes: Mapping[Any, Any], keys: list[Any]) -> Plan:
-        """The plan for `keys` of a Dask graph. The run adopts the options that are safe for the graph."""
-        self._use(safe_options(self._options, nodes))
-        return Plan(Graph(nodes), keys)
 
     def submit_all(self, plan: Plan) -> dict[Any, Any]:
         """Submit every node. Returns a future or a value for each requested key."""
@@ -209,11 +200,11 @@ def compute(
 ) -> Any:
     """The values of `keys`, nested in the same way, with tuples instead of lists."""
     wanted = list(_flat(keys))
-    with observed(_mapping(graph), wanted, callbacks) as (nodes, observer):
+    with observed(without_files(_mapping(graph), wanted), wanted, callbacks) as (nodes, observer):
         run = Run(engine, submitter, options)
         run.observer = observer
         try:
-            values = run.submit_all(run.plan_dask(nodes, wanted))
+            values = run.submit_all(Plan(Graph(nodes), wanted))
             if observer is not None:
                 observer.wait()
             run.wait(values.values())
@@ -252,13 +243,12 @@ def _nodes(run: Run, nodes: list[Node[Any]]) -> list[Future[Any]]:
 def _collections(run: Run, collections: list[Any]) -> list[Future[Any]]:
     """The future of the whole value of each collection."""
     dask: Any = import_module("dask")
-    prefer_tasks()
 
     def submit(graph: Any, keys: list[Any], **_: Any) -> list[Future[Any]]:
         if any(isinstance(key, list) for key in keys):
             # An earlier version leaves it to the caller to put the parts of a collection together.
             raise RuntimeError(f"compute() with Dask collections needs Dask 2025.4, not {dask.__version__}")
-        values = run.submit_all(run.plan_dask(_mapping(graph), keys))
+        values = run.submit_all(Plan(Graph(without_files(_mapping(graph), keys)), keys))
         # A key may stand for plain data.
         return [
             value
