@@ -41,7 +41,7 @@ def run_tests(paths: list[str], options: list[str], address: dict[str, str]) -> 
         "ignore::pytest.PytestUnknownMarkWarning",
     ]
     command += ["-p", "dask_on_a_cluster", "-p", "sample", "-p", "no:cacheprovider", "-c", os.devnull]
-    command += ["--rootdir", str(DASK), "--confcutdir", str(DASK), "--continue-on-collection-errors"]
+    command += ["--rootdir", str(DASK), "--confcutdir", str(DASK)]
     # Dask leaves out these marks by default. The files that are ignored start clusters of their own.
     command += ["-m", "not slow and not network and not gpu", "--ignore-glob", "*/test_distributed.py"]
     command += [f"--timeout={TEST_SECONDS}", *options, *(str(DASK / path) for path in paths)]
@@ -51,7 +51,7 @@ def run_tests(paths: list[str], options: list[str], address: dict[str, str]) -> 
     with tempfile.TemporaryDirectory() as folder:
         status = subprocess.run(command, cwd=folder, env=environment, check=False).returncode
     if status not in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED):
-        sys.exit(f"pytest has ended with status {status}. Run this command again to continue.")
+        sys.exit(f"pytest has ended with status {status}.")
 
 
 def failures(results: Path) -> list[str]:

@@ -55,7 +55,7 @@ class Recorder:
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         if report.failed:
-            self._write({"test": report.nodeid, "outcome": "not imported", "graphs": 0})
+            print(report.longreprtext)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if report.when == "setup":
@@ -69,8 +69,6 @@ class Recorder:
         elif report.skipped:
             result["outcome"] = "expected to fail" if hasattr(report, "wasxfail") else "skipped"
         if report.when == "teardown":
-            self._write(result | {"graphs": dict(report.user_properties).get("graphs", 0)})
-
-    def _write(self, result: dict[str, Any]) -> None:
-        with self._path.open("a") as file:
-            print(json.dumps(result), file=file)
+            result["graphs"] = dict(report.user_properties).get("graphs", 0)
+            with self._path.open("a") as file:
+                print(json.dumps(result), file=file)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import functools
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from typing import Any
 
 import dask
@@ -37,22 +37,22 @@ for _name in dask.base.named_schedulers:
     dask.base.named_schedulers[_name] = get
 
 
-@pytest.fixture(scope="session")
-def connection() -> Iterator[None]:
+@pytest.hookimpl(wrapper=True)
+def pytest_cmdline_main() -> Generator[None, Any, Any]:
+    """Connect before the tests are collected, because some modules compute when they are imported."""
     global _scheduler  # noqa: PLW0603
     if address := os.environ.get("DASK_TEST_ADDRESS"):
         import distributed
 
         with distributed.Client(address) as other:
             _scheduler = other.get
-            yield
-    else:
-        with isthmus.Client(os.environ["ISTHMUS_TEST_ADDRESS"]):
-            yield
+            return (yield)
+    with isthmus.Client(os.environ["ISTHMUS_TEST_ADDRESS"]):
+        return (yield)
 
 
 @pytest.fixture(autouse=True)
-def default_scheduler(connection: None, request: pytest.FixtureRequest) -> Iterator[None]:
+def default_scheduler(request: pytest.FixtureRequest) -> Iterator[None]:
     """Replace the default schedulers of collections, and report how many graphs the test has computed."""
     before = _graphs
     with dask.config.set(scheduler=get):
