@@ -10,6 +10,7 @@ import os
 import subprocess
 import sys
 import threading
+import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -281,3 +282,9 @@ def test_errors_name_the_function_of_a_node(cluster: Client) -> None:
 
 def test_a_result_may_have_more_than_a_thousand_large_parts(cluster: Client) -> None:
     assert cluster.compute(da.ones(1_100 * 10_000, chunks=10_000)).result(120).sum() == 1_100 * 10_000
+
+
+def test_a_node_may_return_a_weak_proxy_of_its_argument(cluster: Client) -> None:
+    for rows in (3, 300_000):
+        frame = pd.DataFrame({"x": np.arange(rows)})
+        assert cluster.get({"proxy": Task("proxy", weakref.proxy, frame)}, "proxy").equals(frame)

@@ -17,6 +17,7 @@ import signal
 import sys
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any
+from weakref import ProxyTypes
 
 import _isthmus
 from isthmus_bridge import calls, cancellation, devices, output, results, state
@@ -166,7 +167,8 @@ class Executor:
                         continue
                     self._end_with_pickled(data, call)
                     continue
-                work = payload = rest = args = kwargs = None
+                if type(value) not in ProxyTypes:
+                    work = payload = rest = args = kwargs = None
                 self._end_with_value(value, call, calls.PICKLE)
             except state.RestoreError:
                 raise
@@ -231,7 +233,9 @@ class Executor:
         if not function:
             call = carried
         value = call(*args, **kwargs)
-        del args, kwargs, carried
+        # Free the arguments before the result is pickled, unless it may refer to them weakly.
+        if type(value) not in ProxyTypes:
+            del args, kwargs, carried
         if mode == ASYNCIO and not isinstance(value, CoroutineType):
             raise TypeError(f"{call!r} was submitted with mode asyncio, but is not a coroutine function")
         self._end_with_value(value, call, result_codec)
