@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-__all__ = ["Store", "merge", "pick", "write"]
+__all__ = ["Store", "merge", "pick", "split", "write"]
 
 #: Pieces by the number of their output partition.
 Pieces = dict[int, Any]
@@ -44,6 +44,19 @@ def write(node: Callable[[Mapping[Any, Any]], Any], store_key: Any, keys: list[A
     store = Store()
     node({**dict(zip(keys, values, strict=True)), store_key: store})
     return merge(*store.batches)
+
+
+def split(frame: Any, column: str, partitions: Iterable[int]) -> Pieces:
+    """Divide a data frame by the output partitions in `column`.
+
+    This sorts the rows once, as Dask's shuffle by tasks does. Its writer for the disk takes longer.
+    """
+    from dask.dataframe.dispatch import group_split_dispatch
+
+    if not len(frame):
+        return {}
+    pieces = pick(group_split_dispatch(frame, frame[column], int(frame[column].max()) + 1), partitions)
+    return {partition: piece for partition, piece in pieces.items() if len(piece)}
 
 
 def pick(batch: Pieces, partitions: Iterable[int]) -> Pieces:

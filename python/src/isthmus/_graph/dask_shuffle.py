@@ -20,10 +20,9 @@ from .. import _limits as limits
 
 #: The names of store nodes, for data frames and for bags.
 _STORES: Final = ("zpartd-", "partd-")
-_WRITERS: Final = {
-    ("dask.bag.core", "partition"),
-    ("dask.dataframe.dask_expr._shuffle", "DiskShuffle._shuffle_group"),
-}
+#: Its arguments are a data frame, the column with the output partitions, the wanted ones, and the store.
+_FRAME_WRITER: Final = ("dask.dataframe.dask_expr._shuffle", "DiskShuffle._shuffle_group")
+_WRITERS: Final = {("dask.bag.core", "partition"), _FRAME_WRITER}
 #: In both functions, the second argument is the output partition and the last one is the barrier.
 _READERS: Final = {("dask.bag.core", "collect"), ("dask.dataframe.shuffle", "collect")}
 
@@ -49,6 +48,10 @@ def without_files(nodes: Mapping[Any, Any], wanted: list[Any]) -> Mapping[Any, A
 
 def _is_store(name: object) -> bool:
     return type(name) is str and name.startswith(_STORES)
+
+
+def _function(task: Any) -> tuple[str, str]:
+    return getattr(task.func, "__module__", ""), getattr(task.func, "__qualname__", "")
 
 
 def _needed(dask: Any, graph: dict[Any, Any], wanted: list[Any]) -> dict[Any, Any]:
@@ -87,11 +90,7 @@ class _Rewriter:
     def replace(self, store: Any, barrier: Any, readers: dict[Any, int]) -> None:
         """Let these readers get their rows from the writers behind this barrier."""
         dask, graph = self._dask, self._graph
-        sources = []
-        for writer in self._writers(store, barrier):
-            keys = list(writer.dependencies - {store})
-            node = dask.DataNode(None, writer)
-            sources.append(self._add(shuffle.write, node, store, keys, *map(dask.TaskRef, keys)))
+        sources = [self._source(store, writer) for writer in self._writers(store, barrier)]
         shares = self._route(sources, sorted(set(readers.values())))
         for key, partition in readers.items():
             rows = dask.Task(None, shuffle.Store, *shares[partition])
@@ -110,6 +109,14 @@ class _Rewriter:
         for target in dict.fromkeys(map(self._target, self._parts(node))):
             if target in node.dependencies:
                 yield from self._writers(store, target)
+
+    def _source(self, store: Any, writer: Any) -> Any:
+        """Add a task that returns what this writer would append to the store."""
+        if _function(writer) == _FRAME_WRITER and writer.args[1] == "_partitions":
+            return self._add(shuffle.split, *writer.args[:3])
+        keys = list(writer.dependencies - {store})
+        node = self._dask.DataNode(None, writer)
+        return self._add(shuffle.write, node, store, keys, *map(self._dask.TaskRef, keys))
 
     def _route(self, sources: list[Any], partitions: list[int]) -> dict[int, list[Any]]:
         """For each output partition, references to its pieces in the order of their sources."""
@@ -138,12 +145,8 @@ class _Rewriter:
 
     def _calls(self, node: Any, functions: set[tuple[str, str]]) -> list[Any]:
         """The calls of these functions within a node."""
-        return [
-            part
-            for part in self._parts(node)
-            if isinstance(part, self._dask.Task)
-            and (getattr(part.func, "__module__", ""), getattr(part.func, "__qualname__", "")) in functions
-        ]
+        tasks = (part for part in self._parts(node) if isinstance(part, self._dask.Task))
+        return [task for task in tasks if _function(task) in functions]
 
     def _parts(self, node: Any) -> Iterator[Any]:
         """The node and its arguments at any depth, also those of the nodes that Dask has fused into it."""
