@@ -58,6 +58,8 @@ MODULES = {
         "test_repartition_partition_size_complex_dtypes",
         "test_bag_with_single_callable",
         "test_reductions_are_lazy",
+        # This one expects the files of a shuffle.
+        "test_temporary_directory",
     },
     "bag.tests.test_text": {"test_files_per_partition"},
     "diagnostics.tests.test_profiler": set(),

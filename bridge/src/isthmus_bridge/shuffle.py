@@ -77,4 +77,4 @@ def _join(pieces: list[Any]) -> Any:
         return pieces[0]
     from dask.dataframe.dispatch import concat
 
-    return concat(pieces, uniform=True)
+    return concat(pieces, uniform=True)  # type: ignore[no-untyped-call]
