@@ -52,14 +52,12 @@ if [ dev/requirements.txt -nt "$stamp" ]; then
     .venv/bin/python -m pip install --quiet --disable-pip-version-check -r dev/requirements.txt
     touch "$stamp"
 fi
-# One test needs PyTorch. PyPI has only the build for CUDA, which takes gigabytes, so this build comes from a
-# source that pip is configured with, or from PyTorch's own index. Other tests do not see its folder.
+# One test needs PyTorch. The usual build is for CUDA and takes gigabytes. Other tests do not see its folder.
 if [ ! -d .venv/torch/torch ]; then
     say "Installing PyTorch for the CPU into .venv/torch"
-    torch=(.venv/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --no-compile
-        --target .venv/torch torch==2.13.0+cpu)
-    "${torch[@]}" 2>/dev/null || "${torch[@]}" --retries 1 --index-url https://download.pytorch.org/whl/cpu ||
-        say "PyTorch could not be installed, so the test of tensors cannot run."
+    .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --no-compile \
+        --target .venv/torch torch==2.13.0+cpu 2>/dev/null ||
+        say "pip did not find it, so one test cannot run. Set PIP_EXTRA_INDEX_URL to PyTorch's CPU builds."
 fi
 # Debian's package redis-server consists of this link and a system service, which the tests do not need.
 ln -sf /usr/bin/redis-check-rdb .venv/bin/redis-server
