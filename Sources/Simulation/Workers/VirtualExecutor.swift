@@ -28,6 +28,8 @@ final class VirtualExecutor {
     private(set) var unanswered: [Int]
     var queue: [ExecutorRequest] = []
     var known = KnownToExecutor()
+    /// What was written and not read yet, also to earlier processes in this place.
+    private var inSocket: [(life: Int, request: ExecutorRequest)] = []
     /// The session whose initializer has crashed the process, or hangs in it.
     var initializing: SessionID?
     /// The latest attempts whose values are small enough to be passed on.
@@ -237,6 +239,7 @@ final class VirtualExecutor {
         guard phase != .dead else { return neverBegins(request) }
         lastRequest = max(
             lastRequest, world.now + world.random.interval(.microseconds(5), world.setting.socketDelay))
+        inSocket.append((life, request))
         world.queue.plan(.toExecutor(address, request), at: lastRequest)
     }
 
@@ -271,13 +274,16 @@ final class VirtualExecutor {
         worker.wake()
     }
 
-    func take(_ request: ExecutorRequest, of life: Int) {
-        guard life == self.life, phase == .ready else { return neverBegins(request) }
-        if pausedUntil > world.now {
-            // The request stays in the socket, behind earlier ones.
+    /// Reads the oldest request in the socket. Pauses postpone the events, and may change their order.
+    func take(_ planned: ExecutorRequest, of life: Int) {
+        let isAlive = life == self.life && phase == .ready
+        if isAlive, pausedUntil > world.now {
             lastRequest = max(lastRequest, pausedUntil)
-            return world.queue.plan(.toExecutor(address, request), at: pausedUntil)
+            return world.queue.plan(.toExecutor(address, planned), at: pausedUntil)
         }
+        guard let oldest = inSocket.firstIndex(where: { $0.life == life }) else { return }
+        let request = inSocket.remove(at: oldest).request
+        guard isAlive else { return neverBegins(request) }
         switch request {
         case .run, .define, .setUp, .forgetFunction, .forgetSession:
             queue.append(request)
