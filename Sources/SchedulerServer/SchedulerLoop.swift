@@ -35,8 +35,7 @@ package struct SchedulerLoop: ~Copyable {
     var running: [Action] = []
 
     var peers = PeerTable()
-    /// Clients that may have deferred outcomes, and whose links have accepted records again since this turn
-    /// began.
+    /// Clients that may have deferred outcomes, and whose links may accept records again.
     var unblockedClients: [ClientPeer] = []
     /// Peers that have left in this turn.
     var closedPeers: [Peer] = []

@@ -16,6 +16,8 @@ extension SchedulerLoop {
         if client.link.isBlocked {
             // Do not write to a blocked link. The outcome is stored anyway, and the link would need more
             // memory for records that its peer does not read.
+            // An acknowledgement later in this turn may make room before the session knows that it was full.
+            if client.deferred.isEmpty { unblockedClients.append(client) }
             client.deferred.append(task)
         } else {
             send(task, to: client)
