@@ -69,6 +69,8 @@ package struct Record: Hashable, Sendable, BitwiseCopyable {
     package static let needsObjects: UInt8 = 8
     /// Flag of `returned`: the worker's store has no room for the attempts.
     package static let lacksRoom: UInt8 = 1
+    /// Flag of `drain`: it is no request, but answers the worker's report that it drains.
+    package static let confirmsDrain: UInt8 = 1
 
     package let type: RecordType
     package let flags: UInt8

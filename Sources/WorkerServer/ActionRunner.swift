@@ -40,7 +40,7 @@ extension WorkerLoop {
             conclude(handle, status, reason, executor)
             release(handle)
         case .forget(let handle): release(handle)
-        case .leave: if store.keepsObjects { stage = .handingOver } else { leave() }
+        case .leave: if case .serving = stage { stage = .handingOver }
         }
     }
 

@@ -65,6 +65,7 @@ extension WorkerLoop {
     /// them to other workers.
     private func beginAnew(after delay: Interval) {
         isWelcome = false
+        isDrainConfirmed = false
         giveUpAt = .distantFuture
         reportAt = .distantFuture
         let before = actions.count
@@ -167,6 +168,8 @@ extension WorkerLoop {
             let (session, function) = try read(record, of: frame)
             definitions.forget(function, in: SessionID(session))
         case .drain:
+            isDrainConfirmed = true
+            if record.flags & Record.confirmsDrain != 0 { return }
             logger.info("draining on request", metadata: ["attempts": "\(core.attemptCount)"])
             drain()
         }

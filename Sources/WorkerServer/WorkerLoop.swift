@@ -49,7 +49,7 @@ final class WorkerLoop {
         /// Executors are being started. The worker has not contacted the scheduler yet.
         case warming
         case serving
-        /// Drained: waits until other stores keep its objects.
+        /// Drained: waits until the scheduler has confirmed that, and other stores keep its objects.
         case handingOver
         /// Drained: waits until everything sent is acknowledged and the executors have ended by themselves.
         case leaving(deadline: Instant)
@@ -88,6 +88,8 @@ final class WorkerLoop {
     var failure: WorkerError?
     var isPaused = false
     var isWelcome = false
+    /// Whether the scheduler has said that it sends no more attempts in this session.
+    var isDrainConfirmed = false
     /// The last reason for a missing connection that was logged.
     var loggedTrouble: String?
     var drainDeadline = Instant.distantFuture
@@ -224,7 +226,7 @@ final class WorkerLoop {
         drainDeadline = now + configuration.drainTimeout
         core.absorb(.drainRequested, now: now, into: &actions)
         for attempt in dropAllWaiting() { writeAttempt(.returned, attempt) }
-        // The report tells the scheduler that other stores have to take over.
+        // The report tells the scheduler that other workers have to take over.
         if isWelcome { reportAt = now }
     }
 
@@ -239,7 +241,7 @@ final class WorkerLoop {
     }
 
     private func endWhenLeft() {
-        if case .handingOver = stage, !store.keepsObjects || !isWelcome { leave() }
+        if case .handingOver = stage, !isWelcome || (isDrainConfirmed && !store.keepsObjects) { leave() }
         if now >= drainDeadline {
             logger.warning(
                 "running attempts are killed and objects are dropped: the drain has timed out"
@@ -247,7 +249,8 @@ final class WorkerLoop {
             leave()
         }
         guard case .leaving(let deadline) = stage else { return }
-        let isDrained = connector?.link.isDrained ?? true
+        // Attempts may also follow a welcome that is still on its way.
+        let isDrained = connector.map { $0.link.isDrained && (isDrainConfirmed || $0.trouble != nil) } ?? true
         let isAlone = !processes.contains { $0 != nil && $0?.status == nil }
         guard now >= deadline || (isDrained && isAlone) else { return }
         connector?.close(now: now)

@@ -1,6 +1,7 @@
 import Foundation
 import Logging
 import Posix
+import ServiceLifecycle
 import SessionTransport
 import TaskModel
 import TestSupport
@@ -36,7 +37,9 @@ final class Harness {
     /// How often each attempt was reported as started.
     private(set) var started: [UInt64: Int] = [:]
     private(set) var saidGoodbye = false
+    private(set) var drainReports = 0
     let run: Task<Void, any Error>
+    private let group: ServiceGroup
 
     init(
         slots: Int, executor: String = "fake_executor.py",
@@ -56,7 +59,10 @@ final class Harness {
         var logger = Logger(label: "worker")
         logger.logLevel = .critical
         let service = WorkerService(configuration: configuration, context: context, logger: logger)
-        run = Task { try await service.run() }
+        let member = ServiceGroupConfiguration.ServiceConfiguration(
+            service: service, successTerminationBehavior: .gracefullyShutdownGroup)
+        group = ServiceGroup(configuration: ServiceGroupConfiguration(services: [member], logger: logger))
+        run = Task { [group] in try await group.run() }
     }
 
     deinit { run.cancel() }
@@ -114,6 +120,14 @@ final class Harness {
         case .returned: for id in try attempts(record, frame) { returned.insert(id.task.sequence) }
         case .workerStarted:
             for id in try attempts(record, frame) { started[id.task.sequence, default: 0] += 1 }
+        case .report:
+            let isDraining = try frame.withBytes(of: 0) { (bytes) throws(WireError) in
+                var reader = ByteReader(bytes, at: record.bodyStart)
+                let count = try reader.uint32("number of fields")
+                try reader.skip(4, "zero")
+                return try reader.fields(count: count)["draining"]?.flag == true
+            }
+            if isDraining { drainReports += 1 }
         default: break
         }
     }
@@ -215,10 +229,13 @@ final class Harness {
         link.endRecord()
     }
 
-    func drain() {
-        link.beginRecord(.drain)
+    func drain(flags: UInt8 = 0) {
+        link.beginRecord(.drain, flags: flags)
         link.endRecord()
     }
+
+    /// What the first SIGTERM does.
+    func terminate() async { await group.triggerGracefulShutdown() }
 
     /// Refuses the session, like a scheduler that was restarted.
     func expel() {

@@ -23,6 +23,22 @@ import WorkerServer
         try await harness.run.value
     }
 
+    /// An attempt that crossed the goodbye would count as possibly started.
+    @Test func aWorkerThatDrainsByItselfReturnsAttemptsUntilTheSchedulerConfirms() async throws {
+        let harness = try Harness(slots: 1)
+        try await harness.joined()
+        harness.assign(1, "x")
+        _ = try await harness.outcome(of: 1)
+        await harness.terminate()
+        // A later report shows that the worker stays although the first one is acknowledged.
+        try await harness.wait("two reports") { harness.drainReports >= 2 }
+        harness.assign(2, "x")
+        harness.drain(flags: Record.confirmsDrain)
+        try await harness.wait("goodbye") { harness.saidGoodbye }
+        #expect(harness.returned == [2])
+        try await harness.run.value
+    }
+
     @Test func aStoppedWorkerKillsEverything() async throws {
         let harness = try Harness(slots: 1)
         try await harness.joined()

@@ -21,6 +21,7 @@ CLIENT = 7
 ARGUMENTS = wire.payload(wire.PICKLE, b"arguments")[0]
 READY = Health(is_ready=True)
 AWAY = Health(is_ready=False)
+DRAINING = wire.encode_fields({"draining": True})
 
 
 class Scheduler:
@@ -36,6 +37,7 @@ class Scheduler:
         self.hellos: list[wire.Handshake] = []
         self.heard: list[tuple[int, Any]] = []
         self.has_left = False
+        self.confirms_drain = True
         self._received = self._sent = 0
         self._inbox: list[tuple[bytes, list[wire.Bytes]]] = []
 
@@ -66,6 +68,8 @@ class Scheduler:
             record = wire.decode_record(frame, offset, used)
             self.heard.append((record.type, self._read(frame, record)))
             offset, used = record.end, used + record.attachments
+            if record.type == wire.REPORT and self.confirms_drain and DRAINING in frame:
+                self.confirm_drain()
         self._frame(wire.ACKNOWLEDGE, 0, b"", 0)
 
     def _answer(self, hello: wire.Handshake) -> None:
@@ -94,6 +98,9 @@ class Scheduler:
     def say(self, *said: bytes) -> None:
         self._sent += 1
         self._frame(wire.DATA, self._sent, b"".join(said), len(said))
+
+    def confirm_drain(self) -> None:
+        self.say(wire.record(wire.DRAIN, b"", flags=wire.CONFIRMS_DRAIN))
 
     def assign(
         self, sequence: int, *values: bytes, attempt: int = 1, function: int = 0, rank: int = 0, kind: int = 1
@@ -284,6 +291,21 @@ def test_a_drain_returns_waiting_calls_and_finishes_the_others(
     assert len(scheduler.take(wire.FINISHED)) == 1
     assert scheduler.has_left
     assert channel.next(1, 0.0) is None
+
+
+def test_an_attempt_that_comes_after_the_acknowledgement_of_a_drain_is_returned(
+    channel: SchedulerChannel, scheduler: Scheduler
+) -> None:
+    scheduler.confirms_drain = False
+    channel.tell(AWAY, 0, {})
+    assert work(channel) == work(channel) == []
+    assert not scheduler.has_left
+    scheduler.assign(1)
+    scheduler.confirm_drain()
+    assert work(channel) == work(channel) == []
+    assert scheduler.take(wire.RETURNED) == [[name(1)]]
+    assert scheduler.has_left
+    assert not channel.is_dismissed
 
 
 def test_a_refusal_is_reported() -> None:

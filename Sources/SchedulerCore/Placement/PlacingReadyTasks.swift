@@ -175,6 +175,11 @@ extension Scheduler {
         guard isLive(handle), tasks[handle.row].attempt == attempt,
             case .recording(var holding) = tasks[handle.row].phase
         else { return }
+        if workers[holding.worker].isDraining {
+            // The attempt could cross the worker's goodbye.
+            unhold(handle.row)
+            return requeue(handle.row, now: now)
+        }
         holding.since = now
         tasks.enter(.assigned(holding), handle.row)
         assign(handle.row, to: holding.worker, into: &actions)

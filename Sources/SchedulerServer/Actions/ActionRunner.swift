@@ -82,9 +82,7 @@ extension SchedulerLoop {
         case .drain(let handle):
             guard let worker = peers.worker(handle) else { return }
             worker.isDraining = true
-            objects?.absorb(.draining(worker.about.session), now)
-            worker.link.beginRecord(.drain)
-            worker.link.endRecord()
+            sendDrain(to: worker, flags: 0)
         }
     }
 

@@ -29,6 +29,17 @@ extension SchedulerLoop {
         }
     }
 
+    /// No attempt follows this record, so the worker can say goodbye when it has ended or returned those
+    /// before it. An attempt that crossed the goodbye would count as possibly started.
+    mutating func sendDrain(to worker: WorkerPeer, flags: UInt8) {
+        if let objects {
+            objects.absorb(.draining(worker.about.session), now)
+            recallStaged(for: worker, objects)
+        }
+        worker.link.beginRecord(.drain, flags: flags)
+        worker.link.endRecord()
+    }
+
     /// Ends the session of a peer that violated the protocol. Other peers are not affected.
     mutating func expel(_ transport: TransportHandle, _ error: WireError) {
         counters.malformed &+= 1

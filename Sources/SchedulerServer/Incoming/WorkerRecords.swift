@@ -215,7 +215,7 @@ extension SchedulerLoop {
         if fields["draining"]?.flag == true, !worker.isDraining {
             worker.isDraining = true
             absorb(.workerDraining(worker.handle))
-            objects?.absorb(.draining(worker.about.session), now)
+            sendDrain(to: worker, flags: Record.confirmsDrain)
             logger.info("worker draining", metadata: metadata(worker.about))
             publish(.workerDraining(worker.about.session))
         }

@@ -126,6 +126,16 @@ extension SchedulerLoop {
         return true
     }
 
+    /// Takes back all attempts that wait here for a worker, the newest first.
+    mutating func recallStaged(for worker: WorkerPeer, _ objects: ObjectTables) {
+        for claim in objects.staged.values.sorted(by: { $0.rawValue > $1.rawValue }) {
+            guard case .dispatch(let dispatch) = objects.uses[claim], dispatch.worker == worker.handle,
+                dispatch.order != nil, isCurrent(dispatch)
+            else { continue }
+            _ = recall(dispatch.task, attempt: dispatch.attempt.number)
+        }
+    }
+
     /// Whether the task still waits for this attempt.
     func isCurrent(_ task: TaskHandle, _ attempt: UInt32, on worker: WorkerHandle) -> Bool {
         guard let state = core.snapshot(of: task), state.attempt == attempt else { return false }

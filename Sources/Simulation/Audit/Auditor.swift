@@ -318,7 +318,7 @@ final class Auditor {
         }
         for id in order {
             guard let session = sessions[id], !session.isOver, !session.isDropped else { continue }
-            for task in session.tasks where task.holder === worker && task.spec.isIdempotent {
+            for task in session.tasks where task.holder === worker {
                 return complain("worker \(worker.node) says goodbye and has an attempt", task.id)
             }
         }

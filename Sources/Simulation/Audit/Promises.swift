@@ -95,7 +95,7 @@ extension Auditor {
         if !worker.offer.serves(kind, judgeBackend(assignment, worker)) {
             complain("worker \(worker.node) is given a task that it can never run", id)
         }
-        if !worker.takesTasks, assignment.spec.isIdempotent {
+        if !worker.takesTasks {
             complain("worker \(worker.node) is draining and is given an attempt", id)
         }
         if isDropped(id.session) { complain("an attempt leaves for a session that is closed", id) }

@@ -37,6 +37,7 @@ final class StoreWorker {
     private(set) var isWelcome = false
     private(set) var isGone = false
     private(set) var isDraining = false
+    var isDrainConfirmed = false
     /// What has happened during a pause; nil while it runs.
     private var backlog: [() -> Void]?
     private var planned = Instant.distantFuture
@@ -99,7 +100,7 @@ final class StoreWorker {
         if let store, world.now >= store.local.wakeUp { tendStore() }
         startAttempts()
         if isWelcome { line.flush() }
-        if isDraining, attempts.isEmpty, store?.local.keepsObjects != true {
+        if isDrainConfirmed, attempts.isEmpty, store?.local.keepsObjects != true {
             world.note("worker \(line.session) has drained")
             world.count(.drained)
             isGone = true

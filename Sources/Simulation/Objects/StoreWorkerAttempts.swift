@@ -45,7 +45,9 @@ extension StoreWorker {
             for attempt in attempts where attempt.id.task.session == session { remove(attempt) }
             functions = functions.filter { $0.key.session != session }
             heldValues = heldValues.filter { $0.key.session != session }
-        case .drain: drain()
+        case .drain:
+            isDrainConfirmed = true
+            drain()
         case let type: throw WireError("a worker gets a record of type \(type)")
         }
     }

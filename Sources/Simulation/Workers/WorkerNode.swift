@@ -11,7 +11,7 @@ final class WorkerNode: Node {
         /// Executors are being started. The worker has not contacted the scheduler yet.
         case warming
         case serving
-        /// The worker is drained, and waits until everything that it has sent is acknowledged.
+        /// The worker is drained, and waits until the scheduler has confirmed that and acknowledged the rest.
         case leaving(deadline: Instant)
     }
 
@@ -44,7 +44,7 @@ final class WorkerNode: Node {
     /// Sessions whose initializer has failed here.
     private var broken: Set<SessionID> = []
     private var isDraining = false
-    private var drainReported = false
+    private var isDrainConfirmed = false
     private var restartAt = Instant.distantFuture
     private var giveUpAt = Instant.distantFuture
     private var turns = 0
@@ -92,7 +92,7 @@ final class WorkerNode: Node {
         }
         connector = nil
         isDraining = false
-        drainReported = false
+        isDrainConfirmed = false
         restartAt = .distantFuture
         giveUpAt = .distantFuture
         core.start(now: localNow, into: &actions)
@@ -181,7 +181,7 @@ final class WorkerNode: Node {
         var next = min(core.wakeUp, restartAt, giveUpAt, repetitions.due)
         if let connector { next = min(next, connector.link.wakeUp) }
         if case .leaving(let deadline) = stage {
-            if now >= deadline || connector?.link.isDrained ?? true {
+            if now >= deadline || connector.map({ $0.link.isDrained && isDrainConfirmed }) ?? true {
                 connector?.close(now: now, world: world)
                 world.note(nil, at: index) { "worker \(index) has left" }
                 return end()
@@ -234,6 +234,7 @@ final class WorkerNode: Node {
         world.note(nil, at: index) { "worker \(index) is not known any more" }
         giveUpAt = .distantFuture
         isExpelled = true
+        isDrainConfirmed = false
         absorb(.expelled, now)
         definitions.forgetAll()
         held.removeAll()
@@ -281,7 +282,9 @@ final class WorkerNode: Node {
             suspects = suspects.filter { $0.session != session }
         case .value(let task, let token, let bytes): keep(token, of: task, bytes: bytes)
         case .forgetValues(let tasks): for task in tasks { held.forget(task) }
-        case .drain: drain(now)
+        case .drain:
+            isDrainConfirmed = true
+            if !isDraining { drain(now) }
         case .submit, .cancel, .release, .accepted, .outcome, .started, .backends, .runInside, .finished,
             .workerStarted, .returned, .draining, .blocked, .resumed, .skip, .expect, .want:
             preconditionFailure("no scheduler says this to a worker")

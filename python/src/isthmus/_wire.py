@@ -46,6 +46,8 @@ FORM_NOTHING, FORM_INLINE, FORM_ATTACHED, FORM_REFERENCE, FORM_STORED = range(5)
 #: Flags of a submission: a task has submitted it; its payload is its value and not its arguments; its
 #: payload only has the sizes of what the scheduler is to read in chunks.
 HAS_PARENT, IS_VALUE, IS_UPLOADED = 1, 2, 4
+#: Flag of `drain`: it is no request, but answers the worker's report that it drains.
+CONFIRMS_DRAIN: Final = 1
 #: Flag of an outcome whose value was left out. The client receives it on request.
 VALUE_IS_LEFT: Final = 1
 #: Flag of an outcome: the attachments of its value have come before it, in chunks.

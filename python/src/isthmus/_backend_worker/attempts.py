@@ -36,6 +36,7 @@ class WorkerSession:
         self.is_welcomed = False
         self.is_draining = False
         self.has_ended = False
+        self._is_drain_confirmed = False
         self._cancel = cancel
         self._drain = drain
         self._clients = Clients()
@@ -57,9 +58,9 @@ class WorkerSession:
 
     def turn(self, now: float) -> None:
         """Exchange frames with the scheduler. A draining session ends when it has nothing left to do."""
-        # Until the scheduler has acknowledged the drain, an attempt may be on its way. At a goodbye, it would
+        # Until the scheduler has confirmed the drain, an attempt may be on its way. At a goodbye, it would
         # count as possibly started.
-        if self.is_draining and not self._open and self.link.is_delivered():
+        if self._is_drain_confirmed and not self._open and self.link.is_delivered():
             self.close()
             return
         if now >= self._report_at:
@@ -177,8 +178,10 @@ class WorkerSession:
         elif kind == wire.FORGET_SESSION:
             self._forget(records.decode_session(frame, record))
         elif kind == wire.DRAIN:
-            self.start_draining("an operator requests it")
-            self._drain()
+            self._is_drain_confirmed = True
+            if not record.flags & wire.CONFIRMS_DRAIN:
+                self.start_draining("an operator requests it")
+                self._drain()
         elif kind != wire.FREE_SLOT:
             # FREE_SLOT is ignored: a backend has no slots to lend, so a task that waits for others keeps its
             # slot.
