@@ -111,6 +111,37 @@ extension RecordTests {
         }
     }
 
+    struct ClientTransferValue: Decodable, Sendable {
+        let kind: String
+        let number, sequence: UInt64?
+        let part, length, offset: Int?
+        let sizes: [Int]?
+
+        var transfer: ClientTransfer {
+            switch kind {
+            case "offer": .offer(sequence!, sizes: sizes!)
+            case "chunk": .chunk(chunk)
+            case "received": .received(number: number!)
+            case "read": .read(chunk)
+            default: .ended(sequence!)
+            }
+        }
+
+        private var chunk: ClientTransfer.Chunk {
+            .init(number: number!, sequence: sequence!, part: part!, range: offset!..<offset! + length!)
+        }
+    }
+
+    @Test func `Transfers of clients`() throws {
+        try check("transfer", .transfer) { (value: ClientTransferValue, writer) in
+            value.transfer.encode(into: &writer)
+        } reading: { value, bytes, record in
+            var body = ByteReader(body: record, of: bytes)
+            try expectEqual(ClientTransfer(decoding: &body), value.transfer)
+            return body.remaining
+        }
+    }
+
     struct MemoryValue: Decodable, Sendable {
         let request: UInt64
         let stores: PayloadValue?

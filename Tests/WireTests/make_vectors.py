@@ -21,7 +21,7 @@ from pathlib import Path
 from assign_vectors import assignments, inner_assignments
 from column_vectors import columns
 from malformed_vectors import malformed
-from store_vectors import memory_reports, store_records, stored_values
+from store_vectors import client_transfers, memory_reports, store_records, stored_values
 from vector_bytes import (
     DIGEST,
     NOTHING,
@@ -332,6 +332,7 @@ def worker_records() -> None:
     write("runInside", inner_assignments())
     values()
     write("store", store_records())
+    write("transfer", client_transfers())
     write("stored", stored_values())
     setup = {"session": SESSION, "function": 3, "arguments": inline("pickle", b"\x80\x05).")}
     body = struct.pack("<QII", SESSION, 3, 0) + payload(setup["arguments"])

@@ -126,6 +126,25 @@ def memory_reports() -> list[Json]:
     return [case("one store", record("memoryReport", body), value)]
 
 
+def client_transfers() -> list[Json]:
+    """The cases of transfer.json."""
+    chunk = {"number": 2**40, "sequence": 80, "part": 2, "length": 1 << 18, "offset": 5 << 30}
+    sizes = [150, 6 << 30, 0]
+    values: list[tuple[Json, bytes]] = [
+        ({"kind": "offer", "sequence": 80, "sizes": sizes}, struct.pack("<BQI3Q", 1, 80, 3, *sizes)),
+        ({"kind": "chunk", **chunk}, struct.pack("<BQQIIQ", 2, *chunk.values())),
+        ({"kind": "received", "number": 2**40}, struct.pack("<BQ", 3, 2**40)),
+        ({"kind": "read", **chunk}, struct.pack("<BQQIIQ", 4, *chunk.values())),
+        ({"kind": "ended", "sequence": 80}, struct.pack("<BQ", 5, 80)),
+    ]
+    cases = []
+    for value, body in values:
+        count = int(value["kind"] == "chunk")
+        data = record("transfer", body, attachments=count)
+        cases.append(case(value["kind"], data, value, attachments=count))
+    return cases
+
+
 def malformed_messages() -> list[tuple[str, str, bytes]]:
     """Bodies of `store` records that must be refused."""
     values = [

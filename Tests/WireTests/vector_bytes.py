@@ -30,6 +30,7 @@ RECORDS = {
     "expect": 10,
     "skip": 11,
     "memory": 12,
+    "transfer": 13,
     "release": 6,
     "setup": 7,
     "accepted": 17,

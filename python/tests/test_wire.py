@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from isthmus import _attempt_records as records
+from isthmus import _transfer_records as transfers
 from isthmus import _wire as wire
 from isthmus._outcomes import value_of
 from isthmus._small_submit import linked_submit, pack_submit
@@ -361,3 +362,20 @@ def test_a_reference_is_well_formed_in_an_outcome_but_is_never_taken_for_the_val
         wire.decode_payload(part(32), 8, [], 0)
     with pytest.raises(wire.WireError, match="31 bytes"):
         wire.decode_parts(part(31), 0, 1, [])
+
+
+@pytest.mark.parametrize("case", cases("transfer"))
+def test_transfers_are_read_and_answered(case: Case) -> None:
+    data, value = raw(case), case["value"]
+    if value["kind"] == "received":
+        assert transfers.received(value["number"]) == data
+        return
+    found = transfers.decode(data, wire.decode_record(data, 0, 0))
+    if isinstance(found, transfers.Offer):
+        assert (value["kind"], value["sequence"], tuple(value["sizes"])) == ("offer", *found)
+    elif isinstance(found, transfers.Ended):
+        assert (value["kind"], value["sequence"]) == ("ended", found.sequence)
+    else:
+        chunk = transfers.Chunk(*(value[name] for name in ("number", "sequence", "part", "length", "offset")))
+        assert found == (chunk if value["kind"] == "chunk" else transfers.Read(chunk))
+        assert value["kind"] == "read" or transfers.chunk(chunk) == data
