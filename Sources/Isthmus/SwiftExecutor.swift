@@ -240,7 +240,12 @@ extension SwiftExecutor {
         }
     }
 
-    private static func failure(_ type: String, _ reason: OutcomeReason, _ message: String) -> Ending {
+    private static func failure(_ type: String, _ reason: OutcomeReason, _ text: String) -> Ending {
+        var message = text
+        if text.utf8.count > Limits.errorMessageBytesMax {
+            message = String(decoding: text.utf8.prefix(Limits.errorMessageBytesMax), as: UTF8.self)
+            message += " ... \(text.utf8.count - Limits.errorMessageBytesMax) bytes left out"
+        }
         let summary = NeutralValue.map([
             NeutralPair(.string("class"), .string(type)), NeutralPair(.string("message"), .string(message)),
         ])

@@ -5,6 +5,8 @@ extension Limits {
     /// Larger values and arguments are objects. Clients do not get such values unasked, so a smaller number
     /// would add a round trip between scheduler and worker to every delivery.
     package static let objectBytesMin = valueBytesUnaskedMax
+    /// The message of a Swift function's error is cut here. The scheduler keeps it outside of any store.
+    package static let errorMessageBytesMax = 64 << 10
     /// The default size of a store, in percent of the memory of the machine or container. The largest value
     /// that Python encodes has the same share.
     package static let objectMemoryPercent = 40

@@ -36,6 +36,13 @@ import Testing
         #expect(error?.description.hasPrefix("the value of put cannot be sent") == true)
     }
 
+    @Test func `The message of an error is cut`() async throws {
+        let text = String(repeating: "x", count: 500_000)
+        let task = try await SharedCluster.client.submit(.swift("throws"), text, as: Int.self)
+        let error = await #expect(throws: IsthmusError.self) { try await task.value }
+        #expect(error?.swiftFailure?.message.hasSuffix("x ... 434464 bytes left out") == true)
+    }
+
     @Test func `A large result is in the store of its worker`() async throws {
         let client = try await Build.makeEmbedded(slots: 1)
         let task = try await client.submit(.swift("bytes"), Self.large, as: Data.self)

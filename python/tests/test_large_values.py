@@ -110,7 +110,7 @@ def test_a_large_exception_is_not_treated_as_a_value(cluster: Client) -> None:
     for future in (large, after, *concurrent.futures.wait([cluster.submit(fail_with, LARGE)]).done):
         error = future.exception(timeout=30)
         assert isinstance(error, ValueError)
-        assert len(error.args[0]) == LARGE
+        assert b"bytes left out" in error.args[0]
         with pytest.raises(ValueError):
             future.result()
 

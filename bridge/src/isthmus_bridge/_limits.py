@@ -63,3 +63,6 @@ EXCEPTION_BASES_MAX = 32
 
 TEXT_BYTES_MAX = 64 << 10
 """The maximum length of a message or traceback sent to the client. The middle of longer texts is removed."""
+
+EXCEPTION_BYTES_MAX = 1 << 20
+"""The maximum size of a pickled exception. The scheduler keeps it in memory, outside of any object store."""

@@ -289,6 +289,11 @@ def convert(value: Any) -> Any:
     return value
 
 
+def put(value: Any) -> Any:
+    """Return the argument. This is the function of a value that a client puts, in errors and listings."""
+    return value
+
+
 def _builtin(name: str) -> Callable[..., Any]:
     if name == "convert":
         return convert

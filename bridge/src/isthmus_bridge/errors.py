@@ -6,10 +6,15 @@ import os
 import pickle
 import sys
 import traceback
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from isthmus_bridge import rebuilding
-from isthmus_bridge._limits import EXCEPTION_BASES_MAX, TEXT_BYTES_MAX, TRACEBACK_FRAMES_MAX
+from isthmus_bridge._limits import (
+    EXCEPTION_BASES_MAX,
+    EXCEPTION_BYTES_MAX,
+    TEXT_BYTES_MAX,
+    TRACEBACK_FRAMES_MAX,
+)
 from isthmus_bridge.pickling import dump_by_value
 
 __all__ = ["MISSING_MODULE", "Failure", "describe", "exception_name"]
@@ -31,7 +36,7 @@ class Failure(NamedTuple):
     """An exception of a task in several forms."""
 
     pickled: bytes | None
-    """The pickled exception; None if it cannot be pickled or unpickled."""
+    """The pickled exception; None if it cannot be pickled or unpickled, or made small enough."""
     class_name: str
     """The qualified name, as in a traceback: `ValueError`, `package.module.Oops`."""
     message: str
@@ -55,7 +60,7 @@ def _class_name(kind: type) -> str:
 def describe(error: BaseException) -> Failure:
     """Describe an exception of a task. Does not raise, whatever the methods of the exception's class do."""
     return Failure(
-        pickled=_pickled(error),
+        pickled=_bounded(error),
         class_name=exception_name(error),
         message=_message(error),
         traceback=_traceback(error),
@@ -108,6 +113,31 @@ def _cut(text: str) -> str:
         return text
     half = TEXT_BYTES_MAX // 2
     return f"{text[:half]}\n... {len(text) - 2 * half} characters left out ...\n{text[-half:]}"
+
+
+def _bounded(error: BaseException) -> bytes | None:
+    """The pickled exception. If that is too large, a copy of the same class without its large parts."""
+    data = _pickled(error)
+    if data is None or len(data) <= EXCEPTION_BYTES_MAX:
+        return data
+    try:
+        smaller = rebuilding.rebuild(type(error), tuple(map(_shortened, error.args)))
+        vars(smaller).update({name: _shortened(value) for name, value in vars(error).items()})
+    except _RAISED_BY_CLASSES:
+        return None
+    data = _pickled(smaller)
+    return data if data is not None and len(data) <= EXCEPTION_BYTES_MAX else None
+
+
+def _shortened(value: Any) -> Any:
+    if isinstance(value, str):
+        return _cut(value) if len(value) > TEXT_BYTES_MAX else value
+    if isinstance(value, bytes) and len(value) > TEXT_BYTES_MAX:
+        half = TEXT_BYTES_MAX // 2
+        return b"%b\n... %d bytes left out ...\n%b" % (value[:half], len(value) - 2 * half, value[-half:])
+    if isinstance(value, bytes) or (size := len(dump_by_value(value))) <= TEXT_BYTES_MAX:
+        return value
+    return f"<{_class_name(type(value))} of {size} bytes left out: more than EXCEPTION_BYTES_MAX allows>"
 
 
 def _pickled(error: BaseException) -> bytes | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TypeVar
 
-from isthmus_bridge.calls import convert
+from isthmus_bridge import calls
 
 from . import _limits as limits
 from . import _wire as wire
@@ -35,9 +35,9 @@ def put(engine: Engine, submitter: Submitter, value: T, options: int) -> Future[
     if packed.dependencies or engine.outbox.option_sets[options].result not in {None, "pickle"}:
         # Only an executor has the values of the futures, and writes other codecs.
         del packed
-        return submitter.submit(convert, (value,), {}, options)
+        return submitter.submit(calls.put, (value,), {}, options)
     payload = wire.Payload(wire.PICKLE, packed.data, packed.buffers)
-    number = submitter.importable_number(convert)
+    number = submitter.importable_number(calls.put)
     return submitter.add(number, options, wire.KIND_PYTHON, payload, [], flags=wire.IS_VALUE)
 
 
