@@ -19,7 +19,8 @@ final class MapRun {
     private let problem: String?
     private let isChunked: Bool
     private var pace: MapPace
-    private var pending: [Chunk] = []
+    /// Those before `firstPending` are nil, because their handles would keep their results in the cluster.
+    private var pending: [Chunk?] = []
     private var firstPending = 0
     /// The number of elements that are in flight or received but not yet returned.
     private var elements = 0
@@ -30,6 +31,8 @@ final class MapRun {
     /// The error that ends the sequence, thrown after the values before it have been returned.
     private var error: (any Error)?
     private var isAtEnd = false
+    private let room = MapRoom()
+    private var watcher: Task<Void, Never>?
 
     init(
         _ lease: SessionLease, _ function: TaskFunction, _ rows: MapRows, chunkSize: Int?, bufferSize: Int?,
@@ -67,7 +70,10 @@ final class MapRun {
                     throw error
                 }
                 try await fill(isolation: actor)
-                guard firstPending < pending.count else { return nil }
+                guard firstPending < pending.count else {
+                    watcher?.cancel()
+                    return nil
+                }
                 try await take(isolation: actor)
             }
             elements -= 1
@@ -91,7 +97,8 @@ final class MapRun {
     }
 
     private func cancel() {
-        for chunk in pending[firstPending...] where chunk.task.entry.end == nil {
+        watcher?.cancel()
+        for case let chunk? in pending[firstPending...] where chunk.task.entry.end == nil {
             lease.session.cancel(chunk.task.entry.id, running: true)
         }
         pending = []
@@ -136,6 +143,8 @@ final class MapRun {
             function, options, call.encoding, dependencies: try call.tasks(), lease: lease)
         // The caller will read every value, so request it even if it is large.
         lease.session.want(task.entry.id)
+        room.add(task.entry)
+        watcher = watcher ?? Task.detached { [room, session = lease.session] in await room.watch(session) }
         return Chunk(task: task, rows: rows, dependencies: dependencies, bytes: call.encoding.count)
     }
 
@@ -143,9 +152,12 @@ final class MapRun {
 
     /// Waits for the first chunk, then takes its values or splits it.
     private func take(isolation actor: isolated (any Actor)?) async throws {
-        let chunk = pending[firstPending]
+        guard let chunk = pending[firstPending] else { preconditionFailure("a chunk is taken once") }
+        room.beginWait(for: chunk.task.entry.id)
         let end = await chunk.task.value()
+        room.endWait()
         if firstPending == pending.count { return }
+        pending[firstPending] = nil
         firstPending += 1
         if firstPending > 1_024 {
             pending.removeFirst(firstPending)
@@ -168,7 +180,7 @@ final class MapRun {
             if case .executorCrashed? = outcome.error(of: entry), chunk.rows.count > 1 {
                 // An element killed the executor. Split the chunk until that element is alone.
                 let middle = chunk.rows.count / 2
-                var halves: [Chunk] = []
+                var halves: [Chunk?] = []
                 for part in [0..<middle, middle..<chunk.rows.count] {
                     let rows = MapColumns(chunk.rows, rows: part)
                     halves.append(try await send(rows, chunk.dependencies, isolation: actor))

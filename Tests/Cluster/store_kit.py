@@ -35,6 +35,19 @@ def once(marker: str) -> Any:
     return block(3)
 
 
+def first_is_last(number: int, log: str) -> bytes:
+    """One of 12 large results. The first call fails once, when the others have filled the store."""
+    note(log, number)
+    if number == 0 and runs(Path(log)).count(0) == 1:
+        client = isthmus.get_client()
+        eventually(
+            lambda: any(store.trouble for store in client.memory()) or len(runs(Path(log))) == 12,
+            "the store is full",
+        )
+        raise ValueError("try again")
+    return bytes([number]) * 8 * MEBIBYTE
+
+
 def nested_plus(value: Any, levels: int) -> Any:
     """Add one on each level of a recursion through the cluster."""
     if levels == 0:

@@ -4,13 +4,24 @@ from __future__ import annotations
 
 import concurrent.futures
 import os
+import subprocess
 import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
-from cluster_kit import Cluster, eventually
-from store_kit import MEBIBYTE, block, nested_plus, number_of, runs, spill_file, stores, wait_until_empty
+from cluster_kit import BINARY, RELEASE, Cluster, eventually
+from store_kit import (
+    MEBIBYTE,
+    block,
+    first_is_last,
+    nested_plus,
+    number_of,
+    runs,
+    spill_file,
+    stores,
+    wait_until_empty,
+)
 
 import isthmus
 
@@ -98,23 +109,25 @@ def explanations(cluster: Cluster, futures: list[isthmus.Future[Any]]) -> str:
     return "".join(cluster.verb("explain", future.task_id).stdout for future in waiting)
 
 
-@pytest.mark.parametrize("trouble", ["limit", "full", "unwritable", "ulimit"])
+@pytest.mark.parametrize("trouble", ["limit", "full", "removed", "ulimit"])
 def test_intake_stops_while_the_disk_takes_nothing(cluster: Cluster, tmp_path: Path, trouble: str) -> None:
     folder, log = tmp_path / "spill", tmp_path / "log"
     folder.mkdir()
     arguments = ["--connect", cluster.address, "--slots", "2", "--python", sys.executable, "--name", "worker"]
     arguments += ["--object-memory", "32MiB", "--spill", str(folder)]
     arguments += ["--spill-max", "8MiB" if trouble == "limit" else "1GiB"]
-    mount = "mount -t tmpfs -o {} none " + f'{folder} && exec "$@"'
+    mount = f'mount -t tmpfs -o size=8m none {folder} && exec "$@"'
     prefix, why = {
         "limit": ((), "--spill-max"),
-        "full": (("unshare", "-rm", "sh", "-c", mount.format("size=8m"), "sh"), "No space left"),
-        "unwritable": (("unshare", "-rm", "sh", "-c", mount.format("ro"), "sh"), "Read-only"),
+        "full": (("unshare", "-rm", "sh", "-c", mount, "sh"), "No space left"),
+        "removed": ((), "No such file"),
         "ulimit": (("prlimit", f"--fsize={8 * MEBIBYTE}"), "File too large"),
     }[trouble]
     cluster.scheduler()
     cluster.start("worker", "worker", *arguments, prefix=prefix)
     eventually(cluster.nodes, "the worker joins")
+    if trouble == "removed":
+        folder.rmdir()
     client = cluster.client()
     values = [client.submit(block, number, 2, str(log)) for number in range(30)]
     eventually(lambda: "waits for room" in (text := explanations(cluster, values)) and why in text, why)
@@ -127,6 +140,32 @@ def test_intake_stops_while_the_disk_takes_nothing(cluster: Cluster, tmp_path: P
     values.clear()
     assert [number.result(60) for number in numbers] == list(range(30))
     assert sorted(runs(log)) == list(range(30))
+
+
+@pytest.mark.parametrize("folder", ["/proc", "/proc/version", "/proc/nowhere"])
+def test_an_unusable_folder_is_refused_at_the_start(cluster: Cluster, folder: str) -> None:
+    command = [str(BINARY), "scheduler", "--directory", str(cluster.directory), "--spill", folder]
+    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+    assert done.returncode != 0
+    assert "cannot use the folder of --spill" in done.stderr
+    assert folder in done.stderr
+
+
+@pytest.mark.parametrize("language", ["python", "swift"])
+def test_later_results_of_a_map_make_room_for_the_next(
+    cluster: Cluster, tmp_path: Path, language: str
+) -> None:
+    cluster.scheduler()
+    cluster.worker("--object-memory", "32MiB", "--spill-max", "0", slots=2)
+    log = str(tmp_path / "log")
+    if language == "python":
+        values = cluster.client().options(retries=1).map(first_is_last, range(12), [log] * 12, timeout=60)
+        numbers = [value[0] for value in values]
+    else:
+        command = [str(RELEASE / "TestFunctions"), "map", cluster.address, log]
+        numbers = list(map(int, subprocess.check_output(command, timeout=60).split()))
+    assert numbers == list(range(12))
+    assert sorted(runs(Path(log))) == [0, *range(12)]
 
 
 def test_another_worker_takes_the_tasks_of_a_full_one(cluster: Cluster, tmp_path: Path) -> None:

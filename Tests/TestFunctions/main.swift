@@ -101,4 +101,16 @@ if CommandLine.arguments.dropFirst().first == "flow", let bytes = Int(CommandLin
     try await runFlowClient(address: CommandLine.arguments[2], keys: CommandLine.arguments[3], bytes: bytes)
     exit(0)
 }
+if CommandLine.arguments.dropFirst().first == "map" {
+    // A client that prints the first byte of each large result of a map.
+    let client = try await Client(connecting: CommandLine.arguments[2])
+    let logs = repeatElement(CommandLine.arguments[3], count: 12)
+    let late = TaskFunction.python("store_kit:first_is_last")
+    for try await value in client.map(late, over: 0..., logs, as: Data.self, options: TaskOptions(retries: 1))
+    {
+        print(value.first ?? .max)
+    }
+    await client.shutdown()
+    exit(0)
+}
 await registry.main()

@@ -22,11 +22,11 @@ LAYERS = {
     "_link.transfers _link.receiving _link.state _link.single _link.losses _link.outage _link.link",
     "engine": "_engine.waker _engine.waiting _engine.lead _engine.subtasks _engine.inner "
     "_engine.blocking _engine.engine",
-    "submitter": "_current _argument_types _task _submitter _put",
-    "many calls": "_map.element_errors _map.pace _map.source _map.feed "
+    "submitter": "_current _argument_types _task _submitter _put _memory",
+    "many calls": "_map.element_errors _map.pace _map.source _map.room _map.feed "
     "_graph.dask_graph _graph.dask_callbacks _graph.dask_shuffle _graph.nodes _graph.run",
     "client": "_running_task _completion _async_signatures _signatures _progress _view _embedded "
-    "_memory client _current_client",
+    "client _current_client",
     "backend workers": "_backend_worker.clients _backend_worker.link _backend_worker.attempts "
     "_backend_worker.channel backend_worker",
 }

@@ -54,19 +54,25 @@ struct StoreOptions: ParsableArguments {
         }
     }
 
+    /// The first write may be hours away, so a folder that takes no file is reported now.
+    private static func prepare(_ folder: String) throws {
+        do throws(PosixError) {
+            if (try? Machine.freeBytes(in: folder)) == nil { try makePrivateDirectory(folder) }
+            _ = try FileDescriptor.unnamedFile(in: folder)
+        } catch {
+            throw CommandFailure(
+                "cannot use the folder of --spill (ISTHMUS_SPILL): \(error); name a folder that this user "
+                    + "can write to, or give --spill-max 0")
+        }
+    }
+
     /// Also lets the process have the descriptors that its objects need.
     func settings() throws -> StoreSettings {
         let objectMemory = try objectMemory ?? Self.variable("ISTHMUS_OBJECT_MEMORY", Self.memorySize)
         let spillMax = try spillMax ?? Self.variable("ISTHMUS_SPILL_MAX", Self.diskSize)
         let spill = try spill ?? Self.variable("ISTHMUS_SPILL") { $0 }
         let folder = spill.map(ClusterPlaces.absolute) ?? StoreSettings.defaultSpillFolder
-        if spill != nil, (try? Machine.freeBytes(in: folder)) == nil {
-            do throws(PosixError) {
-                try makePrivateDirectory(folder)
-            } catch {
-                throw CommandFailure("cannot use the folder of --spill: \(error)")
-            }
-        }
+        if spill != nil, spillMax?.bytes != 0 { try Self.prepare(folder) }
         Machine.allowDescriptors(Limits.objectsInMemoryMax * Limits.segmentDescriptorShare)
         var settings = StoreSettings(
             memoryMax: objectMemory.map { Int($0.bytes) }, spillFolder: folder,

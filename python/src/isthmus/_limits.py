@@ -130,6 +130,11 @@ CHUNK_BYTES_MAX: Final = 1 << 20
 LOOKAHEAD_ELEMENTS_MAX: Final = 200_000
 LOOKAHEAD_BYTES_MAX: Final = 64 << 20
 LOOKAHEAD_CHUNKS_MAX: Final = 512
+#: While `map` waits for a result, it checks this often whether later ones are in its way. Fetching and
+#: releasing them take one check each, and the scheduler tries a task without room again after a second.
+ROOM_CHECK_SECONDS: Final = 0.25
+#: How long such a check waits for the scheduler. This is far more than a round trip.
+ROOM_ANSWER_SECONDS: Final = 5.0
 
 #: Advice for a refused key.
 KEY_ADVICE: Final = (

@@ -60,8 +60,8 @@ def _size(count: int) -> str:
     return f"{count} B"
 
 
-def ask(engine: Engine, submitter: Submitter) -> list[StoreMemory]:
-    """See `Client.memory`."""
+def ask(engine: Engine, submitter: Submitter, timeout: float | None = None) -> list[StoreMemory]:
+    """See `Client.memory`. Raises `ClusterError` if there is no answer within `timeout` seconds."""
     ledger = engine.ledger
     reports, number = ledger.memory_reports, next(ledger.memory_requests)
     try:
@@ -72,7 +72,9 @@ def ask(engine: Engine, submitter: Submitter) -> list[StoreMemory]:
             engine.outbox.add(wire.memory(number))
         engine.push()
         # The answer needs no slot, so a task that asks does not lend its own.
-        engine.lead.wait_for(Condition(lambda: reports[number] is not None or ledger.has_failed), None)
+        answered = Condition(lambda: reports[number] is not None or ledger.has_failed)
+        if not engine.lead.wait_for(answered, timeout):
+            raise ClusterError(f"the scheduler did not report its memory within {timeout} seconds")
         report = reports[number]
     finally:
         reports.pop(number, None)

@@ -429,6 +429,15 @@ def keep(future: Future[Any], kept: Any) -> None:
     future._kept = kept
 
 
+def release(future: Future[Any]) -> None:
+    """Let the cluster free a value that has arrived. The future must not be passed to a task afterwards."""
+    if future.sequence:
+        owner = future._owner
+        owner.released.append(future.sequence)
+        owner.ledger.releases_large = True
+        owner.wake()
+
+
 def failed(owner: Owner, error: BaseException) -> Future[Any]:
     """A failed future, for a call that could not be submitted."""
     future: Future[Any] = Future(owner, 0)

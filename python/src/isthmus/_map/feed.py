@@ -37,6 +37,7 @@ from ..future import Future, keep
 from ..options import SwiftFunction, TaskOptions
 from .element_errors import element_error
 from .pace import Chunk, Columns, Pace
+from .room import Room
 from .source import Source
 
 _logger = logging.getLogger("isthmus")
@@ -72,6 +73,7 @@ class Feed:
         self._deadline = deadline
         self._buffersize = buffersize
         self._pace = pace
+        self._room = Room(engine, submitter)
         self._is_finite = pace.remaining is not None
         #: Held while a chunk is created or taken, but never during a wait.
         self._lock = threading.RLock()
@@ -132,6 +134,8 @@ class Feed:
             remaining = self._deadline - time.monotonic()
             if remaining <= 0:
                 return False
+        if self._engine.ledger.has_unfetched:
+            remaining = self._room.tend(future.sequence, self._pending, remaining)
         self._engine.wait_for(_FutureOrMessage(future, link, link.messages), remaining)
         return True
 
@@ -152,6 +156,9 @@ class Feed:
             self._fail(error)
             return []
         self._pending.popleft()
+        if self._engine.ledger.has_unfetched and chunk in self._running:
+            # Its future would keep the result in a store.
+            self._running.remove(chunk)
         self._elements -= chunk.length
         self._pace.weigh(chunk)
         if not self._chunked:

@@ -25,7 +25,7 @@ _UNFETCHED_BYTES: Final = limits.LOOKAHEAD_BYTES_MAX // 4
 class Chunk:
     """A task with several elements. They are kept in case the chunk has to be split."""
 
-    __slots__ = ("columns", "future", "is_known", "length", "size")
+    __slots__ = ("columns", "future", "is_known", "is_released", "length", "size")
 
     def __init__(self, future: Future[Any], columns: Columns, length: int) -> None:
         self.future = future
@@ -34,6 +34,8 @@ class Chunk:
         self.size = size_of(future)
         #: Whether its measurements have been used.
         self.is_known = False
+        #: Whether the cluster was told that it need not keep the result.
+        self.is_released = False
 
 
 class Pace:
