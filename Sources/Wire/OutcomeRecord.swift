@@ -121,3 +121,16 @@ extension ByteWriter {
         endRecord(body)
     }
 }
+
+extension OutcomeHead {
+    /// The entry of an exception summary with the size of a result that is larger than its worker's store.
+    package static let resultBytesKey = "result_bytes"
+
+    /// The neutral form of such a summary.
+    package static func summary(resultBytes: Int) -> [UInt8] {
+        var writer = ByteWriter()
+        // A text and a number always have a neutral form.
+        try? writer.neutral(.map([NeutralPair(.string(resultBytesKey), .int(Int64(resultBytes)))]))
+        return writer.bytes
+    }
+}

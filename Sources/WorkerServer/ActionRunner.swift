@@ -160,7 +160,7 @@ extension WorkerLoop {
         link.writer.text(detail)
         for part in parts {
             link.writer.outcomePartHead(part.kind)
-            link.writer.inlinePayload(.raw, part.bytes)
+            link.writer.inlinePayload(part.kind == .exceptionSummary ? .neutral : .raw, part.bytes)
         }
         link.endRecord()
     }

@@ -152,7 +152,8 @@ struct ScenarioWorld: ~Copyable {
                 }, resources: try resources(command, Resources(cpu: UInt64(slots) * 1_000)),
                 labels: words(command, "labels").map { label($0) },
                 backend: UInt8(command.value("backend") ?? "0") ?? 0,
-                byChoice: words(command, "choice").map { requirement($0) }, hasStore: command.has("store"))
+                byChoice: words(command, "choice").map { requirement($0) },
+                storeBytes: command.has("store") ? .max : nil)
         case "lose":
             let departure: Departure = command.has("gone") ? .gone : command.has("closed") ? .closed : .silent
             scheduler.absorb(.workerLeft(try worker(name), departure), now: now, into: &actions)

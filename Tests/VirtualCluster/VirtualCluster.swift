@@ -70,7 +70,7 @@ package struct VirtualCluster: ~Copyable {
         let id = store(of: workers.count)
         let handle = scheduler.openWorker(
             id, slots: UInt32(slots), provides: provides, backend: backend, byChoice: byChoice,
-            hasStore: true)
+            storeBytes: .max)
         tellDirectory(.joined(id, .remote, memoryMax: .max))
         precondition(Int(handle.index) == workers.count)
         workers.append(VirtualWorker(handle: handle, slots: slots))

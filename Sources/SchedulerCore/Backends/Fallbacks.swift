@@ -105,12 +105,17 @@ extension Scheduler {
         return count
     }
 
-    private mutating func move(_ task: TaskRow, to requirement: RequirementID, now: Instant) {
+    /// Changes the requirement of a task that is in no queue.
+    mutating func require(_ requirement: RequirementID, for task: TaskRow) {
         let (session, priority) = (tasks[task].session, tasks[task].priority)
         tasks[task].requirement = requirement
         tasks[task].lane = queues.lane(
             ReadyQueues.queue(requirement, priority: priority), session: session,
             firstOfSession: &sessions[session].firstLane)
+    }
+
+    private mutating func move(_ task: TaskRow, to requirement: RequirementID, now: Instant) {
+        require(requirement, for: task)
         queues.add(task, now: now, &tasks)
         noteIfUnserved(requirement)
         counters.fellBack += 1

@@ -26,6 +26,8 @@ package struct Demand: Hashable, Sendable {
     package var isStrict = false
     /// For tasks whose engine is away: the base that names this engine.
     package var wish: RequirementID?
+    /// For tasks that have turned out to be too large for some object stores.
+    package var store: StoreDemand?
 
     package init(
         base: RequirementID, resources: Resources = .plain, labels: [UInt32] = [], avoids: [UInt32] = [],
@@ -91,6 +93,8 @@ struct Offer {
     /// The bases of ordinary tasks that the worker's engine can run. As engines do not know what a task
     /// takes, this is only for plain tasks.
     var byChoice: [RequirementID] = []
+    /// The size of its object store; 0 without one.
+    var storeBytes = 0
 
     /// Whether the worker could run a task with this requirement if it had no other tasks.
     func serves(_ requirement: RequirementID, _ demands: borrowing Demands) -> Bool {
@@ -98,6 +102,7 @@ struct Offer {
             return (provides.contains(requirement) || byChoice.contains(requirement))
                 && Resources.plain.fits(in: resources)
         }
+        if let store = demand.store, storeBytes <= store.exceeds { return false }
         let isChosen =
             byChoice.contains(demand.base) && demand.resources == .plain && !demand.isNative
         guard provides.contains(demand.base) || isChosen, demand.resources.fits(in: resources) else {

@@ -91,7 +91,7 @@ struct Placement: ~Copyable {
     var members: [Member] = []
     var rooms: [Room] = []
     var devices = DeviceTable()
-    private var offers: [Offer?] = []
+    private(set) var offers: [Offer?] = []
     var openWorkers = WorkerBuckets()
     var excessWorkers = WorkerBuckets()
     /// The workers of each group.

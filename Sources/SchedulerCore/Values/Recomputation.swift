@@ -21,6 +21,9 @@ package enum ValueEvent: Sendable, BitwiseCopyable {
     case wanted(TaskHandle)
     /// The worker returned the attempt, because its store has no room for its values or its result.
     case roomLacked(TaskHandle, attempt: UInt32, at: WorkerHandle)
+    /// The values or the result of the attempt are larger than the store of its worker. The requirement is
+    /// that of `demand(of:needing:tooSmall:)`.
+    case outgrew(TaskHandle, attempt: UInt32, at: WorkerHandle, RequirementID)
 }
 
 extension Scheduler {
@@ -44,6 +47,8 @@ extension Scheduler {
             stored.needed.append(task)
         case .roomLacked(let task, let attempt, let worker):
             postpone(task, attempt, worker, now: now, into: &actions)
+        case .outgrew(let task, let attempt, let worker, let requirement):
+            outgrow(task, attempt, worker, requirement, now: now, into: &actions)
         }
     }
 
@@ -102,6 +107,7 @@ extension Scheduler {
 
     /// Starts the recomputations that are needed, and places them.
     mutating func recomputeNeeded(now: Instant, into actions: inout [Action]) {
+        if !unserved.entries.isEmpty, relaxUnserved(now: now) { place(now: now, into: &actions) }
         while !stored.needed.isEmpty {
             while let task = stored.needed.popLast() {
                 guard isLive(task), let value = stored.rows[task.row], value.state == .absent else {
@@ -124,7 +130,7 @@ extension Scheduler {
         let row = tasks[original]
         let options = TaskOptions(
             retries: row.retriesLeft, needsNeutral: row.flags.contains(.needsNeutral), priority: row.priority)
-        let task = makeTask(row.session, row.function, row.requirement, options, now: now)
+        let task = makeTask(row.session, row.function, relaxedIfUnserved(row.requirement), options, now: now)
         makeInternal(task)
         if row.source != .none { edges.add(from: row.source, to: task, in: &tasks) }
         for input in inputs.reversed() { edges.add(from: input, to: task, in: &tasks) }
@@ -165,6 +171,12 @@ extension Scheduler {
                 conclude(waiter.row, .lost, .valueLost, cause: task, now: now, into: &actions)
             }
         }
+    }
+
+    /// The task that computes the value of this one again now. O(number of recomputations).
+    package func recomputation(of task: TaskHandle) -> TaskHandle? {
+        guard isLive(task) else { return nil }
+        return stored.originals.first { $0.value == task.row }.map { tasks.handle($0.key) }
     }
 
     /// The task whose value a recomputation computes; nil for other tasks.

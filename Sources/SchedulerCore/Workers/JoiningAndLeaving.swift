@@ -12,18 +12,19 @@ extension Scheduler {
     ///   - backend: 0 for the cluster's own workers; otherwise the number of the engine that it represents,
     ///     which `provides` names.
     ///   - byChoice: the bases of ordinary tasks that an engine can also run.
+    ///   - storeBytes: the size of its object store, if it has one.
     package mutating func openWorker(
         _ id: SessionID, slots: UInt32, provides: [RequirementID], resources: Resources? = nil,
-        labels: [UInt32] = [], backend: UInt8 = 0, byChoice: [RequirementID] = [], hasStore: Bool = false
+        labels: [UInt32] = [], backend: UInt8 = 0, byChoice: [RequirementID] = [], storeBytes: Int? = nil
     ) -> WorkerHandle {
         precondition(workers.openCount < Limits.workersMax, "workers within Limits.workersMax")
         let worker = workers.open(id, slots: slots)
-        workers[worker].hasStore = hasStore
+        workers[worker].hasStore = storeBytes != nil
         if backend != Backends.native { join(worker, backend, provides) }
         let offer = Offer(
             provides: provides.sorted(),
             resources: resources ?? Resources(cpu: UInt64(slots) * Resources.plain[Resources.cpu]),
-            labels: labels, byChoice: byChoice)
+            labels: labels, byChoice: byChoice, storeBytes: storeBytes ?? 0)
         placement.add(worker, offer, demands, load: load(worker), backend: backend)
         return workers.handle(worker)
     }

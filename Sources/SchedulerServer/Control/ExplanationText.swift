@@ -25,7 +25,7 @@ extension SchedulerLoop {
         for child in children(of: id) {
             details.append("submitted task \(child), which \(describeState(child))")
         }
-        details += backendDetails(of: handle) + objectDetails(of: handle)
+        details += backendDetails(of: handle) + recomputationDetails(of: handle) + objectDetails(of: handle)
         if tasks.holds(handle), let made = tasks.made(handle) { details.append(made.detail) }
         if tasks.holds(handle), !tasks[handle].isMade, let detail = tasks[handle].outcome?.detail(),
             !detail.isEmpty
@@ -39,6 +39,21 @@ extension SchedulerLoop {
     }
 
     private static var dependenciesShownMax: Int { 10 }
+
+    /// What holds up the lost value that a task has or waits for. Its recomputation may wait for another one.
+    private func recomputationDetails(of task: TaskHandle) -> [String] {
+        var (lost, details) = (task, [String]())
+        if case .waitsForLostValue(let awaited)? = core.explain(task) { lost = awaited }
+        while let recomputation = core.recomputation(of: lost), let state = core.explain(recomputation) {
+            details = [
+                "the value of task \(core.id(of: lost)) is computed again by task "
+                    + "\(core.id(of: recomputation)), which \(describe(state))"
+            ]
+            guard case .waitsForLostValue(let input) = state else { break }
+            lost = input
+        }
+        return details
+    }
 
     private func describe(_ explanation: Explanation) -> String {
         switch explanation {

@@ -117,7 +117,7 @@ extension SchedulerLoop {
         let storeBytes = objects == nil ? nil : hello.fields["object_memory"]?.unsigned
         let handle = core.openWorker(
             hello.session, slots: UInt32(slots), provides: provides, resources: resources, labels: labels,
-            backend: backend, byChoice: byChoice, hasStore: storeBytes != nil)
+            backend: backend, byChoice: byChoice, storeBytes: storeBytes.map { Int(clamping: $0) })
         observer?.accepted(hello.session, link)
         let worker = WorkerPeer(
             transport: transport, handle: handle, link: link, about: about, hello: hello,

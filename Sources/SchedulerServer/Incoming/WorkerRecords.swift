@@ -139,6 +139,7 @@ extension SchedulerLoop {
     /// Keeps the outcome if the core commits it. Returns whether it does.
     @discardableResult mutating func commit(_ ended: EndedAttempt, storage: ValueStorage = .outcome) -> Bool {
         let (head, task) = (ended.head, ended.report.task)
+        if head.reason == .limitExceeded, !ended.isInside, repeatAtLargerStore(ended) { return false }
         let submitted = core.isCurrent(task) ? core.submitted(task) : now
         let verdict =
             ended.isInside

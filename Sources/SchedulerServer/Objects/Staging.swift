@@ -57,12 +57,15 @@ extension SchedulerLoop {
             return end(dispatch, .lost, .valueLost, why)
         }
         guard let needed = neededObjects(of: dispatch, at: worker, objects) else { return giveBack(dispatch) }
-        if order != nil, worker.store != nil {
+        if order != nil, let store = worker.store {
             let bytes = Set(needed).reduce(0) { $0 + $1.bytes }
-            let fits =
-                bytes <= worker.store?.memoryMax ?? 0
-                || peers.allWorkers().contains { bytes <= $0.store?.memoryMax ?? 0 }
-            return fits ? write(dispatch, to: worker) : refuse(dispatch, bytes: bytes, in: "any worker")
+            if bytes <= store.memoryMax { return write(dispatch, to: worker) }
+            if moveToLargerStore(task, attempt: attempt, from: worker, bytes: bytes) { return }
+            // The table of requirements is full. The worker returns the task, which then tries the others.
+            if core.demand(of: task, needing: bytes, tooSmall: store.memoryMax) != nil {
+                return write(dispatch, to: worker)
+            }
+            return refuse(dispatch, bytes: bytes, in: "any worker that can run it")
         }
         // Its leader would not wait for it.
         if dispatch.supplied.contains(where: { $0.route == .fromAttempt }) { return giveBack(dispatch) }

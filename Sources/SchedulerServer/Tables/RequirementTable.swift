@@ -1,3 +1,4 @@
+import ObjectStore
 import SchedulerCore
 import TaskModel
 
@@ -96,6 +97,7 @@ extension RequirementTable {
             var parts = [describe(self[demand.base])] + amounts(demand.resources)
             parts += demand.labels.map { "the label \(labels[Int($0)])" }
             parts += demand.avoids.map { "not the label \(labels[Int($0)])" }
+            if let store = demand.store { parts.append("an object store above \(sizeText(store.exceeds))") }
             return parts.joined(separator: ", ")
         }
     }

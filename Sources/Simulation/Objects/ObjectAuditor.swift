@@ -19,6 +19,8 @@ final class ObjectAuditor {
     var originals: [TaskID: ObjectTask] = [:]
     var sizes: [ObjectID: Int] = [:]
     var returnedBytes: [AttemptID: Int] = [:]
+    /// The attempts whose results were larger than the stores of their workers.
+    var oversized: [AttemptID: (task: ObjectTask, bytes: Int)] = [:]
     var turn = 0
 
     /// The turn in which the scheduler accepted each session.
@@ -101,6 +103,7 @@ final class ObjectAuditor {
         if line.isCut, task.isIdempotent { return }
         guard let last = lastRuns.updateValue((attempt, line.session), forKey: attempt.task) else { return }
         world.expect(task.isIdempotent, "a task that is not idempotent runs twice", task.id)
+        if oversized[last.attempt] != nil { return world.count(.tooLarge) }
         let result = ObjectID(task: attempt.task, attempt: last.attempt.number)
         world.expect(
             lostWorkers.contains(last.worker) || harmed.contains(result),
@@ -191,6 +194,7 @@ extension ObjectAuditor: SchedulerObserver {
     func finished(_ attempt: AttemptID, _ status: OutcomeStatus, _ verdict: Verdict) {
         world.note("the scheduler judges \(attempt): \(status), \(verdict)")
         guard verdict == .committed else { return }
+        if let (task, bytes) = oversized[attempt] { failsForSize(task, bytes: bytes) }
         guard let task = tasks[attempt.task] ?? originals[attempt.task] else {
             // A conversion. If it replaces a lost one, the scheduler makes an object of what it returns.
             if let bytes = returnedBytes[attempt] { sizes[ObjectID(task: attempt.task, attempt: 0)] = bytes }

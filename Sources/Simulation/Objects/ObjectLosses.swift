@@ -99,6 +99,17 @@ extension ObjectAuditor {
         }
     }
 
+    /// A result is only too large if the task cannot run again at a store that holds it.
+    func failsForSize(_ task: ObjectTask, bytes: Int) {
+        guard task.isIdempotent, !task.isCancelled, !task.hasDeadline else { return }
+        let isRoomy = world.workers.contains { worker in
+            let session = worker.line.session
+            return joined[session] != nil && !draining.contains(session) && !lostWorkers.contains(session)
+                && worker.store?.local.settings.memoryMax ?? 0 >= bytes
+        }
+        world.expect(!isRoomy, "a result is too large although another store could hold it", task.id)
+    }
+
     private func mayEndWithWorker(_ task: ObjectTask) -> Bool {
         // An attempt that waits in the scheduler for its objects has a worker too.
         (wasOnLostWorker(task) || world.setting.hasStoreless && !lostWorkers.isEmpty)

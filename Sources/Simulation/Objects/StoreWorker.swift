@@ -144,7 +144,8 @@ final class StoreWorker {
         switch failure {
         case .unavailable: world.count(.unavailable)
         case .noRoom: world.count(.noRoom)
-        case .tooLarge: world.count(.tooLarge)
+        case .tooLarge:
+            world.expect(false, "an attempt is sent to a store that is too small", attempt.id.task)
         case .noMemory: world.expect(false, "a transfer has failed", attempt.id.task)
         }
         giveBack(attempt, flags: failure == .unavailable ? 0 : Wire.Record.lacksRoom)

@@ -157,7 +157,9 @@ extension StoreWorker {
         if raises || bytes > store?.local.settings.memoryMax ?? .max {
             task.hasRaised = true
             if !isFirst { world.count(.recomputationFailed) }
-            return finish(attempt, .exception, raises ? .none : .limitExceeded)
+            if raises { return finish(attempt, .exception, .none) }
+            world.auditor.oversized[attempt.id] = (task, bytes)
+            return finish(attempt, .exception, .limitExceeded, OutcomeHead.summary(resultBytes: bytes))
         }
         let expected = max(isObject ? bytes : 0, (resultSizes[attempt.function] ?? 0) / 8 * 7)
         resultSizes[attempt.function] = expected > world.setting.objectBytesMin ? expected : 0
@@ -198,12 +200,18 @@ extension StoreWorker {
         }
     }
 
-    private func finish(_ attempt: Attempt, _ status: OutcomeStatus, _ reason: OutcomeReason) {
+    private func finish(
+        _ attempt: Attempt, _ status: OutcomeStatus, _ reason: OutcomeReason, _ summary: [UInt8]? = nil
+    ) {
         world.note("worker \(line.session) finishes \(attempt.id): \(status)")
         line.write(.workerFinished) { link in
             link.writer.outcomeHead(
                 OutcomeHead(
-                    attempt: attempt.id, status: status, reason: reason, parts: 0, worker: line.session))
+                    attempt: attempt.id, status: status, reason: reason, parts: summary == nil ? 0 : 1,
+                    worker: line.session))
+            guard let summary else { return }
+            link.writer.outcomePartHead(.exceptionSummary)
+            link.writer.inlinePayload(.neutral, summary)
         }
         remove(attempt)
         for follower in followers(of: attempt) { giveBack(follower) }

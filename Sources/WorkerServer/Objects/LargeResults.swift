@@ -46,7 +46,10 @@ extension WorkerLoop {
                 "Its result has \(sizeText(bytes)), more than the object store of worker "
                 + "\(configuration.name) (\(sizeText(configuration.objects.memoryMax))); raise "
                 + "--object-memory, or return less."
-            writeOutcome(head.attempt, .exception, .limitExceeded, detail, parts: [])
+            // With the size, the scheduler can find a worker that has room for it.
+            let summary = OutcomeHead.summary(resultBytes: bytes)
+            writeOutcome(
+                head.attempt, .exception, .limitExceeded, detail, parts: [(.exceptionSummary, summary)])
             return true
         }
         let id = ObjectID(task: head.attempt.task, attempt: head.attempt.number)
