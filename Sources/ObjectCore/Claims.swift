@@ -6,6 +6,7 @@
 // Two kinds of claims may exceed the bound, because otherwise nothing could ever free memory. An upload does
 // not wait for other claims, which may be waiting for an upload of the other store. And if the disk takes
 // nothing more, a single claim that only reads is granted, so that values can still be fetched or consumed.
+// It may also have a result if the store is still within its bound, since the store may be full of arguments.
 
 import TaskModel
 
@@ -102,7 +103,8 @@ extension Store {
         if pinned > 0 {
             return claim.mayWait || now < claim.since + Limits.roomPatience ? .wait : .refuse(.noRoom)
         }
-        return key.isOfOwner && claim.resultBytes == 0 ? .grant : .refuse(.noRoom)
+        let mayConsume = !claim.objects.isEmpty && memoryBytes <= bounds.memoryMax
+        return key.isOfOwner && (claim.resultBytes == 0 || mayConsume) ? .grant : .refuse(.noRoom)
     }
 
     private mutating func grant(_ key: ClaimKey, _ claim: Claim, into actions: inout [StoreAction]) {

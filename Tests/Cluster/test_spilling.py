@@ -168,6 +168,21 @@ def test_later_results_of_a_map_make_room_for_the_next(
     assert sorted(runs(Path(log))) == [0, *range(12)]
 
 
+def test_a_store_that_is_full_of_arguments_runs_their_tasks(monkeypatch: pytest.MonkeyPatch) -> None:
+    def tripled(value: bytes) -> bytes:
+        if value[0] == 1:
+            client = isthmus.get_client()
+            eventually(lambda: any(store.trouble for store in client.memory()), "a store is full")
+        return value * 3
+
+    monkeypatch.setenv("ISTHMUS_OBJECT_MEMORY", "32MiB")
+    monkeypatch.setenv("ISTHMUS_SPILL_MAX", "0")
+    with isthmus.Client(slots=1) as client:
+        elements = (bytes([number]) * 4 * MEBIBYTE for number in range(14))
+        values = client.map(tripled, elements, timeout=60, chunksize=1, buffersize=12)
+        assert [value[0] for value in values] == list(range(14))
+
+
 def test_another_worker_takes_the_tasks_of_a_full_one(cluster: Cluster, tmp_path: Path) -> None:
     client = small_store(cluster, tmp_path, "--spill-max", "0")
     values = [client.submit(block, number, 4) for number in range(30)]
