@@ -42,6 +42,7 @@ package final class LocalStore {
     private let poller: Poller
     private var hasInput = false
     private var lastClaim: UInt64 = 0
+    private var shared = SharedClaims()
     /// What objects have given back to `malloc`, which keeps it from the system until the heap is trimmed.
     private var untrimmedBytes = 0
     /// Why the last write failed.
@@ -110,11 +111,17 @@ package final class LocalStore {
         _ objects: [SizedObject], resultBytes: Int = 0, mayWait: Bool = false, now: Instant
     ) -> ClaimID {
         lastClaim += 1
+        if resultBytes == 0 { shared.requested(ClaimID(lastClaim), for: objects) }
         absorb(.claimed(ClaimID(lastClaim), objects, resultBytes: resultBytes, mayWait: mayWait), now)
         return ClaimID(lastClaim)
     }
 
-    package func release(_ claim: ClaimID, now: Instant) { absorb(.released(claim), now) }
+    /// A claim for exactly these objects that is ready; nil if there is none. Release it like a new one.
+    package func joinClaim(for objects: [SizedObject]) -> ClaimID? { shared.join(objects) }
+
+    package func release(_ claim: ClaimID, now: Instant) {
+        if shared.leave(claim) { absorb(.released(claim), now) }
+    }
 
     /// An object of a claim that is ready.
     package func value(_ id: ObjectID) -> StoredValue {
@@ -140,6 +147,7 @@ package final class LocalStore {
 
     /// The scheduler has forgotten this store. The owner has to release its claims.
     package func expel(now: Instant) {
+        shared.stopJoining()
         absorb(.expelled, now)
         outputs.removeAll()
     }
@@ -240,7 +248,9 @@ package final class LocalStore {
         for action in actions {
             switch action {
             case .notify(let notice): send(.notice(notice))
-            case .ready(let claim): outputs.append(.ready(claim))
+            case .ready(let claim):
+                shared.becameReady(claim)
+                outputs.append(.ready(claim))
             case .fail(let claim, let failure): outputs.append(.failed(claim, failure))
             case .offer(let transfer): offer(transfer)
             case .withdraw(let number): uploads.removeAll { $0.transfer == number }

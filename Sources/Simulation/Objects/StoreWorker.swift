@@ -127,11 +127,7 @@ final class StoreWorker {
             case .warning: break
             case .ready(let claim):
                 guard let attempt = attempts.first(where: { $0.claim == claim }) else { continue }
-                for (position, object) in attempt.objects {
-                    attempt.payloads[position] = store.local.value(object.id)
-                    store.evictions.used(object.id)
-                }
-                admit(attempt)
+                admitWithObjects(attempt)
             case .failed(let claim, let failure):
                 guard let attempt = attempts.first(where: { $0.claim == claim }) else { continue }
                 fail(attempt, failure)

@@ -64,9 +64,23 @@ extension StoreWorker {
             throw WireError("\(attempt.id) refers to objects that its worker does not fetch")
         }
         guard let store, needsObjects || attempt.resultBytes > 0 else { return admit(attempt) }
-        attempt.claim = store.local.claim(
-            attempt.objects.map(\.object), resultBytes: attempt.resultBytes, now: world.now)
-        if attempts.count(where: { $0.state == .waiting }) == 1 { tendStore() }
+        let objects = attempt.objects.map(\.object)
+        let isFirst = attempts.count { $0.state == .waiting } == 1
+        if attempt.resultBytes == 0, isFirst, let claim = store.local.joinClaim(for: objects) {
+            attempt.claim = claim
+            return admitWithObjects(attempt)
+        }
+        attempt.claim = store.local.claim(objects, resultBytes: attempt.resultBytes, now: world.now)
+        if isFirst { tendStore() }
+    }
+
+    /// Its claim is ready.
+    func admitWithObjects(_ attempt: Attempt) {
+        for (position, object) in attempt.objects {
+            attempt.payloads[position] = store?.local.value(object.id)
+            store?.evictions.used(object.id)
+        }
+        admit(attempt)
     }
 
     private func decode(_ received: LineRecord) throws -> Attempt {

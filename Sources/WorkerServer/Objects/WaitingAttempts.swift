@@ -16,17 +16,23 @@ struct WaitingAttempt {
 }
 
 extension WorkerLoop {
-    /// Makes the attempt wait if it needs the store. Returns false if it does not.
+    /// Admits the attempt when the store is ready for it. Returns false if it does not need the store.
     func waitForStore(_ order: AttemptOrder, _ payload: AttemptPayload) throws(WireError) -> Bool {
         var payload = payload
         payload.resultBytes = resultSizes.expected(of: payload.function)
         let needsObjects = payload.record.flags & Record.needsObjects != 0
         guard needsObjects || payload.resultBytes > 0, let frame = payload.frame else { return false }
-        guard drainDeadline == .distantFuture, waitingClaims[order.id] == nil else {
+        guard drainDeadline == .distantFuture, waiting.isEmpty || waitingClaims[order.id] == nil else {
             writeAttempt(.returned, order.id)
             return true
         }
         let objects = needsObjects ? try Self.objects(in: payload.record, of: frame) : []
+        if payload.resultBytes == 0, waiting.isEmpty, let claim = store.joinClaim(for: objects) {
+            payload.claim = claim
+            payload.objects = objects.map { store.value($0.id) }
+            admit(order, payload)
+            return true
+        }
         let claim = store.claim(objects, resultBytes: payload.resultBytes, now: now)
         payload.claim = claim
         definitions.retain(payload.function)
