@@ -6,6 +6,7 @@
 #include <linux/magic.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -16,6 +17,9 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#ifndef MADV_POPULATE_READ
+#define MADV_POPULATE_READ 22
+#endif
 #ifndef MADV_COLLAPSE
 #define MADV_COLLAPSE 25
 #endif
@@ -24,7 +28,10 @@ enum {
     HUGE_PAGE = 2 << 20,
     /// Huge pages are requested for so many bytes at a time. Each request waits for all processors, and the
     /// cleared pages should still be in the cache when they are written.
-    FILL_STEP = 16 << 20,
+    FILL_STEP = 4 << 20,
+    /// From this size on, two threads fill a segment: one can clear pages while the other copies. The system
+    /// lets only one thread write to a file at a time, so more would gain nothing.
+    TWO_THREADS_MIN = 32 << 20,
 };
 
 static rlim_t limit_of(int resource) {
@@ -58,17 +65,23 @@ static void *close_descriptor(void *descriptor) {
     return NULL;
 }
 
-void cposix_close_aside(int descriptor) {
-    pthread_t thread;
+/// Starts a thread that gets no signals.
+static bool start_thread(pthread_t *thread, void *(*run)(void *), void *argument) {
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    if (pthread_create(&thread, NULL, close_descriptor, (void *)(intptr_t)descriptor) == 0) {
+    bool is_started = pthread_create(thread, NULL, run, argument) == 0;
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return is_started;
+}
+
+void cposix_close_aside(int descriptor) {
+    pthread_t thread;
+    if (start_thread(&thread, close_descriptor, (void *)(intptr_t)descriptor)) {
         pthread_detach(thread);
     } else {
         close(descriptor);
     }
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 
 static void *map_file(void *place, int descriptor, size_t count) {
@@ -97,12 +110,11 @@ static void make_huge(int file, size_t position, size_t count) {
     struct stat status;
     if (fstat(file, &status) < 0) return;
     size_t start = (position + HUGE_PAGE - 1) / HUGE_PAGE * HUGE_PAGE, end = start;
-    for (; end < position + count && end + HUGE_PAGE <= (size_t)status.st_size; end += HUGE_PAGE) {
-        // The system refuses a range without any page.
-        if (pwrite(file, "", 1, (off_t)end) < 0) return;
-    }
+    while (end < position + count && end + HUGE_PAGE <= (size_t)status.st_size) end += HUGE_PAGE;
     char *mapping = end > start ? cposix_segment_map(file, end) : NULL;
     if (!mapping) return;
+    // The system refuses a range without any page.
+    for (size_t page = start; page < end; page += HUGE_PAGE) madvise(mapping + page, 1, MADV_POPULATE_READ);
     madvise(mapping + start, end - start, MADV_COLLAPSE);
     munmap(mapping, end);
 }
@@ -129,10 +141,35 @@ int cposix_segment_open(size_t count, int descriptor_share) {
 
 int cposix_segment_seal(int descriptor) { return fcntl(descriptor, F_ADD_SEALS, SEALS); }
 
+struct filling {
+    int file;
+    const char *bytes;
+    size_t count;
+    /// Where the next step begins.
+    atomic_size_t next;
+    atomic_int error;
+};
+
+static void *fill(void *shared) {
+    struct filling *job = shared;
+    while (job->error == 0) {
+        size_t start = atomic_fetch_add(&job->next, FILL_STEP);
+        if (start >= job->count) break;
+        size_t step = job->count - start < FILL_STEP ? job->count - start : FILL_STEP;
+        if (cposix_segment_write(job->file, job->bytes + start, step, start) < 0) job->error = errno;
+    }
+    return NULL;
+}
+
 int cposix_segment_create(const void *bytes, size_t count, int descriptor_share) {
     int file = cposix_segment_open(count, descriptor_share);
     if (file < 0) return -1;
-    if (cposix_segment_write(file, bytes, count, 0) < 0) return close_and_fail(file, errno);
+    struct filling job = {.file = file, .bytes = bytes, .count = count};
+    pthread_t helper;
+    bool has_helper = count >= TWO_THREADS_MIN && start_thread(&helper, fill, &job);
+    fill(&job);
+    if (has_helper) pthread_join(helper, NULL);
+    if (job.error != 0) return close_and_fail(file, job.error);
     return cposix_segment_seal(file) < 0 ? close_and_fail(file, errno) : file;
 }
 

@@ -17,6 +17,7 @@ import pandas as pd
 from cluster_kit import Cluster, children_of, eventually, resident_bytes
 
 from isthmus import Client
+from isthmus._limits import SEGMENT_TWO_THREADS_BYTES_MIN
 from isthmus._transport import zmtp
 
 COUNT = 1 << 18
@@ -41,6 +42,13 @@ def use(client: Client, value: Any, times: int = 6) -> bool:
     results = [future.result(60) for future in [client.submit(overwrite, value) for _ in range(times)]]
     assert [total for total, _ in results] == [TOTAL] * times
     return results[-1][1]
+
+
+def test_a_value_that_two_threads_write_is_complete(cluster: Cluster) -> None:
+    cluster.scheduler()
+    cluster.worker(slots=1)
+    numbers = np.arange(SEGMENT_TWO_THREADS_BYTES_MIN // 8 + 300_001)
+    assert np.array_equal(cluster.client().submit(np.negative, numbers).result(60), -numbers)
 
 
 def test_a_task_writes_to_its_own_copy(cluster: Cluster) -> None:

@@ -14,7 +14,9 @@ PAYLOAD_BYTES_MAX: Final = payload_limit.PAYLOAD_BYTES_MAX
 SEGMENT_BYTES_MIN: Final = 1 << 20
 #: Huge pages are requested for so many bytes of a segment at a time. Each request waits for all processors,
 #: and the cleared pages should still be in the cache when they are written.
-SEGMENT_FILL_STEP_BYTES: Final = 16 << 20
+SEGMENT_FILL_STEP_BYTES: Final = 4 << 20
+#: From this size on, two threads fill a segment: one can clear pages while the other copies.
+SEGMENT_TWO_THREADS_BYTES_MIN: Final = 32 << 20
 #: Segments take at most one in so many of the program's descriptors.
 SEGMENT_DESCRIPTOR_SHARE: Final = 4
 

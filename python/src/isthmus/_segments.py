@@ -6,6 +6,8 @@ when its last user has gone, however that user ended.
 
 from __future__ import annotations
 
+import _thread
+import contextlib
 import ctypes
 import fcntl
 import mmap
@@ -21,7 +23,7 @@ from ._wire import Bytes
 _ADD_SEALS, _GET_SEALS, _SEALS = 1033, 1034, 0b1111
 _FIXED, _NORESERVE = 0x10, 0x4000
 _CLOSE_ON_EXEC, _ALLOW_SEALING = 1, 2
-_COLLAPSE = 25
+_POPULATE_READ, _COLLAPSE = 22, 25
 _HUGE_PAGE = 2 << 20
 
 _libc: Final = ctypes.CDLL(None, use_errno=True)
@@ -65,22 +67,55 @@ def _create(data: memoryview) -> memoryview:
         raise OSError("the program needs the remaining descriptors")
     os.ftruncate(file, len(data))
     view = _map(file, pages, len(data))
-    for start in range(0, len(data), limits.SEGMENT_FILL_STEP_BYTES):
-        rest = data[start : start + limits.SEGMENT_FILL_STEP_BYTES]
-        _make_huge(file, view, start, len(rest))
-        while rest:
-            rest = rest[os.write(file, rest) :]
+    _fill(file, view, data)
     fcntl.fcntl(file, _ADD_SEALS, _SEALS)
     return view.toreadonly()
 
 
-def _make_huge(file: int, mapping: memoryview, start: int, count: int) -> None:
-    """Request huge pages for a range of a file, like `segment.c`. A refusal only costs time."""
-    length = count - count % _HUGE_PAGE
+def _fill(file: int, mapping: memoryview, data: memoryview) -> None:
+    """Copy the data into the file, like `segment.c`.
+
+    After an interrupt, the second thread may write one more step. `mapping` keeps the file open for it.
+    """
+    starts = list(range(0, len(data), limits.SEGMENT_FILL_STEP_BYTES))[::-1]
+    unwritten = set(starts)
+    is_helping = _thread.allocate_lock()
+
+    def write() -> None:
+        while True:
+            try:
+                start = starts.pop()
+            except IndexError:
+                return
+            _write_step(file, mapping, start, data[start : start + limits.SEGMENT_FILL_STEP_BYTES])
+            unwritten.discard(start)
+
+    def assist() -> None:
+        with is_helping, contextlib.suppress(OSError):
+            write()
+
+    try:
+        if len(data) >= limits.SEGMENT_TWO_THREADS_BYTES_MIN:
+            with contextlib.suppress(RuntimeError):
+                _thread.start_new_thread(assist, ())
+        write()
+    finally:
+        starts.clear()
+    with is_helping:
+        if unwritten:
+            raise OSError("a segment cannot be filled")
+
+
+def _write_step(file: int, mapping: memoryview, start: int, data: memoryview) -> None:
+    """Write to a part of the file, in huge pages. If the system refuses those, it only takes longer."""
+    address, length = _address(mapping) + start, len(data) - len(data) % _HUGE_PAGE
     # The system refuses a range without any page.
-    for offset in range(start, start + length, _HUGE_PAGE):
-        os.pwrite(file, b"\0", offset)
-    _madvise(_address(mapping) + start, length, _COLLAPSE)
+    for offset in range(0, length, _HUGE_PAGE):
+        _madvise(address + offset, 1, _POPULATE_READ)
+    _madvise(address, length, _COLLAPSE)
+    written = 0
+    while written < len(data):
+        written += os.pwrite(file, data[written:], start + written)
 
 
 def descriptor_of(view: memoryview) -> int | None:
