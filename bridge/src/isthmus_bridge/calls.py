@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from isthmus_bridge import dependencies, layouts, namespaces, neutral
 from isthmus_bridge._limits import SOURCE_MODULES_MAX
 from isthmus_bridge.cancellation import TaskCancelled
-from isthmus_bridge.dependencies import only_dependencies
+from isthmus_bridge.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.errors import MISSING_MODULE
 from isthmus_bridge.namespaces import loading
 
@@ -102,10 +102,13 @@ def load_arguments(
 
 def load_linked(arguments: Buffer, values: Sequence[Payload]) -> Any:
     """Unpickle the arguments of a plain call, in which futures are replaced by `values`."""
-    if arguments == only_dependencies(len(values)):
-        # The most frequent case. Unpickling would import `dependency`, which takes longer than a small task.
+    # The most frequent cases. Unpickling would import `dependency`, which takes longer than a small task.
+    if arguments == ONE_DEPENDENCY:
         loading.session = None
-        return list(map(load_value, values)), {}
+        return (load_value(values[0]),), {}
+    if arguments == only_dependencies(len(values)):
+        loading.session = None
+        return [load_value(value) for value in values], {}
     current = dependencies.current
     found = dependencies.Dependencies(values, _load_dependency)
     before, current.dependencies = current.dependencies, found

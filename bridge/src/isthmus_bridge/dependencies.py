@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-__all__ = ["Dependencies", "current", "dependency", "only_dependencies"]
+__all__ = ["ONE_DEPENDENCY", "Dependencies", "current", "dependency", "only_dependencies"]
 
 
 class Dependencies:
@@ -66,3 +66,7 @@ class _Reference(NamedTuple):
 
     def __reduce__(self) -> tuple[Any, ...]:
         return dependency, (self.place,)
+
+
+ONE_DEPENDENCY = only_dependencies(1)
+"""The pickle for a call whose only argument is a future."""

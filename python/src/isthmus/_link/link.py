@@ -193,8 +193,13 @@ class Link(LinkState):
 
     def _turn(self) -> float:
         # However fast short messages arrive, every second turn does everything.
-        self._was_short = not self._was_short and self._receive_short()
-        if self._was_short:
+        frame = None if self._was_short else self.channel.receive_short()
+        self._was_short = frame is not None
+        if frame is not None:
+            if single.take(self, frame):
+                self.messages += 1
+            else:
+                self._message(frame, ())
             # This was probably the outcome that a thread is waiting for, so return without further work.
             return 0.0
         now = _monotonic_ns()
@@ -219,17 +224,6 @@ class Link(LinkState):
         if self._sent_something and channel.has_received():
             return 0.0
         return self._sleep_limit()
-
-    def _receive_short(self) -> bool:
-        """Process a message that consists of one short frame. Returns false if there is none."""
-        frame = self.channel.receive_short()
-        if frame is None:
-            return False
-        if single.take(self, frame):
-            self.messages += 1
-        else:
-            self._message(frame, ())
-        return True
 
     def _sleep_limit(self) -> float:
         longest = limits.RELEASE_SECONDS_MAX if self.ledger.released else 1.0

@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple, Protocol
 import cloudpickle
 
 from isthmus_bridge import arrays, by_value
-from isthmus_bridge.dependencies import only_dependencies
+from isthmus_bridge.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.graphs import Listing
 from isthmus_bridge.payload_limit import ADVICE
 from isthmus_bridge.pickling import MAIN
@@ -106,7 +106,6 @@ _MANAGERS: Final = "multiprocessing.managers"
 
 _current = _Pickling()
 _dumps = pickle.dumps
-_ONE_FUTURE: Final = only_dependencies(1)
 
 
 def pack(
@@ -142,7 +141,7 @@ def pack_futures(
 ) -> tuple[bytes, list[bytes], list[int]]:
     """Like `pack` for `(futures, {})`. If all futures are different, the pickle is always the same."""
     if len(futures) == 1:
-        return _ONE_FUTURE, [], [futures[0].sequence_in(client)]
+        return ONE_DEPENDENCY, [], [futures[0].sequence_in(client)]
     dependencies = [future.sequence_in(client) for future in futures]
     if len(set(dependencies)) < len(dependencies):
         return pack(client, (futures, {}))
