@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import pickle
 from collections.abc import Callable
 from typing import Any
@@ -106,15 +107,19 @@ def test_a_known_value_is_a_view_and_is_not_unpickled(name: str, monkeypatch: py
     assert not np.asarray(loaded).any()
 
 
-def test_changes_to_one_frame_do_not_reach_the_next() -> None:
-    original = VALUES["frame"](np.arange(ROWS))
+@pytest.mark.parametrize("labels", [range(1000), np.arange(1000) ** 2, pd.array(range(1000), dtype="Int64")])
+def test_changes_to_one_frame_do_not_reach_the_next(labels: Any) -> None:
+    original = pd.DataFrame(np.ones((1000, 100)), index=labels, columns=np.arange(100) ** 2)
     for _ in range(USES):
         frame = layouts.loads(*sent(original))
         pd.testing.assert_frame_equal(frame, original)
         frame.index.name = "changed"
         frame.columns.name = "changed"
-        frame.insert(0, "first", 1)
-        del frame["b"]
+        for axis in frame.axes:
+            with contextlib.suppress(ValueError):
+                np.asarray(axis)[0] = -1
+        frame.insert(0, -2, 1)
+        del frame[4]
         frame.iloc[0, 1] = -1
 
 

@@ -96,8 +96,10 @@ class _Parts:
         if not is_plain or len(self.unused) < before:
             return builder
         template = builder(())
-        # The labels of an index cannot be changed, but its name can.
-        return lambda _: template[:]
+        if type(axis) is pandas.RangeIndex:
+            return lambda _: template[:]
+        # A task can change the labels through `numpy.asarray`.
+        return lambda _: template.copy(deep=True)
 
     def _pickled(self, part: Any) -> Builder:
         used: list[int] = []
