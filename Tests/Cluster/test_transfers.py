@@ -9,6 +9,7 @@ import subprocess
 import sys
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import pytest
 import zmq
@@ -206,3 +207,16 @@ def test_small_tasks_pass_a_transfer_on_a_slow_link_with_loss(
     assert not number.done()
     assert number.result(60) == 5
     assert "worker lost" not in cluster.log("scheduler")
+
+
+def test_a_recursion_with_large_arguments_needs_no_process_for_each_level(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def descend(depth: int, value: Any) -> Any:
+        return isthmus.get_client().submit(descend, depth - 1, value).result() if depth else value
+
+    network = Network.start(cluster)
+    with monkeypatch.context() as environment:
+        environment.setenv("ISTHMUS_CLIENT_KEY", str(cluster.directory / "keys" / "client.key"))
+        network.workers("a", arguments=("--waiting-max", "8"))
+    assert number_of(cluster.client().submit(descend, 20, block(7)).result(120)) == 7

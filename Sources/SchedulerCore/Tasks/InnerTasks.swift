@@ -93,7 +93,7 @@ extension Scheduler {
         case run(TaskRow)
         /// Ask for the task back from this worker, where it waits for a slot.
         case retract(TaskRow, WorkerRow)
-        /// The task that is needed next is running.
+        /// The task that is needed next is running, or its arguments are on their way.
         case wait
         /// The task that is needed next must run in a process of its own, or was not found.
         case lendSlot
@@ -108,8 +108,9 @@ extension Scheduler {
                 return canRunInside(row, on: worker) && missingValues(of: task).isEmpty
                     ? .run(task) : .lendSlot
             case .waiting, .following:
+                let isUploading = stored.uploading.contains(task)
                 task = nextMissing(row)
-                if task == .none { return .lendSlot }
+                if task == .none { return isUploading ? .wait : .lendSlot }
             case .assigned(let holding):
                 // It has released its slot, because a task that it waits for needs one. There may be no free
                 // slot, because the waiting task took its own back when it ran something inside.
