@@ -17,6 +17,15 @@ extension Directory {
             && candidates(for: record, among: staying).isEmpty
     }
 
+    /// Whether the object gets no further keeper for now: all stores that could keep it have just declined,
+    /// and cannot make room.
+    package func isDeclinedByAll(_ id: ObjectID, now: Instant, isStuck: (SessionID) -> Bool) -> Bool {
+        guard let record = objects[id], !record.copies.contains(where: { $0.duty == .asked }) else {
+            return false
+        }
+        return candidates(for: record, among: staying).allSatisfy { $0.restsUntil > now && isStuck($0.id) }
+    }
+
     mutating func review(_ id: ObjectID) {
         guard objects[id]?.isListed == false else { return }
         objects[id]?.isListed = true

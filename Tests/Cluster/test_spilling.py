@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 from cluster_kit import BINARY, RELEASE, Cluster, eventually
 from store_kit import (
@@ -102,6 +103,19 @@ def test_a_put_is_refused_while_neither_memory_nor_disk_has_room(cluster: Cluste
     values.clear()
     wait_until_empty(client)
     assert number_of(client.put(block(7, 8)).result(60)) == 7
+
+
+@pytest.mark.parametrize("idempotent", [True, False])
+def test_tasks_do_not_wait_for_a_second_copy_that_no_store_can_take(
+    cluster: Cluster, idempotent: bool
+) -> None:
+    """Their arguments fill the scheduler's store, and are too large for a lineage."""
+    full = "--object-memory", str(BOUND), "--spill-max", "0"
+    cluster.scheduler(*full)
+    cluster.worker(*full, slots=2)
+    client = cluster.client().options(idempotent=idempotent)
+    futures = [client.submit(np.add, block(number, 8), 1) for number in range(20)]
+    assert [number_of(futures.pop(0).result(60)) for _ in range(20)] == list(range(1, 21))
 
 
 def explanations(cluster: Cluster, futures: list[isthmus.Future[Any]]) -> str:

@@ -62,7 +62,7 @@ extension SchedulerLoop {
         let waiting = objects.unsettledPuts
         objects.unsettledPuts = []
         for task in waiting where core.isCurrent(task) {
-            let isProtected = objects[task].value.map { objects.directory.isProtected($0.object.id) } ?? true
+            let isProtected = objects[task].value.map { hasPossibleCopies($0.object.id, objects) } ?? true
             // Without a disk, only the release of a value makes room, and that follows its outcome.
             if isProtected, objects.store.freeBytes >= 0 || objects.store.isInTrouble {
                 deliver(task)

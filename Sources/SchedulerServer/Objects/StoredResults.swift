@@ -129,6 +129,16 @@ extension SchedulerLoop {
         return definition + (objects?[task].arguments?.object.bytes ?? Int(tasks[task].submissionBytes))
     }
 
+    /// Whether an outcome need not wait for further copies of its value. It does not wait for stores whose
+    /// disks take nothing, because only its own end may free room there. The copies are made later.
+    func hasPossibleCopies(_ id: ObjectID, _ objects: ObjectTables) -> Bool {
+        objects.directory.isProtected(id)
+            || objects.directory.isDeclinedByAll(id, now: now) { store in
+                guard store != .scheduler else { return objects.store.isInTrouble }
+                return core.worker(store).flatMap { peers.worker($0) }?.store?.trouble.isEmpty == false
+            }
+    }
+
     /// Commits the values that have their copies now, and those of attempts that nobody waits for any more.
     mutating func commitProtected(_ objects: ObjectTables, orOf stopped: TaskHandle? = nil) {
         let waiting = objects.uncommitted
@@ -143,7 +153,7 @@ extension SchedulerLoop {
                 objects.hasNews = true
                 _ = core.finish(lost, now: now, into: &actions)
             } else if report.task == stopped
-                || id.map({ objects.directory.isProtected($0) }) != false
+                || id.map({ hasPossibleCopies($0, objects) }) != false
                     && !followsUncommitted(report.task, objects)
             {
                 objects.hasNews = true
