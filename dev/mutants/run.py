@@ -99,6 +99,9 @@ class Programs:
             return None
         seed = re.findall(r"^seed (\d+)$", done.stdout, re.MULTILINE)[-1]
         world = ", objects" if objects else ""
+        # A seed that fails anyway would seem to find every mutant.
+        if mutant and self.play(Seeds(int(seed), 1, seeds.nodes, seeds.faults), "", objects=objects):
+            sys.exit(f"seed {seed}, {seeds.nodes} nodes, {seeds.faults}{world} fails without any mutant")
         return Found(f"seed {seed}, {seeds.nodes} nodes, {seeds.faults}{world}", what_was_seen(done))
 
     def test(self, mutant: str) -> Found | None:
