@@ -92,6 +92,8 @@ final class Auditor {
         var definition = Definition(session: SessionID(0), number: 0)
         var isMeasured = false
         var isCrowded = false
+        /// A worker may report the start of a follower whose leader has failed. It can still be cancelled.
+        var wasCancelledAsFollower = false
         /// Whether the client has asked for the value.
         var isWanted = false
         /// Whether its latest attempt only failed because the scheduler had chosen this engine.

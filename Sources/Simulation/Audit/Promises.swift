@@ -37,6 +37,7 @@ extension Auditor {
         _ = update(id) { task in
             settleLoss(&task)
             guard task.due == nil else { return }
+            if task.leader != nil { task.wasCancelledAsFollower = true }
             if alsoRunning {
                 // Its client stops it, and the scheduler does not wait for that.
                 if task.isInside { task.due = .cancelled(task.attempt) }
@@ -414,7 +415,8 @@ extension Auditor {
         if task.hasAttempt { complain("a task has an outcome while it has an attempt", id) }
         switch (outcome.status, outcome.reason) {
         case (.cancelled, .clientRequest):
-            if task.cancel == .none { complain("a task was cancelled that nobody cancelled", id) }
+            if task.cancel != .none || task.wasCancelledAsFollower { break }
+            complain("a task was cancelled that nobody cancelled", id)
         case (.cancelled, .dependencyFailed), (.exception, .dependencyFailed):
             break
         case (.lost, .notIdempotent):

@@ -9,6 +9,8 @@ final class AuditedStore {
     /// Whether it is in the scheduler's process.
     let isSafe: Bool
     var evictions = EvictionOrder()
+    /// Whether its disk has ever taken nothing.
+    private(set) var wasStuck = false
 
     private unowned let world: ObjectWorld
     /// The objects of the transfers that it serves.
@@ -27,6 +29,8 @@ final class AuditedStore {
         }
     }
 
+    func noteTrouble() { wasStuck = wasStuck || local.isInTrouble }
+
     func has(_ id: ObjectID) -> Bool { local.isInMemory(id) || disk.contents[id] != nil }
 
     /// Only results may take a store beyond its bound, and they are not added in a turn. The exceptions are
@@ -36,6 +40,7 @@ final class AuditedStore {
         evictions.beginTurn(isInMemory: local.isInMemory)
         let before = local.freeBytes
         local.turn(now: world.now)
+        noteTrouble()
         let excess = min(before, 0) - local.freeBytes
         guard excess > 0 else { return }
         world.count(.boundExceeded)

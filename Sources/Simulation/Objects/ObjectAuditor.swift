@@ -38,6 +38,8 @@ final class ObjectAuditor {
     var damaged: Set<ObjectID> = []
     var isConversionLost = false
     private var freed: Set<ObjectID> = []
+    /// For an attempt of a chain, the one whose value it got.
+    private var leaders: [AttemptID: AttemptID] = [:]
     private var lastRuns: [TaskID: (attempt: AttemptID, worker: SessionID)] = [:]
     private var assigned: [TaskID: [SessionID]] = [:]
     /// For a broadcast: the round in which each store got the object, and how often it has served it.
@@ -95,6 +97,7 @@ final class ObjectAuditor {
             "\(id) is a Swift task, and gets a pickle", id.task)
         world.expect(attempt.head.resultCodec == task.codec, "\(id) has the wrong codec", id.task)
         if attempt.objects.isEmpty, task.inputs.contains(where: { $0.object != nil }) { world.count(.staged) }
+        leaders[id] = attempt.head.leader?.attempt
         checkRepetition(id, of: task, on: line)
         return task
     }
@@ -104,9 +107,12 @@ final class ObjectAuditor {
         guard let last = lastRuns.updateValue((attempt, line.session), forKey: attempt.task) else { return }
         world.expect(task.isIdempotent, "a task that is not idempotent runs twice", task.id)
         if oversized[last.attempt] != nil { return world.count(.tooLarge) }
-        let result = ObjectID(task: attempt.task, attempt: last.attempt.number)
+        // An attempt is void if it has used the value of an attempt that is void.
+        let isHarmed = sequence(first: last.attempt) { self.leaders[$0] }.contains {
+            harmed.contains(ObjectID(task: $0.task, attempt: $0.number)) || oversized[$0] != nil
+        }
         world.expect(
-            lostWorkers.contains(last.worker) || harmed.contains(result),
+            lostWorkers.contains(last.worker) || isHarmed,
             "\(attempt) runs although nothing happened to \(last.attempt)", attempt.task)
     }
 
@@ -193,6 +199,7 @@ extension ObjectAuditor: SchedulerObserver {
 
     func finished(_ attempt: AttemptID, _ status: OutcomeStatus, _ verdict: Verdict) {
         world.note("the scheduler judges \(attempt): \(status), \(verdict)")
+        world.scheduler.store.noteTrouble()
         guard verdict == .committed else { return }
         if let (task, bytes) = oversized[attempt] { failsForSize(task, bytes: bytes) }
         guard let task = tasks[attempt.task] ?? originals[attempt.task] else {

@@ -89,8 +89,8 @@ extension ObjectAuditor {
         case .timedOut: return task.hasDeadline
         case .refused: return reason == .limitExceeded && mayBeRefused(task)
         case .lost:
-            // The answer to a request for a value that the client has released meanwhile.
-            if reason == .sessionClosed { return task.isReleased }
+            // The answer to a request for the value of a task that was released meanwhile, or refused.
+            if reason == .sessionClosed { return task.isReleased || task.isOutcomeSent && task.hasFailed }
             if reason == .valueLost { return mayStayMissing(task) || mayLackInput(task) }
             if reason == .limitExceeded {
                 return task.bytesMax > world.scheduler.store.local.settings.memoryMax
@@ -151,7 +151,7 @@ extension ObjectAuditor {
         return task.hasRaised || isTooLarge(task) || mayEndWithWorker(task) || mayLackInput(task)
     }
 
-    /// The second copy exists before the outcome is sent, if there was a store for it all the time.
+    /// The second copy exists before the outcome is sent, if there was a store with room all the time.
     private func checkCopies(of task: ObjectTask) {
         guard task.isProtected, let object = task.object, let bytes = sizes[object], !harmed.contains(object),
             !task.isCancelled, !task.hasDeadline, !task.wasMissing, !task.isReleased
@@ -161,13 +161,15 @@ extension ObjectAuditor {
             return joined[session] ?? .max < task.submittedIn && !worker.isGone && !draining.contains(session)
                 && !lostWorkers.contains(session)
         }
+        world.scheduler.store.noteTrouble()
         let possible =
             workers.compactMap(\.store) + (world.setting.hasEmbedded ? [] : [world.scheduler.store])
         let copies = (world.workers.compactMap(\.store) + [world.scheduler.store]).filter { $0.has(object) }
         let needed = task.replicas == 1 && copies.contains(where: \.isSafe) ? 1 : 2
         if needed == 2 { world.count(.secondCopyAwaited) }
+        let withRoom = possible.count { $0.local.settings.memoryMax >= bytes && !$0.wasStuck }
         world.expect(
-            copies.count >= min(needed, possible.count { $0.local.settings.memoryMax >= bytes }),
+            copies.count >= min(needed, withRoom),
             "the outcome is sent while \(object) has \(copies.count) copies", task.id)
     }
 }
