@@ -22,7 +22,8 @@ extension ObjectAuditor {
 
     func declaresLost(_ task: ObjectTask?) {
         world.count(.lost)
-        let isBeyondProtection = failures > 1 || world.setting.mayLackRoom
+        let stores = world.workers.compactMap(\.store) + [world.scheduler.store]
+        let isBeyondProtection = failures > 1 || world.setting.mayLackRoom || stores.contains { $0.wasStuck }
         guard let task else {
             isConversionLost = true
             return world.expect(failures > 0, "a converted value is lost without a failure")
