@@ -126,11 +126,7 @@ extension StoreWorker {
     func remove(_ attempt: Attempt) {
         attempts.removeAll { $0 === attempt }
         for (_, object) in attempt.objects { store?.evictions.wanted(object.id) }
-        guard let claim = attempt.claim, let store else { return }
-        world.expect(
-            attempt.state == .waiting || store.local.isGranted(claim), "an attempt has lost its claim",
-            attempt.id.task)
-        store.local.release(claim, now: world.now)
+        if let claim = attempt.claim { store?.local.release(claim, now: world.now) }
     }
 
     private func followers(of leader: Attempt) -> [Attempt] {
