@@ -85,6 +85,8 @@ package struct Store: ~Copyable {
     package var spilledBytes: Int { objects.totals.disk }
     package var objectCount: Int { objects.count }
     package var waitingClaims: Int { queue.count }
+
+    package func isGranted(_ claim: ClaimID) -> Bool { claims[.owner(claim)]?.isGranted == true }
     /// Whether the directory relies on any copy here.
     package var keepsObjects: Bool { objects.totals.kept > 0 }
 

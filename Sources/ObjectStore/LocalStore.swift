@@ -129,6 +129,8 @@ package final class LocalStore {
         return value
     }
 
+    package func isGranted(_ claim: ClaimID) -> Bool { core.isGranted(claim) }
+
     package func isInMemory(_ id: ObjectID) -> Bool { values[id] != nil }
 
     /// Handles a message from the scheduler.

@@ -126,7 +126,11 @@ extension StoreWorker {
     func remove(_ attempt: Attempt) {
         attempts.removeAll { $0 === attempt }
         for (_, object) in attempt.objects { store?.evictions.wanted(object.id) }
-        if let claim = attempt.claim { store?.local.release(claim, now: world.now) }
+        guard let claim = attempt.claim, let store else { return }
+        world.expect(
+            attempt.state == .waiting || store.local.isGranted(claim), "an attempt has lost its claim",
+            attempt.id.task)
+        store.local.release(claim, now: world.now)
     }
 
     private func followers(of leader: Attempt) -> [Attempt] {
