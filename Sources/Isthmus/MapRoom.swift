@@ -32,11 +32,13 @@ final class MapRoom: Sendable {
     /// Runs until it is cancelled.
     func watch(_ session: ClientSession) async {
         var (last, isShort) = (TaskID?.none, false)
+        // The sleep only throws when this is cancelled.
         while (try? await Task.sleep(for: Self.interval)) != nil {
             let (awaited, later) = state.withLock { ($0.awaited, Array($0.later.values)) }
             defer { last = awaited }
             let large = awaited != nil && awaited == last ? later.filter(Self.hasLargeValue) : []
             if !large.isEmpty, !isShort {
+                // If the session has ended, the tasks of the map report that.
                 isShort = (try? await session.memory())?.contains { !$0.trouble.isEmpty } == true
             }
             for entry in large where isShort { takeOut(entry, of: session) }

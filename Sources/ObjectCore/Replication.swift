@@ -17,8 +17,8 @@ extension Directory {
             && candidates(for: record, among: staying).isEmpty
     }
 
-    /// Whether the object gets no further keeper for now: all stores that could keep it have just declined,
-    /// and cannot make room.
+    /// Whether the object can get no further keeper until room is freed: all stores that could keep it have
+    /// just declined, and cannot make room.
     package func isDeclinedByAll(_ id: ObjectID, now: Instant, isStuck: (SessionID) -> Bool) -> Bool {
         guard let record = objects[id], !record.copies.contains(where: { $0.duty == .asked }) else {
             return false

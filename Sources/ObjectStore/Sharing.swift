@@ -20,6 +20,7 @@ extension LocalStore {
 
     func listenForNeighbour(_ upload: Upload) {
         guard let neighbours else { return }
+        // Without a listener, the receiver requests chunks.
         upload.listener = try? NeighbourListener(name: upload.permit.socketName, among: neighbours)
     }
 
@@ -52,6 +53,7 @@ extension LocalStore {
     /// Returns false if the holder is not on this machine.
     func askNeighbour(_ download: Download) -> Bool {
         let (permit, bytes) = (download.offer.permit, download.offer.layout.byteCount)
+        // Connecting fails for every holder on another machine. The caller then requests chunks.
         guard let neighbours,
             let line = try? NeighbourLine.connected(
                 to: permit.socketName, messageBytesMax: bytes + Limits.storeRequestBytesMax, among: neighbours

@@ -57,6 +57,7 @@ struct StoreOptions: ParsableArguments {
     /// The first write may be hours away, so a folder that takes no file is reported now.
     private static func prepare(_ folder: String) throws {
         do throws(PosixError) {
+            // This only asks whether the folder exists. The next two calls report any other error.
             if (try? Machine.freeBytes(in: folder)) == nil { try makePrivateDirectory(folder) }
             _ = try FileDescriptor.unnamedFile(in: folder)
         } catch {
