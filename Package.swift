@@ -80,7 +80,7 @@ let package = Package(
 
         // MARK: Doing
         ours("SessionTransport", ["SessionCore", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
-        ours("StateStore", ["SchedulerCore", "Wire", "ZeroMQ"]),
+        ours("StateStore", ["Wire", "TaskModel", "Posix"]),
         ours("ObjectStore", ["ObjectCore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
         ours(
             "SchedulerServer",

@@ -13,7 +13,6 @@ import ObjectStore
 import Posix
 package import SchedulerCore
 package import SessionTransport
-package import StateStore
 package import TaskModel
 import Wire
 

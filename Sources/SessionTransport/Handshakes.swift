@@ -6,6 +6,8 @@ package enum RefusalCode: String, Sendable {
     case version, role, python, cloudpickle, limit, session, malformed, epoch, unauthorised, field
     /// The session is known, but not on this connection. The peer must send a new hello.
     case hello
+    /// This scheduler does not lead. The peer keeps its session, and tries the next address.
+    case standby
 }
 
 /// A refusal as received. The code is text, because newer peers may use further codes.

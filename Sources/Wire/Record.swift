@@ -14,16 +14,19 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case skip = 11
     case memory = 12
     case transfer = 13
+    case batches = 14
     case accepted = 17
     case outcome = 18
     case started = 20
     case backends = 21
     case runInside = 22
     case memoryReport = 23
+    case batchReport = 24
     case workerFinished = 33
     case workerStarted = 34
     case returned = 35
     case report = 36
+    case holding = 37
     case function = 49
     case assign = 50
     case retract = 51
@@ -36,6 +39,8 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case forgetValues = 58
     case freeSlot = 59
     case store = 60
+    case disown = 61
+    case recorded = 62
     case greeting = 64
     case ready = 65
     case failed = 66
@@ -67,6 +72,8 @@ package struct Record: Hashable, Sendable, BitwiseCopyable {
     package static let valueIsTransferred: UInt8 = 2
     /// Flag of `assign`: some of its payloads are in object stores.
     package static let needsObjects: UInt8 = 8
+    /// Flag of `assign`: the outcome has to contain the value, however large it is.
+    package static let needsWholeValue: UInt8 = 16
     /// Flag of `returned`: the worker's store has no room for the attempts.
     package static let lacksRoom: UInt8 = 1
     /// Flag of `drain`: it is no request, but answers the worker's report that it drains.

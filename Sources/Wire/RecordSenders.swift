@@ -25,6 +25,7 @@ extension RecordType {
         case skip = 11
         case memory = 12
         case transfer = 13
+        case batches = 14
         /// The outcome of a task that it ran itself.
         case workerFinished = 33
     }
@@ -34,6 +35,7 @@ extension RecordType {
         case workerStarted = 34
         case returned = 35
         case report = 36
+        case holding = 37
         case store = 60
     }
 
@@ -51,6 +53,8 @@ extension RecordType {
         case forgetValues = 58
         case freeSlot = 59
         case store = 60
+        case disown = 61
+        case recorded = 62
     }
 
     package enum OfExecutor: UInt8, RecordSubset {

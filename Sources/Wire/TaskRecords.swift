@@ -39,6 +39,8 @@ package struct Submission: Hashable, Sendable, BitwiseCopyable {
     package static let isValue: UInt8 = 2
     /// The payload only contains the sizes of its parts. The scheduler reads them with `transfer` records.
     package static let isUploaded: UInt8 = 4
+    /// The payload names a task of a batch, whose outcome becomes that of this task.
+    package static let isAttached: UInt8 = 8
 
     @_lifetime(body: copy body)
     package init(decoding body: inout ByteReader, flags: UInt8) throws(WireError) {

@@ -49,7 +49,7 @@ extension WorkerLoop {
 
     private func refused(_ refusal: Refusal) {
         switch RefusalCode(rawValue: refusal.code) {
-        case .session, .epoch:
+        case .session, .epoch, .standby:
             logger.warning("the scheduler does not know this worker any more; joining anew")
             beginAnew(after: .zero)
         case .malformed, .hello:
@@ -153,6 +153,7 @@ extension WorkerLoop {
             definitions.forget(session)
             keptDefinitions.clearFailure(session)
             heldValues.forget(session)
+        case .disown, .recorded: break
         case .value: try hold(record, of: frame)
         case .store:
             let (message, attachments) = try frame.storeMessage(record)

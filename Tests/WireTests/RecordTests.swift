@@ -397,12 +397,15 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
     case .outcome, .workerFinished:
         let head = try OutcomeHead(decoding: &body)
         for _ in 0..<head.parts { _ = try body.outcomePart() }
-    case .started, .workerStarted, .returned, .retract, .stop, .freeSlot, .blocked: _ = try body.attempts()
+    case .started, .workerStarted, .returned, .retract, .stop, .freeSlot, .blocked, .disown:
+        _ = try body.attempts()
     case .value: _ = try SentValue(decoding: &body)
     case .forgetValues: _ = try body.taskIDs()
     case .store: _ = try StoreMessage(decoding: &body)
     case .transfer: _ = try ClientTransfer(decoding: &body)
-    case .memoryReport:
+    case .batches: _ = try BatchRequest(decoding: &body)
+    case .holding: _ = try HeldWork(decoding: &body)
+    case .memoryReport, .batchReport:
         _ = try body.uint64("request")
         _ = try body.payload()
     case .backends: _ = try body.backendNames()
@@ -412,7 +415,7 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
         _ = try body.fields(count: count)
     case .function, .setup, .workerSetup, .forgetFunction, .forgetSession, .forgetWorkerFunction, .accepted,
         .cancel, .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .forgetSegment,
-        .memory:
+        .memory, .recorded:
         break
     }
 }

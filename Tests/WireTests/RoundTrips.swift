@@ -102,7 +102,7 @@ extension RoundTrip {
             writer.uint64(try body.uint64("worker"))
             try assignment(&body, record.flags, frame, &writer)
         case .outcome, .workerFinished: try outcome(&body, frame, &writer)
-        case .started, .workerStarted, .returned, .retract, .stop, .freeSlot, .blocked:
+        case .started, .workerStarted, .returned, .retract, .stop, .freeSlot, .blocked, .disown:
             let attempts = try body.attempts()
             writer.uint32(UInt32(attempts.count))
             writer.uint32(0)
@@ -129,10 +129,12 @@ extension RoundTrip {
             for task in tasks { writer.taskID(task) }
         case .store: try storeMessage(&body, &writer)
         case .transfer: try ClientTransfer(decoding: &body).encode(into: &writer)
-        case .memoryReport:
+        case .batches: try BatchRequest(decoding: &body).encode(into: &writer)
+        case .holding: try HeldWork(decoding: &body).encode(into: &writer)
+        case .memoryReport, .batchReport:
             writer.uint64(try body.uint64("request"))
             try payload(try body.payload(), frame, &writer)
-        case .accepted: writer.uint64(try body.uint64("sequence"))
+        case .accepted, .recorded: writer.uint64(try body.uint64("sequence"))
         case .backends: writer.backendNames(try body.backendNames())
         case .function, .setup, .workerSetup, .forgetFunction, .forgetSession, .forgetWorkerFunction, .cancel,
             .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .forgetSegment, .memory:

@@ -61,6 +61,7 @@ extension SchedulerLoop {
             let request = try body.uint64("request")
             try Self.expectEnd(body, record)
             reportMemory(request, to: client)
+        case .batches: throw WireError("this scheduler keeps no batches")
         case .transfer: try takeTransfer(record, &body, of: frame, from: client)
         case .blocked:
             let attempts = try body.attempts()
@@ -116,7 +117,7 @@ extension SchedulerLoop {
             try Self.expectEnd(body, record, attachments: arguments.attachments)
             try setUp(number, StoredRecord(record, of: frame), of: client)
         case .defineFunction, .submit, .cancel, .release, .want, .blocked, .expect, .skip, .memory,
-            .transfer, .workerFinished:
+            .transfer, .batches, .workerFinished:
             preconditionFailure("not a definition")
         }
     }

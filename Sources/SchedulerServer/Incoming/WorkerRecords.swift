@@ -46,6 +46,7 @@ extension SchedulerLoop {
                 }
                 absorb(.attemptReturned(task, attempt: attempt.number, by: worker.handle))
             }
+        case .holding: throw WireError("this scheduler adopts no attempts")
         case .report:
             try report(record, bytes, from: worker)
         case .store:

@@ -5,7 +5,6 @@
 import Logging
 import SchedulerCore
 import SessionTransport
-package import StateStore
 package import TaskModel
 package import Wire
 import ZeroMQ

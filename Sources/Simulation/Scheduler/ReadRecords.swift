@@ -60,7 +60,8 @@ struct ReadRecords {
             records.append(.runInside(try assignment(&body, record, bytes), on: worker))
         case .defineFunction, .forgetFunction, .defineOptions, .submit, .cancel, .release, .setup, .want,
             .blocked, .expect, .skip, .workerFinished, .workerStarted, .returned, .report, .greeting, .ready,
-            .failed, .shutdown, .devices, .forgetSegment, .memory, .memoryReport, .store, .transfer:
+            .failed, .shutdown, .devices, .forgetSegment, .memory, .memoryReport, .store, .transfer,
+            .batches, .batchReport, .holding, .disown, .recorded:
             throw WireError("a scheduler does not send records of type \(record.type)")
         }
     }

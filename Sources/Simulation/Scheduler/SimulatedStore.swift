@@ -1,5 +1,5 @@
 import SchedulerCore
-import StateStore
+import SchedulerServer
 import TaskModel
 
 /// A store that may take its time. If it is durable, it keeps what it has when its scheduler crashes. The
