@@ -5,7 +5,7 @@ extension ControlError: RPCErrorConvertible {
     package var rpcErrorCode: RPCError.Code {
         switch self {
         case .unknownTask, .unknownNode: .notFound
-        case .notAWorker: .failedPrecondition
+        case .notAWorker, .standby: .failedPrecondition
         case .busy, .tooManyWatchers: .resourceExhausted
         case .stopped: .unavailable
         }

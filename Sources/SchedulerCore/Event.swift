@@ -37,6 +37,8 @@ package enum Event: Sendable, BitwiseCopyable {
     /// A worker that was closed as `gone` has rejoined from the same process. It was only disconnected, so
     /// none of its tasks has killed it.
     case workerRejoined(WorkerHandle)
+    /// The workers of the previous scheduler have returned, or the time for that is over.
+    case workersReturned
     /// The number of this function will be used for another one, so its run times mean nothing any more.
     case functionForgotten(FunctionKey)
     case value(ValueEvent)

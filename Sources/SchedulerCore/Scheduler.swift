@@ -41,6 +41,12 @@ package struct Scheduler: ~Copyable {
     /// placed until then. Otherwise, after another restart, the next scheduler would use the same attempt
     /// numbers again.
     var awaitsRestart = false
+    /// Whether workers of the previous scheduler may still return; see `Adoption.swift`.
+    var awaitsWorkers = false
+    /// Orphans and attached tasks. An entry means nothing once its task has ended.
+    var pauses: [TaskHandle: Pause] = [:]
+    /// For tasks whose current attempt was adopted, the number after which their next attempts continue.
+    var attemptsBeforeAdoption: [TaskHandle: UInt32] = [:]
     /// Tasks that workers have, and that a follower may be sent for; see `Chains.swift`.
     var chainEnds: [TaskHandle] = []
     /// Attempts that wait for other tasks while, as far as is known here, they still follow another attempt;
@@ -121,6 +127,8 @@ package struct Scheduler: ~Copyable {
             startDraining(worker)
         case .workerRejoined(let worker):
             acquit(worker)
+        case .workersReturned:
+            releaseOrphans(now: now, into: &actions)
         case .sessionClosed(let session):
             closeSession(session, now: now, into: &actions)
         case .workerLeft(let worker, let departure):

@@ -36,7 +36,7 @@ struct SessionSetup {
 
 /// One client, with the definitions that its tasks refer to.
 final class ClientPeer {
-    /// Nil while the client of a restored session is away.
+    /// Nil while the client is away.
     fileprivate(set) var transport: TransportHandle?
     fileprivate(set) var link: OutgoingLink
     let handle: SessionHandle
@@ -85,7 +85,13 @@ final class ClientPeer {
     /// submissions have no row.
     var refused = BoundedTable<UInt64, FirstCause>(capacity: Limits.refusedTasksKeptMax)
 
-    // For a scheduler with a durable store.
+    /// Whether the store keeps its session.
+    let isDurable: Bool
+    var batch: Batch?
+    /// Whether it has left its session to the batch.
+    var hasLeft = false
+    /// Objects are lost with their stores, so a session that outlives its client or scheduler has none.
+    var usesObjects: Bool { !isDurable && batch == nil }
     /// The definitions that are not in the store yet, each with the last submission before it. They are
     /// stored with the next one.
     var unstored: [(definition: StoredRecord, after: UInt64)] = []
@@ -98,8 +104,13 @@ final class ClientPeer {
     /// - Parameter transport: nil if the session was restored, and its client is still away.
     init(
         _ hello: Hello, _ handle: SessionHandle, _ transport: TransportHandle?, _ link: OutgoingLink,
-        now: Instant
+        isDurable: Bool, now: Instant
     ) {
+        self.isDurable = isDurable
+        let isDetached = hello.fields["detached"]?.flag == true
+        if let name = hello.fields["batch"]?.string, isDurable || isDetached {
+            batch = Batch(name: name, kind: isDetached ? .detached : .named)
+        }
         self.hello = hello
         self.handle = handle
         self.transport = transport
@@ -143,6 +154,15 @@ final class WorkerPeer {
     var store: StoreReport?
     /// For a worker without a store, the tasks whose stored values it was sent to hold.
     var sentObjects: Set<TaskID> = []
+
+    /// The epoch of its `holding`, while the records before that are handled.
+    var returnsFrom: Epoch?
+    /// The attempts of an earlier scheduler that it was told to drop.
+    var disowned: Set<AttemptID> = []
+    /// The number of its last frame, unless `unrecorded` or an earlier `recorded` covers it.
+    var lastFrame: UInt64?
+    /// Its outcomes up to this frame are stored when the fact with this number is.
+    var unrecorded: (frame: UInt64, number: UInt64)?
     var isDirty = false
 
     init(
@@ -199,7 +219,7 @@ struct PeerTable: ~Copyable {
         clientCount += 1
     }
 
-    /// The client of a restored session is there.
+    /// The client of a session that was kept is there again.
     mutating func attach(_ client: ClientPeer, to transport: TransportHandle, _ link: OutgoingLink) {
         Self.place(.client(client), at: transport.index, in: &byTransport)
         client.transport = transport

@@ -11,7 +11,6 @@ package struct SchedulerConfiguration: Sendable {
     package var addresses: [String]
     /// The folder that `isthmus keys` has created. Required for tcp addresses.
     package var keysDirectory: String?
-    package var epoch: Epoch
     /// Maximum number of unfinished tasks, and of their payload bytes, per client.
     package var sessionTasks: Int
     package var sessionBytes: Int
@@ -34,16 +33,23 @@ package struct SchedulerConfiguration: Sendable {
     /// The names of backends that are expected to join. Tasks that ask for one of them wait for it, for up to
     /// `Limits.backendStartMax`.
     package var expectedBackends: Set<String> = []
+    /// How long the results of batches are kept after they were fetched. If it is zero, the session of a lost
+    /// client without a name is not kept at all.
+    package var resultsRetention = Limits.resultsRetention
+    /// The size of the results of all batches, from which on fetched ones are dropped early.
+    package var resultsBytesMax = Limits.resultsBytesMax
+    package var commitBytes = Limits.commitBytes
+    /// The time since 1970 at which the monotonic clock was 0. It is set by the service.
+    package var clockOrigin = Interval.zero
 
     package init(
-        name: String, addresses: [String], keysDirectory: String? = nil, epoch: Epoch = Epoch(1),
+        name: String, addresses: [String], keysDirectory: String? = nil,
         sessionTasks: Int = Limits.sessionTasksMax, sessionBytes: Int = Limits.sessionPayloadBytesMax,
         stopTimeout: Interval = .seconds(10)
     ) {
         self.name = name
         self.addresses = addresses
         self.keysDirectory = keysDirectory
-        self.epoch = epoch
         self.sessionTasks = sessionTasks
         self.sessionBytes = sessionBytes
         self.stopTimeout = stopTimeout

@@ -6,6 +6,8 @@
 //     Tables/    what the server stores in addition to the core, by the core's handles
 //     Actions/   converts actions of the core to records for peers
 //     Objects/   large values, which stay in the stores of workers
+//     State/     what the store keeps, and how a standby takes over with it
+//     Batches/   sessions that are kept without their clients
 //     Control/   answers the requests of operators
 
 import Logging
@@ -13,6 +15,7 @@ import ObjectStore
 import Posix
 package import SchedulerCore
 package import SessionTransport
+package import StateStore
 package import TaskModel
 import Wire
 
@@ -26,7 +29,8 @@ package struct SchedulerLoop: ~Copyable {
     let startedAt: Instant
 
     package var core: Scheduler
-    var store: any RecordStore
+    let state: StateLog
+    var leadership = Leadership()
     package weak var observer: (any SchedulerObserver)?
     var recordedUpTo: UInt64 = 0
     /// The actions that are pending, in order. `running` contains those that are being performed.
@@ -38,8 +42,8 @@ package struct SchedulerLoop: ~Copyable {
     var unblockedClients: [ClientPeer] = []
     /// Peers that have left in this turn.
     var closedPeers: [Peer] = []
-    /// The clients of restored sessions that have not returned, by the time that they have for that.
-    var absentClients: [(client: ClientPeer, until: Instant)] = []
+    var returning = ReturningPeers()
+    var batches = BatchTable()
     var tasks = TaskSlab()
     var functions: FunctionTable
     var requirements = RequirementTable()
@@ -84,12 +88,11 @@ package struct SchedulerLoop: ~Copyable {
 
     init(
         configuration: SchedulerConfiguration, acceptor: Acceptor, mailbox: Mailbox<ControlRequest>,
-        signal: StopSignal, logger: Logger, store: any RecordStore = MemoryRecordStore(),
-        now: Instant = MonotonicClock.now
+        signal: StopSignal, logger: Logger, store: any StateStore, now: Instant
     ) {
-        self.store = store
+        state = StateLog(store, CommitWriter(configuration))
         var settings = configuration.core
-        settings.keepsFacts = store.isDurable
+        settings.keepsFacts = state.isDurable
         settings.lineageBytesMax = min(
             settings.lineageBytesMax, configuration.objects.memoryMax / Limits.lineageShare)
         objectBytesMin = configuration.objects.objectBytesMin
@@ -102,17 +105,20 @@ package struct SchedulerLoop: ~Copyable {
         self.logger = logger
         self.now = now
         startedAt = now
+        acceptor.standBy(now: now)
         for offer in configuration.expected { expect(offer) }
     }
 
-    private static var mailboxBit: Int { 0 }
+    /// What stands for the descriptors of the loop in the result of `Acceptor.wait`.
+    static var mailboxBit: Int { 0 }
     private static var storeBit: Int { 1 }
+    static var stateBit: Int { 2 }
 
-    /// Runs until a requested stop is complete.
+    /// Runs until a requested stop is complete, or this scheduler is void. The caller has let the acceptor
+    /// watch the mailbox and the store of the state, which outlive it.
     mutating func run() throws(PosixError) {
-        try acceptor.watch(mailbox.pollDescriptor, bit: Self.mailboxBit)
         if let objects { try acceptor.watch(objects.store.pollDescriptor, bit: Self.storeBit) }
-        while !stop.isDone {
+        while !stop.isDone, !isVoid {
             turn(at: MonotonicClock.now)
             now = MonotonicClock.now
             let wakeUp = wakeUp
@@ -125,7 +131,6 @@ package struct SchedulerLoop: ~Copyable {
                 objectsInUse?.store.noteInput()
             }
         }
-        Self.close(mailbox)
         watchers.finish()
     }
 
@@ -141,17 +146,28 @@ package struct SchedulerLoop: ~Copyable {
     package mutating func turn(at now: Instant) {
         self.now = now
         counters.turns &+= 1
+        takeStateEvents()
         while let event = acceptor.next(now: now) { take(event) }
+        guard leadership.role == .leader else { return endTurnOfStandby() }
         deliverDeferred()
         if mayHaveRequests { takeRequests() }
-        closeAbsentClients()
+        dismissAbsentClients()
+        if now >= returning.workersDue { endWaitForWorkers() }
+        if batches.isInUse { tendBatches() }
+        returning.hasNews = false
         settle()
         if hasObjects { tendObjects() }
+        guard !isVoid else { return }
         removeClosedPeers()
         if let objects = objectsInUse { objects.hasNews = false }
         core.decide(now: now, into: &actions)
         settle()
         if hasObjects { tendObjects() }
+        if state.isDurable {
+            guard !isVoid else { return }
+            if actions.isEmpty { storeSnapshotIfWanted() }
+            if now >= returning.confirmationDue { confirmOutcomes() }
+        }
         sendLists()
         proceedWithStop()
         acceptor.flush(now: now)
@@ -159,11 +175,20 @@ package struct SchedulerLoop: ~Copyable {
         observe()
     }
 
+    private mutating func endTurnOfStandby() {
+        if mayHaveRequests, !isVoid { takeRequests() }
+        followBatches()
+        if signal.isRaised { stop = .done }
+        acceptor.flush(now: now)
+    }
+
     /// When the next turn is due.
     package var wakeUp: Instant {
+        if leadership.hasNews || isVoid { return .origin }
+        guard leadership.role == .leader else { return min(acceptor.wakeUp, stop.wakeUp) }
         var wakeUp = min(acceptor.wakeUp, core.wakeUp ?? .distantFuture)
-        wakeUp = min(
-            wakeUp, stop.wakeUp, meters.wakeUp, min(acceptDue, absentClients.first?.until ?? .distantFuture))
+        wakeUp = min(wakeUp, stop.wakeUp, meters.wakeUp, min(acceptDue, returning.wakeUp))
+        if batches.isInUse { wakeUp = min(wakeUp, batchesDue) }
         return min(wakeUp, objectsInUse?.wakeUp ?? .distantFuture)
     }
 
@@ -172,10 +197,10 @@ package struct SchedulerLoop: ~Copyable {
     mutating func settle() {
         while true {
             runActions()
-            let recorded = store.recordedUpTo
-            guard recorded > recordedUpTo else { return }
-            recordedUpTo = recorded
-            absorb(.recorded(upTo: recorded))
+            if state.commit() { takeStateEvents() }
+            guard state.recordedUpTo > recordedUpTo, !isVoid else { return }
+            recordedUpTo = state.recordedUpTo
+            absorb(.recorded(upTo: recordedUpTo))
         }
     }
 
@@ -209,7 +234,7 @@ package struct SchedulerLoop: ~Copyable {
 extension SchedulerLoop {
     /// A scheduler without a thread, operators or a log. The caller runs its turns.
     package init(
-        _ configuration: SchedulerConfiguration, acceptor: Acceptor, store: any RecordStore, now: Instant
+        _ configuration: SchedulerConfiguration, acceptor: Acceptor, store: any StateStore, now: Instant
     ) throws(TransportError) {
         self.init(
             configuration: configuration, acceptor: acceptor, mailbox: try Mailbox(capacity: 1),

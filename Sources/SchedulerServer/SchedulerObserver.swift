@@ -20,7 +20,16 @@ package protocol SchedulerObserver: AnyObject {
     func refused(_ task: TaskID)
     /// The core has judged the outcome that a worker reported.
     func finished(_ attempt: AttemptID, _ status: OutcomeStatus, _ verdict: Verdict)
+    /// A worker has returned with this attempt of an earlier scheduler, and it goes on.
+    func adopted(_ attempt: AttemptID, by worker: SessionID)
+    /// The content of the last `Action.record`, if the store is durable.
+    func records(_ fact: Fact)
     func absorbs(_ event: Event)
     /// - Parameter task: the task that the action concerns, if there is one.
     func performs(_ action: Action, on task: TaskID?)
+}
+
+extension SchedulerObserver {
+    package func adopted(_ attempt: AttemptID, by worker: SessionID) {}
+    package func records(_ fact: Fact) {}
 }

@@ -3,6 +3,7 @@ import ObjectStore
 import Posix
 import ServiceLifecycle
 import SessionTransport
+package import StateStore
 import Synchronization
 import TaskModel
 package import ZeroMQ
@@ -14,14 +15,21 @@ package final class SchedulerService: Service {
     package let control: SchedulerControl
 
     private let configuration: SchedulerConfiguration
+    private let openStore: @Sendable () throws -> any StateStore
     private let context: Context
     private let logger: Logger
     private let mailbox: Mailbox<ControlRequest>
     private let signal = StopSignal()
     private let bound = Promise<[String]>()
 
-    /// - Parameter context: shared with peers that connect over `inproc`.
-    package init(configuration: SchedulerConfiguration, context: Context, logger: Logger) {
+    /// - Parameters:
+    ///   - context: shared with peers that connect over `inproc`.
+    ///   - openStore: makes the store of the state, on the thread of the loop.
+    package init(
+        configuration: SchedulerConfiguration, context: Context, logger: Logger,
+        openStore: @escaping @Sendable () throws -> any StateStore = { MemoryStore() }
+    ) {
+        self.openStore = openStore
         self.configuration = configuration
         self.context = context
         self.logger = logger
@@ -65,24 +73,10 @@ package final class SchedulerService: Service {
         let ended = Promise<Void>()
         let thread = try OSThread(name: "scheduler") { [self] in
             do {
-                let acceptor = try Acceptor(acceptorConfiguration(), context: context)
-                let store = try LocalStore(configuration.objects, cachesCopies: false)
-                let addresses = acceptor.addresses.map(\.description)
-                logger.info(
-                    "scheduler listens",
-                    metadata: [
-                        "name": "\(configuration.name)", "addresses": "\(addresses.joined(separator: " "))",
-                        "epoch": "\(configuration.epoch.rawValue)",
-                    ])
-                bound.fulfill(.success(addresses))
-                var loop = SchedulerLoop(
-                    configuration: configuration, acceptor: acceptor, mailbox: mailbox, signal: signal,
-                    logger: logger)
-                loop.use(store)
-                try loop.run()
+                defer { SchedulerLoop.close(mailbox) }
+                try serve()
                 ended.fulfill(.success(()))
             } catch {
-                SchedulerLoop.close(mailbox)
                 bound.fulfill(.failure(error))
                 ended.fulfill(.failure(error))
             }
@@ -97,7 +91,36 @@ package final class SchedulerService: Service {
         try result.get()
     }
 
-    private func acceptorConfiguration() throws(TransportError) -> AcceptorConfiguration {
+    /// Runs one scheduler after the other on the same store and addresses, until one is stopped.
+    private func serve() throws {
+        let store = try openStore()
+        defer { store.close() }
+        let acceptor = try Acceptor(acceptorConfiguration(leaderLease: store.lease), context: context)
+        try acceptor.watch(mailbox.pollDescriptor, bit: SchedulerLoop.mailboxBit)
+        if let descriptor = store.pollDescriptor { try acceptor.watch(descriptor, bit: SchedulerLoop.stateBit) }
+        let addresses = acceptor.addresses.map(\.description)
+        logger.info(
+            "scheduler listens",
+            metadata: [
+                "name": "\(configuration.name)", "addresses": "\(addresses.joined(separator: " "))",
+                "durability": "\(store.durability.rawValue)",
+            ])
+        repeat {
+            var configuration = configuration
+            let now = MonotonicClock.now
+            configuration.clockOrigin = Interval(
+                nanoseconds: WallClock.sinceUnixEpoch.nanoseconds - now.nanoseconds)
+            var loop = SchedulerLoop(
+                configuration: configuration, acceptor: acceptor, mailbox: mailbox, signal: signal,
+                logger: logger, store: store, now: now)
+            loop.use(try LocalStore(configuration.objects, cachesCopies: false))
+            bound.fulfill(.success(addresses))
+            try loop.run()
+            if let failure = loop.failure { throw TransportError(failure) }
+        } while !signal.isRaised
+    }
+
+    private func acceptorConfiguration(leaderLease: Interval?) throws(TransportError) -> AcceptorConfiguration {
         var keys: SchedulerKeys?
         if let folder = configuration.keysDirectory { keys = try SchedulerKeys(readingFolder: folder) }
         var addresses: [Address] = []
@@ -109,12 +132,16 @@ package final class SchedulerService: Service {
             }
             addresses.append(address)
         }
-        var acceptor = AcceptorConfiguration(addresses: addresses, keys: keys, epoch: configuration.epoch)
+        var acceptor = AcceptorConfiguration(addresses: addresses, keys: keys, epoch: Epoch(0))
         acceptor.sessionsMax = Limits.sessionsMax + Limits.workersMax
         acceptor.clientLease = configuration.clientLease
         acceptor.clientLeaseMax = max(configuration.clientLease, configuration.clientLeaseMax)
         acceptor.workerLease = configuration.workerLease
         acceptor.heartbeat = configuration.heartbeat
+        if let leaderLease {
+            // Peers look for another leader after a lease of silence.
+            acceptor.heartbeat = min(acceptor.heartbeat, Interval(nanoseconds: leaderLease.nanoseconds / 4))
+        }
         return acceptor
     }
 }

@@ -1,5 +1,6 @@
 // Stops the scheduler. A graceful stop refuses new sessions and tasks, finishes the accepted tasks if there
 // are workers for them, delivers the outcomes, and says goodbye to all peers. Its duration is limited.
+// It does not wait for durable sessions, and does not end them: the next scheduler takes them over.
 
 import Logging
 import SchedulerCore
@@ -68,18 +69,23 @@ extension SchedulerLoop {
     }
 
     private mutating func finishOrClose(until: Instant) {
-        let status = core.status()
-        let unfinished = status.waiting + status.delayed + status.ready + status.held
+        let (status, clients) = (core.status(), peers.allClients().filter { !$0.isDurable })
+        let unfinished = clients.reduce(0) { $0 + Int(core.snapshot(of: $1.handle)?.unfinished ?? 0) }
         let canFinish = unfinished > 0 && status.slots + status.held > 0
         let isDelivered =
-            peers.allClients().allSatisfy { $0.link.isDrained && $0.deferred.isEmpty }
+            clients.allSatisfy { $0.link.isDrained && $0.deferred.isEmpty }
             && objects?.uses.isEmpty != false && objects?.receivers.isEmpty != false
         if !signal.isUrgent, now < until, canFinish || !isDelivered { return }
         if unfinished > 0 {
             logger.warning("scheduler ends with unfinished tasks", metadata: ["tasks": "\(unfinished)"])
         }
-        for client in peers.allClients() {
+        for client in clients {
             if let transport = client.transport { acceptor.close(transport, now: now) }
+        }
+        if state.isDurable {
+            acceptor.standBy(now: now)
+            stop = .done
+            return
         }
         for worker in peers.allWorkers() { acceptor.close(worker.transport, now: now) }
         stop = signal.isUrgent ? .done : .closing(until: now + Self.closingTime)

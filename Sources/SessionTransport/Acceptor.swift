@@ -10,7 +10,9 @@ package import ZeroMQ
 /// returns nil; write records into the links of sessions; then call `flush`. Use it from one thread only.
 /// Calls with an invalid handle are ignored.
 package final class Acceptor {
-    let configuration: AcceptorConfiguration
+    var configuration: AcceptorConfiguration
+    /// Whether every peer is told to look for the leader elsewhere.
+    var isStandby = false
     let listeners: [Listener]
     var table = SessionTable()
     var events = EventQueue<AcceptorEvent>()
@@ -173,6 +175,26 @@ package final class Acceptor {
         entry.isAnnounced = false
         absorb(.closeRequested, entry, now)
     }
+
+    /// Serves peers from now on.
+    package func lead(_ epoch: Epoch) {
+        configuration.epoch = epoch
+        isStandby = false
+    }
+
+    /// Sends what was written, and ends all sessions without a goodbye and without events. Their peers, and
+    /// all that come until `lead`, are told to look for the leader elsewhere.
+    package func standBy(now: Instant) {
+        isStandby = true
+        for place in table.places {
+            guard let entry = table.at(place) else { continue }
+            flush(entry, now)
+            refuse(entry.handle, .standby, field: "", message: Self.standbyText, now: now)
+        }
+        events = EventQueue()
+    }
+
+    static let standbyText = "this scheduler is a standby; give the addresses of all schedulers"
 
     package var counters: AcceptorCounters {
         var counters = tally

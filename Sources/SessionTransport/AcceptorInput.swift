@@ -63,6 +63,9 @@ extension Acceptor {
     }
 
     func refuseUnknown(_ session: SessionID, _ route: Route?) {
+        if isStandby {
+            return sendRefusal(.standby, field: "", message: Self.standbyText, session: session, to: route)
+        }
         sendRefusal(
             .session, field: "session",
             message: "session \(session) is unknown here or has expired: start a new one", session: session,
@@ -93,6 +96,7 @@ extension Acceptor {
                 message: "a key for the role \(role) is not good for the role \(hello.role)",
                 session: hello.session, to: route)
         }
+        if isStandby { return refuseUnknown(hello.session, route) }
         let event = SessionEvent.helloReceived(
             epoch: hello.epoch, received: hello.received, lowest: hello.lowestVersion,
             highest: hello.highestVersion)

@@ -269,7 +269,7 @@ package final class Connector {
         case .sendGoodbye:
             sendControl(.goodbye, 0)
             connection?.linger()
-        case .drop(let number): link.kept.drop(through: number)
+        case .drop(let number): link.drop(through: number)
         case .established(let resumed):
             refusal = nil
             events.append(.welcomed(welcome, resumed: resumed))

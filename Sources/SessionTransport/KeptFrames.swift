@@ -1,3 +1,5 @@
+import TaskModel
+internal import Wire
 internal import ZeroMQ
 
 /// A closed frame that is not acknowledged yet. Its header is written when it is sent.
@@ -16,6 +18,13 @@ final class KeptFrame {
     }
 
     var bytes: Int { message.count + attachedBytes }
+
+    /// A copy that can be read like a frame of a peer. Only the number of records in its header is valid.
+    var received: ReceivedFrame {
+        let header = FrameHeader(
+            kind: .data, records: records, session: SessionID(0), epoch: Epoch(0), acknowledged: 0)
+        return ReceivedFrame(header: header, frame: message.copied(), attachments: attachments)
+    }
 
     /// Writes the header. If the frame was sent before, libzmq's thread may still be reading it, so the
     /// frame is copied first. Its attachments are not copied.
@@ -45,6 +54,8 @@ struct KeptFrames {
         }
         return frame
     }
+
+    var all: [KeptFrame] { (firstNumber..<firstNumber + UInt64(count)).map { self[$0] } }
 
     mutating func drop(through number: UInt64) {
         while count > 0 && firstNumber <= number {

@@ -35,6 +35,13 @@ package final class OutgoingLink {
 
     package weak var observer: (any RecordObserver)?
 
+    /// Whether frames are kept until `noteRecorded`, also beyond the end of the session. An acknowledgement
+    /// only says that they have reached the memory of a scheduler that may still die.
+    package var retainsFrames = false
+    private var acknowledged: UInt64 = 0
+    private var recorded: UInt64 = 0
+    private var unrecorded: [ReceivedFrame] = []
+
     private var hasNoPeer = false
     /// The last record of a link without a peer, with its header.
     package private(set) var lastRecord: (bytes: [UInt8], attachments: [MessagePart]) = ([], [])
@@ -170,11 +177,30 @@ package final class OutgoingLink {
 
     /// Drops everything that was written and not acknowledged.
     func forgetFrames() {
+        closeFrame()
+        if retainsFrames { unrecorded += (kept.all + closed).map(\.received) }
         // A new session numbers its frames from 1.
         kept = KeptFrames()
         closed.removeAll()
-        closeFrame()
-        closed.removeAll()
+        (acknowledged, recorded) = (0, 0)
+    }
+
+    /// The peer has received the frames up to this number.
+    func drop(through number: UInt64) {
+        acknowledged = number
+        kept.drop(through: retainsFrames ? min(number, recorded) : number)
+    }
+
+    /// The peer has stored what the frames up to this number contain.
+    package func noteRecorded(through number: UInt64) {
+        recorded = number
+        drop(through: acknowledged)
+    }
+
+    /// The frames of ended sessions that were retained, oldest first.
+    package func takeUnrecorded() -> [ReceivedFrame] {
+        defer { unrecorded = [] }
+        return unrecorded
     }
 }
 

@@ -35,6 +35,20 @@ package final class ReceivedFrame {
             ? try frame.withBytes(body) : try attachments[part - 1].message.withBytes(body)
     }
 
+    /// The records of the frame, in their order.
+    package func records() throws(WireError) -> [Record] {
+        try withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
+            var reader = ByteReader(bytes, at: FrameHeader.bytes)
+            var (records, attachments) = ([Record](), 0)
+            for _ in 0..<header.records {
+                let record = try reader.record(attachmentsBefore: attachments)
+                records.append(record)
+                attachments += record.attachments
+            }
+            return records
+        }
+    }
+
     /// Drops the attachments of a record, so that the other records of the frame do not keep them in memory.
     package func dropAttachments(of record: Record) {
         for index in record.firstAttachment..<record.firstAttachment + record.attachments {

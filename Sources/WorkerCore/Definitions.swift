@@ -80,6 +80,9 @@ package struct Definitions: ~Copyable {
     /// The number of sessions that are stored.
     package var sessionCount: Int { sessions.count { $0.isUsed } }
 
+    /// The sessions that the scheduler has not told this worker to forget.
+    package var openSessions: [SessionID] { sessions.filter { $0.isUsed && !$0.isForgotten }.map(\.id) }
+
     // MARK: From the scheduler
 
     /// The place of a session, which is added if necessary.

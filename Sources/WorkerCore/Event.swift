@@ -61,6 +61,8 @@ package enum Event: Sendable, BitwiseCopyable {
     case sessionForgotten(SessionID)
     /// The scheduler has forgotten this worker, and considers all of its attempts lost.
     case expelled
+    /// A new scheduler has no use for this attempt of an earlier one. It is stopped, and not reported.
+    case attemptDisowned(AttemptHandle)
     case drainRequested
     /// A process has sent `ready`.
     case executorReady(ExecutorIndex)

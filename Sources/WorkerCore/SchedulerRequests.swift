@@ -36,26 +36,30 @@ extension WorkerStateMachine {
 
     mutating func sessionForgotten(_ session: SessionID, now: Instant, into actions: inout [Action]) {
         for entry in 0..<attempts.entries.count where attempts.entries[entry].id.task.session == session {
-            let index = AttemptRow(entry)
-            switch attempts[index].phase {
-            case .queued, .following:
-                unqueue(index)
-                forget(index, into: &actions)
-            case .sent, .running:
-                attempts[index].grace = min(attempts[index].grace, Limits.cancelGrace)
-                stop(index, .drop, now: now, into: &actions)
-            case .stopping(let slot, let since, let deadline):
-                request(.drop, for: index)
-                let last = min(deadline, now + Limits.cancelGrace)
-                attempts[index].phase = .stopping(slot: slot, since: since, deadline: last)
-            case .killed:
-                request(.drop, for: index)
-            case .free:
-                break
-            }
+            drop(AttemptRow(entry), now: now, into: &actions)
         }
         suspects.removeAll { $0.session == session }
         endExecutors(of: session, into: &actions)
+    }
+
+    /// Stops an attempt without reporting it.
+    mutating func drop(_ index: AttemptRow, now: Instant, into actions: inout [Action]) {
+        switch attempts[index].phase {
+        case .queued, .following:
+            unqueue(index)
+            forget(index, into: &actions)
+        case .sent, .running:
+            attempts[index].grace = min(attempts[index].grace, Limits.cancelGrace)
+            stop(index, .drop, now: now, into: &actions)
+        case .stopping(let slot, let since, let deadline):
+            request(.drop, for: index)
+            let last = min(deadline, now + Limits.cancelGrace)
+            attempts[index].phase = .stopping(slot: slot, since: since, deadline: last)
+        case .killed:
+            request(.drop, for: index)
+        case .free:
+            break
+        }
     }
 
     /// Drops all attempts without reporting them, because the scheduler has assigned them to other workers.

@@ -50,6 +50,14 @@ extension WorkerStateMachine {
 
     package var attemptCount: Int { attempts.count }
 
+    /// The attempts that will be reported, in the order of their admission, each with its devices.
+    package func heldAttempts() -> [(id: AttemptID, devices: UInt64)] {
+        attempts.entries.filter { attempt in
+            if case .free = attempt.phase { false } else { attempt.request != .drop }
+        }
+        .sorted { $0.order < $1.order }.map { ($0.id, $0.affinity.devices) }
+    }
+
     /// Whether the attempt has given up its slot, because it waits for other tasks.
     package func isAside(_ handle: AttemptHandle) -> Bool {
         guard let index = attempts.index(handle), let number = pipelineSlot(of: index) else { return false }

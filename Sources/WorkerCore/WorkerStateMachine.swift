@@ -167,6 +167,8 @@ package struct WorkerStateMachine: ~Copyable {
         case .attemptBlocked(let handle): attemptBlocked(handle, now: now, into: &actions)
         case .sessionForgotten(let session): sessionForgotten(session, now: now, into: &actions)
         case .expelled: expelled(into: &actions)
+        case .attemptDisowned(let handle):
+            if let index = attempts.index(handle) { drop(index, now: now, into: &actions) }
         case .drainRequested: drainRequested(into: &actions)
         case .executorReady(let executor): executorReady(executor)
         case .executorDied(let executor): executorDied(executor, now: now, into: &actions)

@@ -140,6 +140,7 @@ extension WorkerLoop {
                 head.attempt, status: head.status, ran: ran, by: process.index, now: now, into: &actions)
         else { return }
         let function = payloads[Int(handle.index)].function
+        let mayBeStored = payloads[Int(handle.index)].record.flags & Record.needsWholeValue == 0
         release(handle)
         switch verdict {
         case .forward: break
@@ -156,7 +157,8 @@ extension WorkerLoop {
         guard let link = connector?.link, let session = connector?.session else { return }
         head.worker = session
         finishedCounter.increment()
-        if head.status == .value, let value, storeResult(value, of: record, head, process, function: function)
+        if head.status == .value, mayBeStored, let value,
+            storeResult(value, of: record, head, process, function: function)
         {
             return
         }

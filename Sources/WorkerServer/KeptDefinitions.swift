@@ -7,6 +7,8 @@ import WorkerCore
 /// many tasks. A frame with attachments is kept.
 struct KeptRecord {
     let bytes: [UInt8]
+    /// Whether it is from an earlier scheduler, and the present one has not sent it yet.
+    fileprivate var isExpectedAgain = false
     private let frame: ReceivedFrame?
     private let firstAttachment: Int
     private let attachments: Int
@@ -49,6 +51,22 @@ struct KeptDefinitions: ~Copyable {
     mutating func keep(_ record: KeptRecord, setupOf place: Int) {
         while setups.count <= place { setups.append([]) }
         setups[place].append(record)
+    }
+
+    /// A new scheduler sends the initializers again, and executors must not run them again.
+    mutating func expectSetupsAgain() {
+        for place in setups.indices {
+            for number in setups[place].indices { setups[place][number].isExpectedAgain = true }
+        }
+    }
+
+    /// Whether this initializer repeats one that is kept.
+    mutating func wasExpected(_ setup: KeptRecord, of place: Int) -> Bool {
+        guard place < setups.count,
+            let number = setups[place].firstIndex(where: { $0.isExpectedAgain && $0.bytes == setup.bytes })
+        else { return false }
+        setups[place][number].isExpectedAgain = false
+        return true
     }
 
     func write(_ need: Definitions.Need, to output: inout ExecutorOutput) {

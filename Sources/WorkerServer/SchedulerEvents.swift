@@ -17,6 +17,7 @@ extension WorkerLoop {
                     "joined", metadata: ["session": "\(connector.session)", "resumed": "\(resumed)"])
                 isWelcome = true
                 storesValues = welcome.fields["objects"]?.flag == true
+                noteDurability(of: welcome)
                 store.reportAgain()
                 giveUpAt = .distantFuture
                 reportRunning()
@@ -34,7 +35,7 @@ extension WorkerLoop {
                 refused(refusal)
             case .closed:
                 logger.info("the scheduler has closed the session")
-                beginAnew(after: Limits.reconnectDelayMax)
+                if canReturn { returnWithWork() } else { beginAnew(after: Limits.reconnectDelayMax) }
             }
         }
     }
@@ -50,6 +51,7 @@ extension WorkerLoop {
     private func refused(_ refusal: Refusal) {
         switch RefusalCode(rawValue: refusal.code) {
         case .session, .epoch, .standby:
+            if canReturn { return returnWithWork() }
             logger.warning("the scheduler does not know this worker any more; joining anew")
             beginAnew(after: .zero)
         case .malformed, .hello:
@@ -64,23 +66,31 @@ extension WorkerLoop {
     /// Begins a new session. The attempts of the old one are dropped, because the scheduler has assigned
     /// them to other workers.
     private func beginAnew(after delay: Interval) {
-        isWelcome = false
-        isDrainConfirmed = false
         giveUpAt = .distantFuture
-        reportAt = .distantFuture
+        awaitsAdoption = false
+        connector?.link.retainsFrames = false
+        _ = connector?.link.takeUnrecorded()
         let before = actions.count
         core.absorb(.expelled, now: now, into: &actions)
         for case .kill(let executor, _) in actions[before...] {
             processes[executor.int]?.killed = "the scheduler had given up this worker and what it ran"
         }
+        dropValuesOfSession()
+        definitions.forgetAll()
+        keptDefinitions.clearAllFailures()
+        restartAt = now + delay
+        if case .leaving = stage { stage = .ended }
+    }
+
+    /// The session has ended. No other one knows the values that this worker keeps.
+    func dropValuesOfSession() {
+        isWelcome = false
+        isDrainConfirmed = false
+        reportAt = .distantFuture
         dropAllWaiting()
         store.expel(now: now)
         storesValues = false
-        definitions.forgetAll()
-        keptDefinitions.clearAllFailures()
         heldValues.removeAll()
-        restartAt = now + delay
-        if case .leaving = stage { stage = .ended }
     }
 
     /// Stops all attempts after the scheduler was unreachable for too long, because nobody needs them any
@@ -153,7 +163,10 @@ extension WorkerLoop {
             definitions.forget(session)
             keptDefinitions.clearFailure(session)
             heldValues.forget(session)
-        case .disown, .recorded: break
+        case .disown: disown(try attempts(record, of: frame))
+        case .recorded:
+            let (frameNumber, _) = try read(record, of: frame)
+            connector?.link.noteRecorded(through: frameNumber)
         case .value: try hold(record, of: frame)
         case .store:
             let (message, attachments) = try frame.storeMessage(record)
@@ -253,8 +266,10 @@ extension WorkerLoop {
         let (id, number) = try read(record, of: frame)
         let function = definitions.place(of: number, in: SessionID(id)) { core.addFunction() }
         let session = definitions.session(SessionID(id))
+        let setup = KeptRecord(record, of: frame)
+        if keptDefinitions.wasExpected(setup, of: session) { return }
         definitions.addSetup(calling: function, session: session)
-        keptDefinitions.keep(KeptRecord(record, of: frame), setupOf: session)
+        keptDefinitions.keep(setup, setupOf: session)
     }
 
     /// Reads the session at the start of a record, and the function if the body is long enough.

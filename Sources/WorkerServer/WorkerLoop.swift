@@ -90,6 +90,11 @@ final class WorkerLoop {
     var isWelcome = false
     /// Whether the scheduler has said that it sends no more attempts in this session.
     var isDrainConfirmed = false
+    /// The epoch of the last welcome, and that of the last scheduler which knew all attempts that are here.
+    var epoch = Epoch(0)
+    var adoptedIn = Epoch(0)
+    /// Whether the scheduler has not yet answered which attempts of an earlier one it adopts.
+    var awaitsAdoption = false
     /// The last reason for a missing connection that was logged.
     var loggedTrouble: String?
     var drainDeadline = Instant.distantFuture

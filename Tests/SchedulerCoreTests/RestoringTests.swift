@@ -12,6 +12,7 @@ import Testing
         var delivered: [UInt64] = []
         private var actions: [Action] = []
         private var workers: UInt64 = 0
+        private var replayed = 0
         static let client = SessionID(0xc001)
 
         mutating func open() {
@@ -70,24 +71,35 @@ import Testing
                     switch action {
                     case .record(let number, _):
                         facts.append(StoredFact(scheduler.fact(number)))
-                        #expect(facts.count == Int(number), "numbers go on")
+                        #expect(facts.count == replayed + Int(number), "numbers have no gaps")
                     case .assign(let task, let attempt, _, _, _):
                         assigned[scheduler.id(of: task).sequence] = attempt
                     case .deliver(let task): delivered.append(scheduler.id(of: task).sequence)
                     case _: break
                     }
                 }
-                scheduler.absorb(.recorded(upTo: UInt64(facts.count)), now: .origin, into: &actions)
+                absorb(.recorded(upTo: UInt64(facts.count - replayed)))
             } while !actions.isEmpty
         }
 
         /// Replaces the scheduler with one that is restored from the store.
-        mutating func crash() {
+        mutating func crash(awaitsWorkers: Bool = false) {
             scheduler = Scheduler(.durable)
             (actions, assigned, delivered) = ([], [:], [])
-            scheduler.restore(facts, lastNumber: UInt64(facts.count))
-            scheduler.resume(now: .origin, into: &actions)
+            var void: [Action] = []
+            for fact in facts { scheduler.replay(fact, into: &void) }
+            replayed = facts.count
+            scheduler.resume(awaitsWorkers: awaitsWorkers, now: .origin, into: &actions)
             turn()
+        }
+
+        /// The worker that has joined last says that it has this attempt.
+        mutating func claim(_ sequence: UInt64, attempt: UInt32 = 1, wasKnown: Bool = true) throws -> Bool {
+            let worker = scheduler.worker(SessionID(0xe000 + workers))
+            let claim = Claim(
+                task: try task(sequence), attempt: attempt, worker: try #require(worker), devices: 0,
+                wasKnown: wasKnown)
+            return scheduler.adopt(claim, now: .origin, into: &actions)
         }
     }
 
@@ -135,6 +147,34 @@ import Testing
         #expect(world.delivered == [])
     }
 
+    @Test func tasksThatAWorkerStillHasAreNotStartedAgain() throws {
+        var world = World()
+        world.open()
+        world.openWorker(slots: 4)
+        for sequence: UInt64 in 1...4 { try world.submit(sequence, idempotent: sequence % 2 == 1) }
+        world.turn()
+
+        world.crash(awaitsWorkers: true)
+        world.openWorker(slots: 4)
+        try world.submit(5)
+        world.turn()
+        #expect(world.assigned == [5: 1], "new tasks do not wait for the workers")
+        let adopted = try [world.claim(1), world.claim(2), world.claim(2), world.claim(5)]
+        #expect(adopted == [true, true, false, false])
+        try world.finish(2)
+        world.absorb(.workersReturned)
+        world.turn()
+        #expect(world.assigned == [5: 1, 3: 1_001])
+        #expect(try world.snapshot(2).status == .value)
+        #expect(try world.snapshot(4).reason == .notIdempotent)
+
+        // Other workers may still have the attempts 2 to 999.
+        let worker = try #require(try world.snapshot(1).worker)
+        world.absorb(.attemptReturned(try world.task(1), attempt: 1, by: worker))
+        world.turn()
+        #expect(world.assigned[1] == 1_001)
+    }
+
     @Test func attemptNumbersAreNotReused() throws {
         var world = World()
         world.open()
@@ -175,14 +215,5 @@ extension SchedulerSettings {
         var settings = SchedulerSettings()
         settings.keepsFacts = true
         return settings
-    }
-}
-
-extension Scheduler {
-    /// Replays all facts of a store that has no payloads.
-    fileprivate mutating func restore(_ facts: [StoredFact], lastNumber: UInt64) {
-        var void: [Action] = []
-        for fact in facts { replay(fact, into: &void) }
-        endReplay(lastNumber: lastNumber)
     }
 }

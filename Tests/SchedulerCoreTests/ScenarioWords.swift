@@ -85,6 +85,8 @@ extension ScenarioWorld {
             return "waits for \(missing) dependencies, first \(name(first))"
         case .waitsForLostValue(let task): return "waits for the lost value of \(name(task))"
         case .waitsForRoom(let worker): return "waits because \(name(worker)) had no room"
+        case .waitsForItsWorker: return "waits for its worker"
+        case .waitsForOriginal: return "waits for its original"
         case .waitsForUpload: return "waits for its upload"
         case .waitsForRetry(let attempt, let until):
             return "waits until \(until.nanoseconds / 1_000_000) ms before attempt \(attempt)"

@@ -4,6 +4,7 @@ internal import CoreMetrics
 internal import Logging
 internal import SchedulerServer
 internal import ServiceLifecycle
+internal import StateStore
 internal import ZeroMQ
 
 /// `isthmus scheduler`
@@ -16,6 +17,7 @@ struct Scheduler: AsyncParsableCommand {
             """)
 
     @OptionGroup var scheduler: SchedulerOptions
+    @OptionGroup(title: "State") var state: StateOptions
     @OptionGroup(title: "Large values") var store: StoreOptions
     @OptionGroup(title: "Logs") var log: LogOptions
 
@@ -26,8 +28,10 @@ struct Scheduler: AsyncParsableCommand {
         let directory = try scheduler.makeDirectory()
         var configuration = scheduler.configuration(directory: directory)
         configuration.objects = try store.settings()
+        state.apply(to: &configuration)
         let service = SchedulerService(
-            configuration: configuration, context: Context(), logger: Logger(label: "scheduler"))
+            configuration: configuration, context: Context(), logger: Logger(label: "scheduler"),
+            openStore: try state.opener())
         let control = try ControlService(
             endpoint: try scheduler.endpoint(directory: directory), cluster: service.control,
             metrics: metrics, logger: Logger(label: "control"))

@@ -30,7 +30,7 @@ struct Status: AsyncParsableCommand {
         let totals = status.totals
         var lines = [
             ("cluster", status.name + (status.stopping ? " (stopping)" : "")),
-            ("version", "\(status.version), epoch \(status.epoch)"),
+            ("version", "\(status.version), " + (status.epoch == 0 ? "standby" : "epoch \(status.epoch)")),
             ("up for", "\(Pretty.duration(microseconds: status.uptimeUs)), pid \(status.pid)"),
             ("address", status.addresses.joined(separator: ", ")),
             ("workers", "\(status.workers) with \(Pretty.count(status.slots, "slot"))"),

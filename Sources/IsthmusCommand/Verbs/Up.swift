@@ -6,6 +6,7 @@ internal import Logging
 internal import Posix
 internal import SchedulerServer
 internal import ServiceLifecycle
+internal import StateStore
 internal import WorkerServer
 internal import ZeroMQ
 
@@ -20,6 +21,7 @@ struct Up: AsyncParsableCommand {
 
     @OptionGroup(title: "Scheduler") var scheduler: SchedulerOptions
     @OptionGroup(title: "Worker") var worker: WorkerOptions
+    @OptionGroup(title: "State") var state: StateOptions
     @OptionGroup(title: "Large values") var store: StoreOptions
     @OptionGroup(title: "Logs") var log: LogOptions
 
@@ -37,10 +39,12 @@ struct Up: AsyncParsableCommand {
         let context = Context()
         var configuration = scheduler.configuration(directory: directory, inproc: inproc)
         configuration.objects = try store.settings()
+        state.apply(to: &configuration)
         workerConfiguration.objects = configuration.objects
         configuration.expectedBackends = worker.backendNames
         let schedulerService = SchedulerService(
-            configuration: configuration, context: context, logger: Logger(label: "scheduler"))
+            configuration: configuration, context: context, logger: Logger(label: "scheduler"),
+            openStore: try state.opener())
         let control = try ControlService(
             endpoint: try scheduler.endpoint(directory: directory), cluster: schedulerService.control,
             metrics: metrics, logger: Logger(label: "control"))

@@ -22,7 +22,7 @@ package enum Fact: Hashable, Sendable, BitwiseCopyable {
     case ended(End)
     /// The client will not use these outcomes again.
     case released(SessionID, first: UInt64, count: UInt64)
-    /// A new scheduler continued from here. No worker has any of the attempts that were dispatched before.
+    /// A new scheduler continued from here. Its attempts have higher numbers than all before.
     case restarted
 
     /// A task was admitted.

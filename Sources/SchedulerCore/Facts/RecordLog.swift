@@ -53,12 +53,6 @@ struct RecordLog: ~Copyable {
         return pending
     }
 
-    /// Continues the numbering after the records of a store.
-    mutating func goOn(after number: UInt64) {
-        precondition(count == 0 && firstNumber == 1, "numbers go on in a new scheduler")
-        firstNumber = number + 1
-    }
-
     private mutating func grow() {
         let size = max(64, ring.count * 2)
         let none = PendingRecord(entry: .restarted, attempt: 0)

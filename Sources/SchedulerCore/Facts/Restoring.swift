@@ -1,11 +1,11 @@
 // Lets a new scheduler continue where the facts of the previous one end.
 //
-//     replay of each fact, with its payload ──▶ endReplay ──▶ resume ──▶ workers and clients reconnect
+//     replay of each fact, with its payload ──▶ resume ──▶ workers and clients reconnect
 //
-// `replay` only fills the tables. It queues no tasks. `resume` then decides what
-// happens to tasks that were affected by the restart. No worker has any attempts, because workers begin new
-// sessions. Therefore:
-//   - Idempotent tasks are queued again. Their attempts get higher numbers.
+// `replay` only fills the tables. It queues no tasks, so a standby can do it while another scheduler leads.
+// `resume` then decides what happens to the tasks that have not ended:
+//   - Those that a worker may still have wait for it; see `Adoption.swift`.
+//   - If no worker has them, idempotent tasks are queued again. Their attempts get higher numbers.
 //   - Other tasks that may have started end as lost.
 //   - Tasks that were to be stopped on a worker end as cancelled.
 //   - Outcomes are kept until the client releases them, and delivered when the client asks for them.
@@ -27,28 +27,44 @@ package struct StoredFact: Sendable {
 }
 
 extension Scheduler {
-    /// All facts have been replayed. New records continue after the number of the last one.
-    package mutating func endReplay(lastNumber number: UInt64) {
-        log.goOn(after: number)
+    /// Continues after all facts have been replayed.
+    /// - Parameter awaitsWorkers: whether workers of the previous scheduler may return with its attempts.
+    ///   `Event.workersReturned` must then follow.
+    package mutating func resume(awaitsWorkers: Bool, now: Instant, into actions: inout [Action]) {
+        precondition(log.keepsFacts, "what goes on from a store has one")
         for session in sessions.rows.indices where sessions.rows[session].isOpen {
             sessions[SessionRow(session)].accepted = sessions.rows[session].watermark
         }
-    }
-
-    /// Continues after `endReplay`.
-    package mutating func resume(now: Instant, into actions: inout [Action]) {
-        precondition(log.keepsFacts, "what goes on from a store has one")
         keep(.restarted, .restarted, into: &actions)
         awaitsRestart = true
+        self.awaitsWorkers = awaitsWorkers
         beginNextLife()
-        // Conversions that are created during this loop are ready, so they are skipped.
-        for row in tasks.rows.indices where tasks.rows[row].phase.name == .waiting {
-            countMissing(TaskRow(row), now: now)
-        }
-        for row in tasks.rows.indices where tasks.rows[row].phase.name == .waiting {
-            goOn(TaskRow(row), now: now, into: &actions)
+        let waiting = waitingTasks().filter { pause(of: $0) == nil }
+        for task in waiting { countMissing(task, now: now) }
+        for task in waiting where tasks[task].phase.name == .waiting {
+            goOn(task, now: now, into: &actions)
             announce(now: now, into: &actions)
         }
+    }
+
+    /// In the order of their submission within each session. Rows are reused, so they have another order.
+    func waitingTasks() -> [TaskRow] {
+        var waiting: [TaskRow] = []
+        for session in sessions.rows.indices where sessions.rows[session].isOpen {
+            let first = waiting.count
+            var task = sessions.rows[session].firstTask
+            while task != .none {
+                if tasks[task].phase.name == .waiting { waiting.append(task) }
+                task = tasks[task].nextOfSession
+            }
+            waiting[first...].reverse()
+        }
+        return waiting
+    }
+
+    /// All sequence numbers up to this one were used, although their tasks are gone. For snapshots.
+    package mutating func replay(watermark: UInt64, of session: SessionHandle) {
+        sessions[session.row].watermark = max(sessions[session.row].watermark, watermark)
     }
 
     // MARK: Facts
@@ -98,6 +114,7 @@ extension Scheduler {
         let task = makeTask(
             session, submission.function, submission.requirement, options, now: submission.at)
         tasks[task].sequence = sequence
+        if options.isNested { sessions[session].isNested = true }
         sequences.insert(task, at: sequence, in: &sessions[session].directory)
         sessions[session].watermark = sequence
         sessions[session].unfinished += 1
@@ -113,11 +130,9 @@ extension Scheduler {
 
     private mutating func replay(_ end: Fact.End, _ actions: inout [Action]) {
         guard let task = unended(end.task) else { return }
-        let outcome = TaskEnd(
-            status: end.status, reason: end.reason, codec: end.codec, valueBytes: end.valueBytes)
         let ending = Ending(
             at: end.at, status: end.status, reason: end.reason, codec: end.codec,
-            value: holdValue(of: task, outcome), cause: .none, causeGeneration: 0)
+            value: holdValue(of: task, TaskEnd(end)), cause: .none, causeGeneration: 0)
         tasks[task].attempt = end.attempt
         tasks[task].flags.subtract(.ofAttempt)
         tasks.enter(.ended(ending), task)
@@ -151,13 +166,18 @@ extension Scheduler {
     private mutating func goOn(_ task: TaskRow, now: Instant, into actions: inout [Action]) {
         let flags = tasks[task].flags
         tasks[task].flags.subtract(.ofAttempt)
+        var hasValues = false
+        if case .waiting(missing: 0) = tasks[task].phase { hasValues = true }
+        let mayHaveLeft = flags.contains(.idempotent) ? hasValues : flags.contains(.started)
         if flags.contains(.cancelled) {
             conclude(task, .cancelled, .clientRequest, now: now, into: &actions)
-        } else if flags.contains(.started), !flags.contains(.idempotent) {
-            conclude(task, .lost, .notIdempotent, now: now, into: &actions)
+        } else if mayHaveLeft, hasValues, awaitsWorkers {
+            pause(task, .forWorker)
+        } else if mayHaveLeft {
+            startAgain(task, now: now, into: &actions)
         } else if let cause = failedDependency(of: task) {
             fail(task, because: cause, now: now, into: &actions)
-        } else if case .waiting(missing: 0) = tasks[task].phase {
+        } else if hasValues {
             becomeReady(task, now: now)
         }
     }
@@ -170,5 +190,11 @@ extension Scheduler {
             edge = edges[edge].nextOfConsumer
         }
         return nil
+    }
+}
+
+extension TaskEnd {
+    init(_ end: Fact.End) {
+        self.init(status: end.status, reason: end.reason, codec: end.codec, valueBytes: end.valueBytes)
     }
 }

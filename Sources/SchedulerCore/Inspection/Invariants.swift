@@ -124,6 +124,7 @@ extension Scheduler {
             }
             if !isOpen(task) { continue }
             if stored.awaited[task] != nil || stored.uploading.contains(task) { missing += 1 }
+            if pause(of: task) != nil { missing += 1 }
             let expected: UInt32 =
                 switch row.phase {
                 case .waiting(let count): count

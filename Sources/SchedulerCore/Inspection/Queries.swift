@@ -86,7 +86,7 @@ extension Scheduler {
         SessionSnapshot(
             session: sessions.handle(session), id: sessions[session].id,
             unfinished: sessions[session].unfinished, tasksMax: sessions[session].tasksMax,
-            watermark: sessions[session].watermark)
+            watermark: sessions[session].watermark, accepted: sessions[session].accepted)
     }
 
     /// Lists all open sessions. Replaces the content of `page`.
@@ -125,6 +125,9 @@ extension Scheduler {
         case .waiting(let missing):
             if let value = stored.awaited[handle.row] { return .waitsForLostValue(tasks.handle(value)) }
             if stored.uploading.contains(handle.row) { return .waitsForUpload }
+            if let pause = pause(of: handle.row) {
+                return pause == .forWorker ? .waitsForItsWorker : .waitsForOriginal
+            }
             return .waitsForDependencies(missing: missing, first: firstMissing(handle.row))
         case .delayed(let until):
             if let worker = stored.postponed[handle.row] { return .waitsForRoom(worker) }

@@ -61,6 +61,8 @@ package struct SessionSnapshot: Equatable, Sendable, BitwiseCopyable {
     package var tasksMax: UInt32
     /// All tasks up to this sequence number have been submitted.
     package var watermark: UInt64
+    /// All tasks up to this sequence number are in the store.
+    package var accepted: UInt64
 }
 
 /// The state of the whole scheduler in numbers.
@@ -139,6 +141,10 @@ package enum Explanation: Equatable, Sendable, BitwiseCopyable {
     case waitsForRoom(WorkerHandle)
     /// Its client is still sending its arguments, or the value that it puts.
     case waitsForUpload
+    /// It is from a previous scheduler, and a worker that has not returned yet may have it.
+    case waitsForItsWorker
+    /// It is attached to a task of a batch, which has not ended.
+    case waitsForOriginal
     /// The function raised an exception. This attempt starts after a delay.
     case waitsForRetry(attempt: UInt32, until: Instant)
     /// No worker that accepts tasks meets the requirement. `workers` are connected, of which `draining`

@@ -44,6 +44,15 @@ struct DeviceBank {
         return devices
     }
 
+    /// Takes this amount of the given devices. Returns false if they do not have it.
+    mutating func take(_ amount: UInt64, of devices: UInt64) -> Bool {
+        let share = min(amount, Self.whole)
+        let fitting = left.indices.count { devices & 1 << UInt64($0) != 0 && left[$0] >= share }
+        guard fitting == devices.nonzeroBitCount, UInt64(fitting) * share == amount else { return false }
+        change(devices) { $0 -= share }
+        return true
+    }
+
     /// Releases the devices that `take` returned for this amount.
     mutating func release(_ amount: UInt64, of devices: UInt64) {
         change(devices) { $0 += min(amount, Self.whole) }
@@ -106,6 +115,14 @@ struct DeviceTable {
         }
         banks[Int(worker)]?.release(amount, of: devices)
     }
+
+    mutating func exchange(_ amount: UInt64, of task: TaskRow, on worker: WorkerRow, for devices: UInt64) {
+        release(amount, of: task, on: worker)
+        guard banks[Int(worker)]?.take(amount, of: devices) == true else {
+            return take(amount, for: task, of: worker)
+        }
+        ofTask[task] = devices
+    }
 }
 
 extension Resources {
@@ -133,6 +150,14 @@ extension Placement {
     /// Releases the devices of an attempt. Called after `release`.
     mutating func releaseDevices(_ amount: UInt64, of task: TaskRow, on worker: WorkerRow) {
         devices.release(amount, of: task, on: worker)
+        countDevices(of: worker)
+    }
+
+    /// Gives an attempt these devices instead of its own, if they have room for it.
+    mutating func exchangeDevices(
+        _ amount: UInt64, of task: TaskRow, on worker: WorkerRow, for others: UInt64
+    ) {
+        devices.exchange(amount, of: task, on: worker, for: others)
         countDevices(of: worker)
     }
 

@@ -145,6 +145,11 @@ extension Scheduler {
     /// Starts a new attempt. For idempotent tasks, most attempts are not recorded, so the store only knows
     /// their approximate number; see `beginNextLife`.
     mutating func beginAttempt(_ task: TaskRow, into actions: inout [Action]) {
+        if !attemptsBeforeAdoption.isEmpty,
+            let last = attemptsBeforeAdoption.removeValue(forKey: tasks.handle(task))
+        {
+            tasks[task].attempt = last
+        }
         tasks[task].attempt += 1
         let attempt = tasks[task].attempt
         guard attempt % Limits.attemptsPerLife == 0 else { return }

@@ -116,7 +116,7 @@ extension Placement {
         return (reservedFor == .none || reservedFor == requirement) && hasRoom(worker, resources)
     }
 
-    private func hasRoom(_ worker: WorkerRow, _ resources: Resources) -> Bool {
+    func hasRoom(_ worker: WorkerRow, _ resources: Resources) -> Bool {
         let load = members[Int(worker)].load
         return load.held < load.slots && resources.fits(in: left(worker))
     }

@@ -74,7 +74,9 @@ extension Scheduler {
     }
 
     /// Whether it is known what the cluster offers or will offer.
-    private var isClusterKnown: Bool { placement.workerCount > 0 || !expectedWorkers.isEmpty }
+    private var isClusterKnown: Bool {
+        (placement.workerCount > 0 || !expectedWorkers.isEmpty) && !awaitsWorkers
+    }
 
     /// Whether a task with this requirement is refused when it is submitted.
     func isRefusedAtOnce(_ requirement: RequirementID, now: Instant) -> Bool {

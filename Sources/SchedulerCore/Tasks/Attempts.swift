@@ -186,6 +186,11 @@ extension Scheduler {
             return
         }
         let task = handle.row
+        if !alsoRunning, pause(of: task) == .forWorker {
+            // Only its worker knows whether it is running.
+            tasks[task].flags.insert(.cancelledUnlessStarted)
+            return
+        }
         // A task that runs inside another one has started.
         if !alsoRunning, case .inside = tasks[task].phase { return }
         switch tasks[task].phase {

@@ -228,6 +228,8 @@ extension Scheduler {
     mutating func drop(_ task: TaskRow, into actions: inout [Action]) {
         if isOpen(task) { dropValue(of: task, into: &actions) } else { dropValueOfClosed(task) }
         actions.append(.forget(tasks.handle(task)))
+        if !pauses.isEmpty { pauses[tasks.handle(task)] = nil }
+        if !attemptsBeforeAdoption.isEmpty { attemptsBeforeAdoption[tasks.handle(task)] = nil }
         let row = tasks[task]
         voidDeadline(task)
         policies.release(row.policy)

@@ -48,9 +48,10 @@ package enum Lifecycle {
             switch to {
             case .ready: "every dependency has a value"
             case .following: "sent behind the last task that it waits for"
+            case .assigned: "its worker returned to a new scheduler"
             case .ended: "cancelled, expired, a dependency failed, or its value was put"
             case .vacant: "session closed"
-            case .waiting, .delayed, .recording, .assigned, .inside, .settled: nil
+            case .waiting, .delayed, .recording, .inside, .settled: nil
             }
         case .following:
             switch to {

@@ -26,14 +26,7 @@ extension Scheduler {
 
         let task = makeTask(session.row, function, requirement, options, now: now)
         if options.isNested { sessions[session.row].isNested = true }
-        admit(task, as: sequence, into: &actions)
-        if log.keepsFacts {
-            log.write(
-                .submitted(
-                    Fact.Submission(
-                        task: taskID(task), at: now, function: function, requirement: requirement,
-                        options: options)))
-        }
+        admit(task, as: sequence, options, into: &actions)
         if options.deadlineMilliseconds > 0 {
             setDeadline(task, at: now + .milliseconds(Int64(options.deadlineMilliseconds)))
         }
@@ -45,8 +38,7 @@ extension Scheduler {
         return .admitted(tasks.handle(task))
     }
 
-    /// Adds a task that has ended already, with a value that its client has sent. It needs no worker. Not for
-    /// a scheduler that keeps facts.
+    /// Adds a task that has ended already, with a value that its client has sent. It needs no worker.
     /// - Parameter requirement: what an executor needs to read the value.
     package mutating func put(
         _ session: SessionHandle, sequence: UInt64, function: FunctionKey, requirement: RequirementID,
@@ -61,7 +53,7 @@ extension Scheduler {
         return admission
     }
 
-    /// Like `put`, for a value that has not arrived yet. `awaitUpload` must follow.
+    /// Like `put`, for a value that has not arrived yet. `awaitUpload` or `awaitOriginal` must follow.
     package mutating func admitPut(
         _ session: SessionHandle, sequence: UInt64, function: FunctionKey, requirement: RequirementID,
         now: Instant, into actions: inout [Action]
@@ -73,7 +65,7 @@ extension Scheduler {
             return .refused(.tasks)
         }
         let task = makeTask(session.row, function, requirement, TaskOptions(), now: now)
-        admit(task, as: sequence, into: &actions)
+        admit(task, as: sequence, TaskOptions(), into: &actions)
         return .admitted(tasks.handle(task))
     }
 
@@ -88,7 +80,9 @@ extension Scheduler {
         announce(now: now, into: &actions)
     }
 
-    private mutating func admit(_ task: TaskRow, as sequence: UInt64, into actions: inout [Action]) {
+    private mutating func admit(
+        _ task: TaskRow, as sequence: UInt64, _ options: TaskOptions, into actions: inout [Action]
+    ) {
         let session = tasks[task].session
         tasks[task].sequence = sequence
         sequences.insert(task, at: sequence, in: &sessions[session].directory)
@@ -96,6 +90,13 @@ extension Scheduler {
         sessions[session].unrecorded += 1
         counters.submitted += 1
         record(.submitted(tasks.handle(task)), into: &actions)
+        guard log.keepsFacts else { return }
+        let row = tasks[task]
+        log.write(
+            .submitted(
+                Fact.Submission(
+                    task: taskID(task), at: row.submitted, function: row.function,
+                    requirement: row.requirement, options: options)))
     }
 
     /// Refuses a submission for a reason that only the server knows, such as an option or a payload limit.

@@ -1,7 +1,7 @@
 // Tasks whose large arguments, or whose value that is put, are still on their way from the client.
 //
 // Such a task waits as it does for a dependency. It therefore takes no slot, and it can be cancelled, pass
-// its deadline and have dependents like any other. Not for a scheduler that keeps facts.
+// its deadline and have dependents like any other. Not for a session whose facts are stored.
 
 package import TaskModel
 

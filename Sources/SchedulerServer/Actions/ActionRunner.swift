@@ -4,7 +4,6 @@
 import ObjectCore
 import SchedulerCore
 import SessionTransport
-import StateStore
 import TaskModel
 import Wire
 
@@ -22,7 +21,7 @@ extension SchedulerLoop {
         if let observer { observer.performs(action, on: task(of: action)) }
         switch action {
         case .record(let number, let entry):
-            store.record(number, store.isDurable ? stateRecord(number, entry) : nil)
+            record(number, entry)
         case .accept(let session, let upTo):
             guard let client = peers.client(session) else { return }
             client.acceptedUpTo = max(client.acceptedUpTo, upTo)
@@ -31,7 +30,9 @@ extension SchedulerLoop {
         case .supply(let value, let route, _):
             supplied.append(SuppliedValue(task: value, route: route))
         case .assign(let task, let attempt, let handle, let rank, let isCounted):
-            if let worker = peers.worker(handle) {
+            if let worker = peers.worker(handle),
+                worker.disowned.isEmpty || !skipsDisowned(task, attempt: attempt, on: worker)
+            {
                 if hasObjects, needsObjects(task) {
                     dispatch(task, attempt: attempt, order: (rank, isCounted), to: worker)
                 } else {
@@ -91,7 +92,7 @@ extension SchedulerLoop {
         dispatch(task, attempt: attempt, order: nil, to: worker)
     }
 
-    private func forget(_ session: SessionID, on worker: WorkerPeer) {
+    func forget(_ session: SessionID, on worker: WorkerPeer) {
         worker.sentObjects = worker.sentObjects.filter { $0.session != session }
         worker.link.beginRecord(.forgetSession)
         worker.link.writer.uint64(session.rawValue)
@@ -113,6 +114,7 @@ extension SchedulerLoop {
 
     mutating func forget(_ task: TaskHandle) {
         if let objects = objectsInUse { forgetObjects(of: task, objects) }
+        if batches.isInUse, tasks.holds(task) { forgetResult(of: task) }
         releaseArguments(of: task)
         if !blames.isEmpty, tasks.holds(task) { blames[tasks[task].id] = nil }
         tasks.remove(task)
@@ -175,12 +177,16 @@ extension SchedulerLoop {
 
     private static func send(_ type: RecordType, _ attempts: inout [AttemptID], over link: OutgoingLink) {
         if attempts.isEmpty { return }
+        write(type, attempts, over: link)
+        attempts.removeAll(keepingCapacity: true)
+    }
+
+    static func write(_ type: RecordType, _ attempts: [AttemptID], over link: OutgoingLink) {
         link.beginRecord(type)
         link.writer.uint32(UInt32(attempts.count))
         link.writer.uint32(0)
         for attempt in attempts { link.writer.attempt(attempt) }
         link.endRecord()
-        attempts.removeAll(keepingCapacity: true)
     }
 }
 

@@ -39,7 +39,8 @@ extension SchedulerLoop {
             rank: rank, timeoutMilliseconds: options.timeoutMilliseconds,
             graceMilliseconds: options.graceMilliseconds, dependencies: supplied.count,
             devices: core.devices(of: task), isCounted: isCounted, leader: leader)
-        worker.link.beginRecord(.assign, flags: assignment.flags | flags)
+        let needsWholeValue = worker.store != nil && !client.usesObjects ? Record.needsWholeValue : 0
+        worker.link.beginRecord(.assign, flags: assignment.flags | flags | needsWholeValue)
         write(assignment, of: task, plan, over: worker.link, at: worker)
         if !worker.about.backend.isEmpty { append(options.placement.engineFields, over: worker.link) }
         worker.link.endRecord()

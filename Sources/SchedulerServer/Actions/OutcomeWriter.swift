@@ -9,9 +9,9 @@ import Wire
 
 extension SchedulerLoop {
     mutating func deliver(_ task: TaskHandle) {
-        guard tasks.holds(task), tasks[task].isAwaited, let client = peers.client(tasks[task].client) else {
-            return
-        }
+        guard tasks.holds(task), let client = peers.client(tasks[task].client) else { return }
+        if client.batch != nil { keepResult(of: task, client) }
+        guard tasks[task].isAwaited else { return }
         if objectsInUse?.unsettledPuts.contains(task) == true { return }
         if client.link.isBlocked {
             // Do not write to a blocked link. The outcome is stored anyway, and the link would need more
@@ -55,6 +55,7 @@ extension SchedulerLoop {
             return sendLoss(id, .sessionClosed, detail, to: client)
         }
         tasks[task].isWanted = true
+        guard tasks[task].isAwaited else { return sendExpected(sequence, to: client) }
         if tasks[task].omitsValue { deliver(task) }
     }
 

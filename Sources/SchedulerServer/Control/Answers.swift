@@ -11,7 +11,7 @@ extension SchedulerLoop {
     func clusterStatus() -> ClusterStatus {
         let status = core.status()
         return ClusterStatus(
-            name: configuration.name, version: ProductVersion.text, epoch: configuration.epoch,
+            name: configuration.name, version: ProductVersion.text, epoch: leadership.epoch,
             processID: Posix.processID(), uptime: now - startedAt,
             addresses: acceptor.addresses.map(\.description), clients: peers.clientCount,
             workers: peers.workerCount, slots: status.slots, tasks: taskCounts(),

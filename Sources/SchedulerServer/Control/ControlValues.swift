@@ -6,6 +6,7 @@ package import Wire
 package struct ClusterStatus: Hashable, Sendable {
     package var name: String
     package var version: String
+    /// 0 for a standby.
     package var epoch: Epoch
     package var processID: Int32
     package var uptime: Interval
@@ -273,11 +274,13 @@ package enum ControlError: Error, Hashable, Sendable, CustomStringConvertible {
     case busy
     /// The scheduler has stopped.
     case stopped
+    case standby
     /// Too many watchers are connected.
     case tooManyWatchers(limit: Int)
 
     package var description: String {
         switch self {
+        case .standby: "this scheduler is a standby; ask the leader"
         case .unknownTask(let id):
             "no task \(id): it has not arrived yet or was never submitted, its session is closed, or it "
                 + "ended more than \(Limits.endedTasksKeptMax) tasks ago; `isthmus tasks` lists what is known"

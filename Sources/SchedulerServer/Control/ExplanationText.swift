@@ -63,6 +63,9 @@ extension SchedulerLoop {
             return
                 "waits for the value of task \(core.id(of: task)), which was lost and is being computed again"
         case .waitsForUpload: return "waits for its large arguments, which its client is still sending"
+        case .waitsForItsWorker:
+            return "waits for the workers of the previous scheduler to return, because one of them may run it"
+        case .waitsForOriginal: return "waits for the task of a batch to which it is attached"
         case .waitsForRoom(let worker):
             return
                 "waits for room: the object store of worker \(name(worker)) could not take its arguments and "

@@ -9,7 +9,7 @@ package struct SchedulerControl: Sendable {
 
     /// The state of the cluster in numbers.
     package func status() async throws(ControlError) -> ClusterStatus {
-        try await ask { loop in .success(loop.clusterStatus()) }
+        try await askAnyRole { loop in .success(loop.clusterStatus()) }
     }
 
     /// Workers first, then clients, each in the order of their rows.
@@ -61,7 +61,14 @@ package struct SchedulerControl: Sendable {
         }
     }
 
+    /// Only the leader knows what tasks and workers do, and only it may change them.
     private func ask<Answer: Sendable>(
+        _ question: @escaping @Sendable (inout SchedulerLoop) -> Result<Answer, ControlError>
+    ) async throws(ControlError) -> Answer {
+        try await askAnyRole { loop in loop.leadership.role == .leader ? question(&loop) : .failure(.standby) }
+    }
+
+    private func askAnyRole<Answer: Sendable>(
         _ question: @escaping @Sendable (inout SchedulerLoop) -> Result<Answer, ControlError>
     ) async throws(ControlError) -> Answer {
         let result: Result<Answer, ControlError> = await withCheckedContinuation { continuation in

@@ -3,7 +3,6 @@
 import ObjectStore
 import SchedulerCore
 import SessionTransport
-import StateStore
 import TaskModel
 import Wire
 import ZeroMQ
@@ -18,33 +17,23 @@ extension SchedulerLoop {
         var body = Self.body(record, bytes)
         switch type {
         case .defineFunction, .forgetFunction, .defineOptions, .setup:
-            guard frame.missingBytes(of: record) == 0 else {
-                throw WireError("a definition for which the scheduler has no memory or descriptor")
-            }
-            try takeDefinition(record, type, bytes, of: frame.keepingOnly(record), from: client)
+            try takeDefinition(record, bytes, of: frame, from: client)
         case .submit:
             let submission = try Submission(decoding: &body, flags: record.flags)
             try Self.expectEnd(body, record, attachments: submission.arguments.attachments)
             client.lastSubmission = max(client.lastSubmission, submission.sequence)
+            guard record.flags & Submission.isAttached == 0 else {
+                return try submitAttached(submission, StoredRecord(record, of: frame), from: client)
+            }
             try submit(submission, record, bytes, of: frame, from: client)
         case .cancel:
             let sequence = try body.uint64("sequence")
             try Self.expectEnd(body, record)
             if let task = core.task(client.handle, sequence: sequence) {
-                absorb(.cancelRequested(task, alsoRunning: record.flags & 1 != 0))
+                absorb(.cancelRequested(original(of: task) ?? task, alsoRunning: record.flags & 1 != 0))
             }
         case .release:
-            let ranges = Int(try body.uint32("number of ranges"))
-            try body.skip(4, "zero")
-            guard body.remaining == ranges * 16 else {
-                throw WireError("\(ranges) ranges in \(body.remaining) bytes")
-            }
-            for _ in 0..<ranges {
-                let first = try body.uint64("first")
-                let count = try body.uint64("count")
-                absorb(.released(client.handle, first: first, count: count))
-            }
-            if hasObjects, !client.deliveries.active.isEmpty { reviewDeliveries() }
+            try release(&body, of: client)
         case .want:
             let sequence = try body.uint64("sequence")
             try Self.expectEnd(body, record)
@@ -61,7 +50,7 @@ extension SchedulerLoop {
             let request = try body.uint64("request")
             try Self.expectEnd(body, record)
             reportMemory(request, to: client)
-        case .batches: throw WireError("this scheduler keeps no batches")
+        case .batches: answer(try BatchRequest(decoding: &body), of: client)
         case .transfer: try takeTransfer(record, &body, of: frame, from: client)
         case .blocked:
             let attempts = try body.attempts()
@@ -71,6 +60,23 @@ extension SchedulerLoop {
         case .workerFinished:
             try finish(record, bytes, of: frame, inside: client)
         }
+    }
+
+    private mutating func release(_ body: inout ByteReader, of client: ClientPeer) throws(WireError) {
+        let ranges = Int(try body.uint32("number of ranges"))
+        try body.skip(4, "zero")
+        guard body.remaining == ranges * 16 else {
+            throw WireError("\(ranges) ranges in \(body.remaining) bytes")
+        }
+        for _ in 0..<ranges {
+            let (first, count) = (try body.uint64("first"), try body.uint64("count"))
+            if client.batch == nil {
+                absorb(.released(client.handle, first: first, count: count))
+            } else {
+                release(first: first, count: count, inBatchOf: client)
+            }
+        }
+        if hasObjects, !client.deliveries.active.isEmpty { reviewDeliveries() }
     }
 
     private mutating func wait(
@@ -88,11 +94,14 @@ extension SchedulerLoop {
                 on: awaited.flatMap { core.task(client.handle, sequence: $0) }, canRunInside: canRunInside))
     }
 
-    private mutating func takeDefinition(
-        _ record: Record, _ type: RecordType.OfClient, _ bytes: RawSpan, of frame: ReceivedFrame,
-        from client: ClientPeer
+    mutating func takeDefinition(
+        _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame, from client: ClientPeer
     ) throws(WireError) {
-        if store.isDurable {
+        guard frame.missingBytes(of: record) == 0 else {
+            throw WireError("a definition for which the scheduler has no memory or descriptor")
+        }
+        let (type, frame) = (RecordType.OfClient(record.type), frame.keepingOnly(record))
+        if client.isDurable {
             client.unstored.append((StoredRecord(record, of: frame), client.lastSubmission))
         }
         var body = Self.body(record, bytes)
@@ -117,8 +126,8 @@ extension SchedulerLoop {
             try Self.expectEnd(body, record, attachments: arguments.attachments)
             try setUp(number, StoredRecord(record, of: frame), of: client)
         case .defineFunction, .submit, .cancel, .release, .want, .blocked, .expect, .skip, .memory,
-            .transfer, .batches, .workerFinished:
-            preconditionFailure("not a definition")
+            .transfer, .batches, .workerFinished, nil:
+            throw WireError("a record of type \(record.type) is no definition")
         }
     }
 
@@ -141,7 +150,7 @@ extension SchedulerLoop {
             let missing = frame.missingBytes(of: record)
             guard missing == 0 else { throw SubmitRefusal(lacking: missing) }
             asked = try usable(options, size: size, of: client)
-            if record.flags & Submission.isValue != 0 { try checkRoom(forPut: size) }
+            if record.flags & Submission.isValue != 0 { try checkRoom(forPut: size, of: client) }
             let base = try self.requirement(function, codec: arguments.codec)
             requirement = try refine(base, asked.placement, options: options, of: client)
         } catch {
@@ -157,23 +166,16 @@ extension SchedulerLoop {
         observer?.submitted(taskID(submission.sequence, client), admission)
         switch admission {
         case .admitted(let task):
-            functions[function].tasks += 1
-            let counted = min(size, Limits.countedPayloadBytesMax)
-            client.payloadBytes += counted
-            tasks.insert(
-                TaskEntry(
-                    id: taskID(submission.sequence, client), client: client.handle,
-                    submission: StoredRecord(record, of: frame), submissionBytes: UInt32(counted),
-                    function: function, options: options),
-                at: task)
+            let stored = StoredRecord(record, of: frame)
+            addEntry(task, stored, bytes: size, function: function, options: options, of: client)
             if let upload {
                 let replicas = isPut ? asked.replicas : nil
                 begin(
                     ClientUpload(task, sequence: submission.sequence, upload, replicasOfPut: replicas),
                     from: client)
             } else if isPut {
-                keepPut(arguments, record, of: frame, for: task, replicas: asked.replicas)
-            } else if isObject(bytes: size), let objects {
+                keepPut(arguments, record, of: frame, for: task, replicas: asked.replicas, from: client)
+            } else if isObject(bytes: size, of: client), let objects {
                 let value = frame.takeValue(arguments, of: record)
                 let reference = storeSubmitted(value, for: task, replicas: 1, objects)
                 objects[task].arguments = reference
@@ -190,6 +192,21 @@ extension SchedulerLoop {
         }
     }
 
+    /// Keeps what the server needs of a task that the core has admitted.
+    mutating func addEntry(
+        _ task: TaskHandle, _ submission: StoredRecord?, bytes: Int, function: FunctionKey, options: UInt32,
+        of client: ClientPeer
+    ) {
+        functions[function].tasks += 1
+        let counted = min(bytes, Limits.countedPayloadBytesMax)
+        client.payloadBytes += counted
+        tasks.insert(
+            TaskEntry(
+                id: core.id(of: task), client: client.handle, submission: submission,
+                submissionBytes: UInt32(counted), function: function, options: options),
+            at: task)
+    }
+
     private mutating func admit(
         _ submission: Submission, _ bytes: RawSpan, _ function: FunctionKey, _ requirement: RequirementID,
         _ asked: borrowing SubmitOptions, of client: ClientPeer
@@ -201,13 +218,7 @@ extension SchedulerLoop {
         }
         return core.submit(
             client.handle, sequence: submission.sequence, function: function, requirement: requirement,
-            options: TaskOptions(
-                retries: UInt16(clamping: asked.retries), idempotent: asked.idempotent,
-                needsNeutral: submission.kind == .swift, isNested: submission.parent != nil,
-                priority: asked.priority, backoffMilliseconds: asked.backoffMilliseconds,
-                backoffMaxMilliseconds: asked.backoffMaxMilliseconds,
-                deadlineMilliseconds: asked.deadlineMilliseconds),
-            dependencies: sequences, now: now, into: &actions)
+            options: TaskOptions(submission, asked), dependencies: sequences, now: now, into: &actions)
     }
 
     /// - Parameter bytes: nil if the value is still to be uploaded.
@@ -216,7 +227,6 @@ extension SchedulerLoop {
         of client: ClientPeer
     ) throws(WireError) -> Admission {
         guard submission.dependencies == 0 else { throw WireError("a value that is put has dependencies") }
-        guard !store.isDurable else { throw WireError("a scheduler that records facts takes no put") }
         guard let bytes else {
             return core.admitPut(
                 client.handle, sequence: submission.sequence, function: function, requirement: requirement,
@@ -225,7 +235,7 @@ extension SchedulerLoop {
         return core.put(
             client.handle, sequence: submission.sequence, function: function, requirement: requirement,
             codec: submission.arguments.codec, bytes: bytes,
-            storage: isObject(bytes: bytes) ? .stored : .outcome,
+            storage: isObject(bytes: bytes, of: client) ? .stored : .outcome,
             now: now, into: &actions)
     }
 
@@ -254,7 +264,8 @@ extension SchedulerLoop {
     private func usable(
         _ options: UInt32, size: Int, of client: ClientPeer
     ) throws(SubmitRefusal) -> SubmitOptions {
-        guard stop == .serving else {
+        // The next scheduler runs the tasks of a durable session.
+        guard stop == .serving || client.isDurable else {
             throw SubmitRefusal(
                 reason: .sessionClosed, message: "the scheduler is stopping; submit it to another one")
         }
@@ -264,7 +275,8 @@ extension SchedulerLoop {
                 message: "its arguments have \(size) bytes, at most \(Limits.payloadBytesMax) are taken "
                     + "(payloadBytesMax); pass a path or split the data")
         }
-        if isObject(bytes: size), size > configuration.objects.memoryMax {
+        if client.batch != nil { try checkRoom(inBatchOf: client) }
+        if isObject(bytes: size, of: client), size > configuration.objects.memoryMax {
             throw SubmitRefusal(
                 reason: .limitExceeded,
                 message:

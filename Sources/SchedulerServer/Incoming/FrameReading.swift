@@ -7,7 +7,7 @@ import Wire
 
 extension SchedulerLoop {
     mutating func receive(_ frame: ReceivedFrame, from transport: TransportHandle) {
-        guard let peer = peers[transport] else { return }
+        guard let peer = peers[transport] else { return receive(frame, fromJoining: transport) }
         do throws(WireError) {
             try frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
                 switch peer {
@@ -41,6 +41,10 @@ extension SchedulerLoop {
         _ frame: ReceivedFrame, _ bytes: RawSpan, from worker: WorkerPeer
     ) throws(WireError) {
         worker.lastHeard = now
+        if state.isDurable {
+            worker.lastFrame = frame.header.number
+            returning.confirmationDue = min(returning.confirmationDue, now + Limits.recordedInterval)
+        }
         var reader = ByteReader(bytes, at: FrameHeader.bytes)
         var attachments = 0
         for position in 0..<Int(frame.header.records) {

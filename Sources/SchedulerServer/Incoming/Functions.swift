@@ -103,6 +103,13 @@ extension SchedulerLoop {
         absorb(.functionForgotten(key))
     }
 
+    /// The function of a task that no worker runs, and what a worker needs to convert its value.
+    mutating func standInFunction(of client: ClientPeer) throws(WireError) -> (FunctionKey, RequirementID) {
+        let key = try function(0, .python, of: client)
+        if let requirement = functions[key].whenPickled { return (key, requirement) }
+        return (key, try intern(.anyPython))
+    }
+
     /// The session's function that converts a pickled value to neutral form.
     mutating func conversion(of client: ClientPeer) -> FunctionKey {
         if let conversion = client.conversion { return conversion }

@@ -4,6 +4,7 @@
 import Logging
 import SchedulerCore
 import SessionTransport
+import StateStore
 import TaskModel
 import Wire
 
@@ -16,15 +17,24 @@ struct HelloRefusal: Error {
 
 extension SchedulerLoop {
     mutating func open(_ transport: TransportHandle, _ hello: Hello) {
+        guard hello.role == .worker, hello.fields["resumes"]?.flag == true else {
+            return admit(transport, hello, returningFrom: nil)
+        }
+        returning.joining[transport] = (hello, [])
+        welcome(worker: hello, transport)
+    }
+
+    /// - Parameter epoch: that of the `holding` of a returning worker, which was welcomed before.
+    mutating func admit(_ transport: TransportHandle, _ hello: Hello, returningFrom epoch: Epoch?) {
         do throws(HelloRefusal) {
             if stop != .serving {
                 throw HelloRefusal(
-                    code: .limit, field: "",
+                    code: state.isDurable ? .standby : .limit, field: "",
                     message: "the scheduler is stopping; connect to another one, or later")
             }
             switch hello.role {
             case .client: try openClient(transport, hello)
-            case .worker: try openWorker(transport, hello)
+            case .worker: try openWorker(transport, hello, returningFrom: epoch)
             case .driver, .operator, .scheduler:
                 throw HelloRefusal(
                     code: .role, field: "role",
@@ -49,27 +59,29 @@ extension SchedulerLoop {
             hello,
             known: [
                 "python", "cloudpickle", "host", "pid", "name", "parent", "value_bytes", "lease_ms",
-                "transfers",
+                "transfers", "durability", "batch", "detached", "user",
             ])
-        if let client = absentClients.first(where: { $0.client.hello.session == hello.session })?.client {
+        if let client = client(hello.session), client.transport == nil, client.hello.keyName == hello.keyName
+        {
             return takeBack(client, transport)
         }
         try checkUnknown(hello)
         guard peers.clientCount < Limits.sessionsMax else {
             throw HelloRefusal(
                 code: .limit, field: "",
-                message: "\(Limits.sessionsMax) clients are connected, which is the limit; close some of them"
-            )
+                message: "there are \(Limits.sessionsMax) sessions, which is the limit; close some clients, "
+                    + "or drop batches with `isthmus results NAME --forget`")
         }
         let about = PeerDescription(hello, now: now)
         try checkPython(about)
+        let isDurable = try isDurable(hello)
         guard let link = acceptor.link(transport) else { return }
         let handle = core.openSession(
             hello.session, tasksMax: UInt32(configuration.sessionTasks),
-            incarnation: UInt64(bitPattern: now.nanoseconds), into: &actions)
+            incarnation: UInt64(bitPattern: (now + configuration.clockOrigin).nanoseconds), into: &actions)
         observer?.accepted(hello.session, link)
-        let client = ClientPeer(hello, handle, transport, link, now: now)
-        client.takesChunks = objects != nil && hello.fields["transfers"]?.flag == true
+        let client = ClientPeer(hello, handle, transport, link, isDurable: isDurable, now: now)
+        client.takesChunks = objects != nil && client.usesObjects && hello.fields["transfers"]?.flag == true
         peers.insert(client)
         welcome(client, transport)
         logger.info("client connected", metadata: metadata(about))
@@ -83,11 +95,35 @@ extension SchedulerLoop {
                 Field("tasks", .unsigned(UInt64(configuration.sessionTasks))),
                 Field("bytes", .unsigned(UInt64(configuration.sessionBytes))),
                 Field("incarnation", .unsigned(core.incarnation(of: client.handle))),
-            ] + (client.takesChunks ? [Field("upload_bytes", .unsigned(UInt64(objectBytesMin)))] : []),
+            ] + (client.takesChunks ? [Field("upload_bytes", .unsigned(UInt64(objectBytesMin)))] : [])
+                + stateFields(isDurable: client.isDurable),
             now: now)
     }
 
-    private mutating func openWorker(_ transport: TransportHandle, _ hello: Hello) throws(HelloRefusal) {
+    /// Whether the store keeps the session. Refuses a client that asks for more than the store gives.
+    private func isDurable(_ hello: Hello) throws(HelloRefusal) -> Bool {
+        guard let field = hello.fields["durability"] else { return state.isDurable }
+        let (asked, offered) = (field.string.flatMap(Durability.init), state.store.durability)
+        if asked == Durability.none { return false }
+        if asked == offered || asked == .journal && offered == .redis { return true }
+        throw HelloRefusal(
+            code: .field, field: field.name,
+            message: "the client asks for the durability \(field.string ?? ""), and this scheduler has "
+                + "\(offered.rawValue): start it with --state DIR for journal, or --state redis://HOST:PORT")
+    }
+
+    private func storeBytes(of hello: Hello) -> UInt64? {
+        objects == nil ? nil : hello.fields["object_memory"]?.unsigned
+    }
+
+    private func welcome(worker hello: Hello, _ transport: TransportHandle) {
+        let fields = storeBytes(of: hello) == nil ? [] : [Field("objects", .flag(true))]
+        acceptor.welcome(transport, fields: fields + stateFields(isDurable: state.isDurable), now: now)
+    }
+
+    private mutating func openWorker(
+        _ transport: TransportHandle, _ hello: Hello, returningFrom epoch: Epoch?
+    ) throws(HelloRefusal) {
         try checkFields(
             hello,
             known: [
@@ -114,7 +150,7 @@ extension SchedulerLoop {
         let resources = try resources(hello, slots: slots)
         let labels = try labels(hello)
         guard let link = acceptor.link(transport) else { return }
-        let storeBytes = objects == nil ? nil : hello.fields["object_memory"]?.unsigned
+        let storeBytes = storeBytes(of: hello)
         let handle = core.openWorker(
             hello.session, slots: UInt32(slots), provides: provides, resources: resources, labels: labels,
             backend: backend, byChoice: byChoice, storeBytes: storeBytes.map { Int(clamping: $0) })
@@ -124,8 +160,12 @@ extension SchedulerLoop {
             slots: UInt32(slots), resources: resources, now: now)
         peers.insert(worker)
         if let storeBytes { addStore(of: worker, hello, memoryMax: Int(clamping: storeBytes)) }
-        acceptor.welcome(
-            transport, fields: storeBytes == nil ? [] : [Field("objects", .flag(true))], now: now)
+        worker.returnsFrom = epoch
+        if epoch == nil {
+            welcome(worker: hello, transport)
+            stopAwaiting(worker)
+        }
+        recordJoining(of: worker, hello)
         clearBlameIfRejoined(hello)
         var details = metadata(about)
         details["slots"] = "\(slots)"

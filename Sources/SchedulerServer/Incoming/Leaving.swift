@@ -18,13 +18,14 @@ extension SchedulerLoop {
 
     /// Handles the end of a session. The transport handle is already invalid.
     mutating func leave(_ transport: TransportHandle, _ departure: Departure) {
+        returning.joining[transport] = nil
         guard let peer = peers[transport] else { return }
         observer?.lost(peer.session, departure)
         switch peer {
         case .client(let client):
             // It does not know yet that its session was restored, and may return once more.
-            if client.isReturning, departure == .closed { return waitFor(client) }
-            close(client, departure)
+            if client.isReturning, departure == .closed { return awaitReturn(of: client) }
+            dismiss(client, departure)
         case .worker(let worker): close(worker, departure)
         }
     }
@@ -63,6 +64,7 @@ extension SchedulerLoop {
     mutating func close(_ client: ClientPeer, _ departure: Departure) {
         observer?.closes(client.about.session, departure)
         client.isClosed = true
+        if client.transport == nil { returning.absentClients.removeAll { $0.client === client } }
         absorb(.sessionClosed(client.handle))
         if !client.deliveries.sequences.isEmpty { reviewDeliveries() }
         peers.disconnect(client)
@@ -78,6 +80,7 @@ extension SchedulerLoop {
         let lost = departure != .closed
         let departure = departure == .gone && hasRejoined(worker) ? .silent : departure
         if departure == .gone, let life = worker.life { departed.keep(worker.handle, of: life) }
+        if !hasRejoined(worker) { recordLeaving(worker.life) }
         if lost { counters.workersLost &+= 1 }
         absorb(.workerLeft(worker.handle, departure))
         if worker.store != nil { objects?.absorb(.left(worker.about.session), now) }

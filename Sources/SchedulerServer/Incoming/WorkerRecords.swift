@@ -29,6 +29,7 @@ extension SchedulerLoop {
         }
         switch type {
         case .workerFinished:
+            if worker.returnsFrom != nil { try adopt(outcome: record, bytes, of: worker) }
             let isHeld = record.flags & Record.valueIsHeld != 0
             let finished = try finish(record, bytes, of: frame, by: worker.handle, isHeld: isHeld)
             if !finished.isKnown, isHeld { forgetValue(of: finished.task, on: worker) }
@@ -46,7 +47,7 @@ extension SchedulerLoop {
                 }
                 absorb(.attemptReturned(task, attempt: attempt.number, by: worker.handle))
             }
-        case .holding: throw WireError("this scheduler adopts no attempts")
+        case .holding: try take(holding: record, of: frame, from: worker)
         case .report:
             try report(record, bytes, from: worker)
         case .store:

@@ -47,7 +47,7 @@ extension SchedulerLoop {
         let sizes = try reader.partSizes()
         let isMainInline = sizes[0] < Limits.inlineBytesMax
         let layout = ObjectLayout(codec: payload.codec, isMainInline: isMainInline, sizes: sizes)
-        guard isObject(bytes: layout.byteCount),
+        guard isObject(bytes: layout.byteCount, of: client),
             sizes.count - (isMainInline ? 1 : 0) <= Limits.attachmentsPerRecordMax
         else { throw WireError("an upload of \(layout.byteCount) bytes in \(sizes.count) parts") }
         return layout

@@ -15,7 +15,6 @@ import ObjectCore
 package import ObjectStore
 import SchedulerCore
 import SessionTransport
-import StateStore
 import TaskModel
 import Wire
 
@@ -121,9 +120,8 @@ extension SchedulerLoop {
     }
 
     /// Gives the scheduler a store, without which all values pass through its memory. Call it before the
-    /// first turn. A scheduler that records facts cannot have one, because facts contain their values.
+    /// first turn.
     package mutating func use(_ store: LocalStore) {
-        precondition(!self.store.isDurable, "objects are not recorded")
         objects = ObjectTables(store, now: now)
     }
 

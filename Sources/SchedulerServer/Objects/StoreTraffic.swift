@@ -160,16 +160,7 @@ extension SchedulerLoop {
                 texts.map { NeutralPair(.string($0), .string($1)) }
                     + StoreReport.figures.map { NeutralPair(.string($0), .int(Int64(report[keyPath: $1]))) })
         }
-        var answer = ByteWriter()
-        do throws(NeutralError) {
-            try answer.neutral(.array(stores))
-        } catch {
-            preconditionFailure("texts and numbers cannot be written: \(error)")
-        }
-        client.link.beginRecord(.memoryReport)
-        client.link.writer.uint64(request)
-        client.link.writer.inlinePayload(.neutral, answer.bytes)
-        client.link.endRecord()
+        Self.write(.memoryReport, request, .array(stores), over: client.link)
     }
 
     /// For `explain`: what the objects of a task wait for, and which stores are in trouble.

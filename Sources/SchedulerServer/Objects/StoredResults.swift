@@ -23,12 +23,15 @@ extension SchedulerLoop {
         return reference
     }
 
-    func isObject(bytes: Int) -> Bool { bytes > objectBytesMin && objects != nil }
+    func isObject(bytes: Int, of client: ClientPeer) -> Bool {
+        bytes > objectBytesMin && objects != nil && client.usesObjects
+    }
 
     /// Refuses a value that is put while the store cannot make room for it. Arguments need no such check: the
     /// credit of their client bounds them, and they go when their task has run.
-    func checkRoom(forPut bytes: Int) throws(SubmitRefusal) {
-        guard isObject(bytes: bytes), let store = objects?.store, store.isInTrouble, store.freeBytes < bytes
+    func checkRoom(forPut bytes: Int, of client: ClientPeer) throws(SubmitRefusal) {
+        guard isObject(bytes: bytes, of: client), let store = objects?.store, store.isInTrouble,
+            store.freeBytes < bytes
         else { return }
         throw SubmitRefusal(
             reason: .limitExceeded,
@@ -40,9 +43,10 @@ extension SchedulerLoop {
 
     /// Keeps the value of a task that a client has put, as if a worker had returned it.
     mutating func keepPut(
-        _ payload: PayloadView, _ record: Record, of frame: ReceivedFrame, for task: TaskHandle, replicas: Int
+        _ payload: PayloadView, _ record: Record, of frame: ReceivedFrame, for task: TaskHandle,
+        replicas: Int, from client: ClientPeer
     ) {
-        if isObject(bytes: Self.byteCount(payload, of: record, in: frame)), let objects {
+        if isObject(bytes: Self.byteCount(payload, of: record, in: frame), of: client), let objects {
             let value = frame.takeValue(payload, of: record)
             let reference = storeSubmitted(value, for: task, replicas: replicas, objects)
             return keepPut(reference, for: task, frame.header, objects)

@@ -2,66 +2,111 @@
 
 import SchedulerCore
 import SessionTransport
-import StateStore
 import TaskModel
 import Wire
 
 extension SchedulerLoop {
-    func stateRecord(_ number: UInt64, _ entry: Action.Entry) -> StateRecord {
-        var record = StateRecord(core.fact(number))
-        switch entry {
-        case .sessionOpened:
-            guard case .sessionOpened(let id, _, _) = record.fact, let handle = core.session(id),
-                let client = peers.client(handle)
-            else { break }
-            record.hello = client.hello.fields
-        case .submitted(let task):
-            guard tasks.holds(task) else { break }
-            if let client = peers.client(tasks[task].client) {
-                let sequence = tasks[task].id.sequence
-                let count = client.unstored.prefix { $0.after < sequence }.count
-                for (definition, _) in client.unstored[..<count] { record.append(definition) }
-                client.unstored.removeFirst(count)
-            }
-            if let submission = tasks[task].submission { record.append(submission) }
-        case .ended(let task):
-            guard tasks.holds(task) else { break }
-            appendName(of: tasks[task].choice, to: &record)
-            if let made = tasks.made(task) {
-                let link = OutgoingLink()
-                Self.write(made, of: tasks[task], over: link)
-                record.append(link.lastRecord.bytes, link.lastRecord.attachments)
-            } else if let outcome = tasks[task].outcome {
-                record.append(outcome, completedBy: tasks[task])
-            }
-        case .sessionClosed, .dispatched, .cancelled, .released, .restarted: break
+    func record(_ number: UInt64, _ entry: Action.Entry) {
+        state.lastNumber = number
+        guard state.isDurable else { return }
+        let (fact, writer) = (core.fact(number), state.writer)
+        observer?.records(fact)
+        switch (fact, entry) {
+        case (.sessionOpened(let id, _, _), _):
+            guard let client = client(id), client.isDurable else { return }
+            state.sessions.insert(id)
+            writeOpening(of: client, writer)
+            if client.hasLeft { writer.write(.clientLeft, id) }
+        case (.sessionClosed(let id), _):
+            if state.sessions.remove(id) != nil { writer.write(.sessionClosed, id) }
+        case (.submitted(let submission), .submitted(let task)):
+            guard let client = durableClient(of: task) else { return }
+            let sequence = submission.task.sequence
+            let count = client.unstored.prefix { $0.after < sequence }.count
+            for (definition, _) in client.unstored[..<count] { writer.write(definition, of: client) }
+            client.unstored.removeFirst(count)
+            writeSubmission(of: task, at: submission.at, by: client, writer)
+        case (.ended(let end), .ended(let task)):
+            if durableClient(of: task) != nil { writeEnd(of: task, at: end.at, writer) }
+        case (.dispatched(let id, let attempt), _):
+            if state.sessions.contains(id.session) { writer.write(dispatchOf: id, attempt) }
+        case (.cancelled(let id), _):
+            if state.sessions.contains(id.session) { writer.write(.cancelled, id.session, id.sequence) }
+        case (.released(let id, let first, let count), _):
+            if state.sessions.contains(id) { writer.write(.released, id, first, count) }
+        case (.restarted, _): writer.write(.restarted, .scheduler, leadership.epoch.rawValue)
+        case (.submitted, _), (.ended, _): preconditionFailure("a fact about a task has the task as its entry")
         }
-        return record
+    }
+
+    func client(_ id: SessionID) -> ClientPeer? { core.session(id).flatMap { peers.client($0) } }
+
+    private func durableClient(of task: TaskHandle) -> ClientPeer? {
+        guard tasks.holds(task), let client = peers.client(tasks[task].client), client.isDurable else {
+            return nil
+        }
+        return client
+    }
+
+    func writeOpening(of client: ClientPeer, _ writer: CommitWriter) {
+        writer.write(.sessionOpened, client.about.session) {
+            writer.bytes.uint64(core.incarnation(of: client.handle))
+            writer.time(client.about.connectedAt)
+            writer.bytes.uint32(core.snapshot(of: client.handle)?.tasksMax ?? 0)
+            writer.text(client.hello.keyName ?? "")
+            writer.bytes.uint32(UInt32(client.hello.fields.count))
+            writer.bytes.fields(client.hello.fields)
+        }
+    }
+
+    func writeSubmission(of task: TaskHandle, at time: Instant, by client: ClientPeer, _ writer: CommitWriter)
+    {
+        let entry = tasks[task]
+        if let submission = entry.submission {
+            return writer.write(.submitted, entry.id.session) {
+                writer.time(time)
+                writer.record(submission)
+            }
+        }
+        writer.write(.submittedAndEnded, entry.id.session) {
+            writer.bytes.uint64(entry.id.sequence)
+            writer.time(time)
+            writer.bytes.uint32(client.options.number(at: entry.options))
+        }
+    }
+
+    func writeEnd(of task: TaskHandle, at time: Instant, _ writer: CommitWriter) {
+        let entry = tasks[task]
+        guard let outcome = wholeOutcome(of: task) else { preconditionFailure("an ended task has an outcome") }
+        writer.write(.ended, entry.id.session) {
+            writer.time(time)
+            // The next scheduler may number the backends differently.
+            writer.text(entry.choice.backend == 0 ? "" : backends.name(entry.choice.backend))
+            let start = writer.bytes.count
+            writer.record(outcome)
+            writer.bytes.complete(entry, at: start + Record.headerBytes)
+        }
+    }
+
+    /// The outcome of an ended task as one record, also if the scheduler has made it.
+    func wholeOutcome(of task: TaskHandle) -> StoredRecord? {
+        guard tasks[task].isMade, let made = tasks.made(task) else { return tasks[task].outcome }
+        let link = OutgoingLink()
+        Self.write(made, of: tasks[task], over: link)
+        return StoredRecord(link.lastRecord, .ofNoPeer)
     }
 }
 
-extension SchedulerLoop {
-    /// The next scheduler may number the backends differently.
-    private func appendName(of choice: BackendChoice, to record: inout StateRecord) {
-        if choice.backend == 0 { return }
-        var writer = ByteWriter()
-        let start = writer.beginRecord(.backends)
-        writer.backendNames([BackendName(number: choice.backend, name: backends.name(choice.backend))])
-        writer.endRecord(start)
-        record.append(writer.take(), [])
+extension CommitWriter {
+    func write(_ definition: StoredRecord, of client: ClientPeer) {
+        write(.defined, client.about.session) { record(definition) }
     }
-}
 
-extension StateRecord {
-    /// - Parameter entry: for an outcome, the task, which has what its worker did not know.
-    fileprivate mutating func append(_ record: StoredRecord, completedBy entry: TaskEntry? = nil) {
-        let attachments = (0..<Int(record.attachments)).map {
-            record.frame.share(part: 1 + Int(record.firstAttachment) + $0)
+    func write(dispatchOf task: TaskID, _ attempt: UInt32) {
+        write(.dispatched, task.session) {
+            bytes.uint64(task.sequence)
+            bytes.uint32(attempt)
         }
-        var writer = ByteWriter()
-        record.frame.withBytes(of: 0) { writer.raw($0.extracting(record.whole)) }
-        if let entry { writer.complete(entry, at: Record.headerBytes) }
-        append(writer.take(), attachments)
     }
 }
 

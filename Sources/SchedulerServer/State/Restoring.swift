@@ -1,34 +1,32 @@
-// A new scheduler goes on from the records of a durable store. The core replays the facts. Meanwhile, the
+// A standby builds its state from the commits of the store. The core replays the facts. Meanwhile, the
 // tables of the server are filled again: clients repeat nothing that is stored, so their definitions and
 // submissions are read from the store in the same way as from a frame.
 
-import Logging
 import SchedulerCore
 import SessionTransport
-package import TaskModel
-package import Wire
+import TaskModel
+import Wire
 import ZeroMQ
 
 extension SchedulerLoop {
-    /// Call it before the first turn.
-    /// - Parameters:
-    ///   - records: all records of the store, in order.
-    ///   - number: the number of the last one.
-    package mutating func restore(
-        _ records: some Sequence<StateRecord>, lastNumber number: UInt64, now: Instant
-    ) throws(WireError) {
-        self.now = now
-        for record in records {
-            try restore(record)
-            forgetReplayed()
+    mutating func restore(_ commit: [UInt8]) throws(WireError) {
+        let frame = try ReceivedFrame.commit(commit)
+        try frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
+            var reader = ByteReader(bytes, at: CommitWriter.headerBytes)
+            var attachments = 0
+            while reader.remaining > 0 {
+                let number = try reader.uint8("kind of an entry")
+                let range = try reader.range(Int(try reader.uint32("size of an entry")), "entry")
+                guard let kind = EntryKind(rawValue: number) else {
+                    if number >= EntryKind.firstOptional { continue }
+                    throw WireError("it has an entry of the unknown kind \(number); use a newer release")
+                }
+                var entry = EntryReader(bytes, range, of: frame, attachmentsBefore: attachments)
+                try restore(kind, &entry)
+                attachments = entry.attachmentsBefore
+                forgetReplayed()
+            }
         }
-        core.endReplay(lastNumber: number)
-        recordedUpTo = number
-        for client in peers.allClients() {
-            client.unstored.removeAll()
-            waitFor(client)
-        }
-        core.resume(now: now, into: &actions)
     }
 
     /// Removes the tasks that the replay of a fact has dropped. The other actions were for the peers of the
@@ -38,167 +36,208 @@ extension SchedulerLoop {
         actions.removeAll(keepingCapacity: true)
     }
 
-    private mutating func restore(_ record: StateRecord) throws(WireError) {
-        switch record.fact {
-        case .sessionOpened(let id, _, _):
-            core.replay(StoredFact(record.fact), into: &actions)
-            guard let handle = core.session(id) else { return }
-            let hello = Hello(role: .client, session: id, fields: record.hello, keyName: nil)
-            peers.insert(ClientPeer(hello, handle, nil, OutgoingLink(), now: now))
-        case .sessionClosed(let id):
-            let client = core.session(id).flatMap { peers.client($0) }
-            core.replay(StoredFact(record.fact), into: &actions)
+    private mutating func replay(_ fact: Fact) { core.replay(StoredFact(fact), into: &actions) }
+
+    private mutating func restore(_ kind: EntryKind, _ entry: inout EntryReader) throws(WireError) {
+        let session = SessionID(try entry.number())
+        switch kind {
+        case .sessionOpened: try restoreOpening(of: session, &entry)
+        case .sessionClosed:
+            let client = try owner(session)
+            replay(.sessionClosed(session))
             // Before the client, whose functions they use.
             forgetReplayed()
-            if let client { remove(client) }
-        case .submitted(let submission): try restore(submission, record)
-        case .ended(let end): try restore(end, record)
-        case .dispatched, .cancelled, .released, .restarted:
-            core.replay(StoredFact(record.fact), into: &actions)
+            state.sessions.remove(session)
+            remove(client)
+        case .defined:
+            let (client, record) = (try owner(session), try entry.record())
+            try takeDefinition(record, entry.bytes, of: entry.frame, from: client)
+            client.unstored.removeAll()
+        case .submitted: try restoreSubmission(by: try owner(session), &entry)
+        case .submittedAndEnded: try restoreEndedSubmission(by: try owner(session), &entry)
+        case .dispatched:
+            let task = TaskID(session: session, sequence: try entry.number())
+            replay(.dispatched(task, attempt: try entry.content.uint32("attempt")))
+        case .cancelled: replay(.cancelled(TaskID(session: session, sequence: try entry.number())))
+        case .ended: try restoreEnd(&entry)
+        case .released: replay(.released(session, first: try entry.number(), count: try entry.number()))
+        case .watermark: core.replay(watermark: try entry.number(), of: try owner(session).handle)
+        case .clientLeft: leaveToBatch(try owner(session))
+        case .clientReturned: takeFromBatch(try owner(session))
+        case .fetched:
+            let task = core.task(TaskID(session: session, sequence: try entry.number()))
+            let time = try time(&entry)
+            if let task { retain(task, from: time) }
+        case .restarted:
+            leadership.previousEpoch = Epoch(try entry.number())
+            replay(.restarted)
+        case .snapshot: leadership.previousEpoch = Epoch(try entry.number())
+        case .workerJoined: returning.recordedWorkers.insert(try entry.number())
+        case .workerLeft: returning.recordedWorkers.remove(try entry.number())
         }
     }
 
-    private mutating func restore(
-        _ stored: Fact.Submission, _ record: StateRecord
-    ) throws(WireError) {
-        guard let client = core.session(stored.task.session).flatMap({ peers.client($0) }) else { return }
-        let frame = record.frame
-        try frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
-            var reader = ByteReader(bytes, at: FrameHeader.bytes)
-            var attachments = 0
-            for position in 0..<record.recordCount {
-                let part = try reader.record(attachmentsBefore: attachments)
-                attachments += part.attachments
-                if position + 1 < record.recordCount {
-                    try take(part, bytes, of: frame, from: client)
-                } else {
-                    try restore(stored, part, bytes, of: frame, from: client)
-                }
-            }
-        }
+    private func owner(_ session: SessionID) throws(WireError) -> ClientPeer {
+        guard let client = client(session) else { throw WireError("it names the unknown session \(session)") }
+        return client
+    }
+
+    /// No time is in the future, even if the clock of the previous scheduler was ahead.
+    private func time(_ entry: inout EntryReader) throws(WireError) -> Instant {
+        let stored = Int64(bitPattern: try entry.number())
+        return min(Instant(nanoseconds: stored &- configuration.clockOrigin.nanoseconds), now)
+    }
+
+    private mutating func restoreOpening(of session: SessionID, _ entry: inout EntryReader) throws(WireError) {
+        let (incarnation, opened) = (try entry.number(), try time(&entry))
+        let (tasksMax, keyName) = (try entry.content.uint32("credit"), try entry.text())
+        let count = try entry.content.uint32("number of fields")
+        let fields = try entry.content.fields(count: count)
+        guard core.session(session) == nil else { throw WireError("it opens the session \(session) twice") }
+        replay(.sessionOpened(session, incarnation: incarnation, tasksMax: tasksMax))
+        guard let handle = core.session(session) else { preconditionFailure("the session was just opened") }
+        let hello = Hello(
+            role: .client, session: session, fields: fields, keyName: keyName.isEmpty ? nil : keyName)
+        peers.insert(ClientPeer(hello, handle, nil, OutgoingLink(), isDurable: true, now: opened))
+        state.sessions.insert(session)
     }
 
     /// Finds the numbers that function, options and requirement have here, and gives the task its payload.
-    private mutating func restore(
-        _ stored: Fact.Submission, _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame,
-        from client: ClientPeer
-    ) throws(WireError) {
-        var body = Self.body(record, bytes)
+    private mutating func restoreSubmission(by client: ClientPeer, _ entry: inout EntryReader)
+        throws(WireError)
+    {
+        let (time, record) = (try time(&entry), try entry.record())
+        var body = Self.body(record, entry.bytes)
         let submission = try Submission(decoding: &body, flags: record.flags)
-        guard let options = client.options.index(of: submission.options) else {
-            throw WireError("the store lacks the options of \(stored.task)")
+        let id = TaskID(session: client.about.session, sequence: submission.sequence)
+        let stored = StoredRecord(record, of: entry.frame)
+        if record.flags & Submission.isAttached != 0 {
+            return try restoreWithoutFunction(id, at: time, options: 0, submission: stored, of: client)
         }
-        var stored = stored
-        stored.function = try function(submission.function, submission.kind, of: client)
+        let options = try options(submission.options, of: client)
+        let (asked, function) = (
+            client.options.usable(options), try function(submission.function, submission.kind, of: client)
+        )
+        let requirement: RequirementID
         do throws(SubmitRefusal) {
-            let base = try requirement(stored.function, codec: submission.arguments.codec)
-            let placement = client.options.usable(options).placement
-            stored.requirement = try refine(base, placement, options: options, of: client)
-            recall(placement, stored.requirement)
+            let base = try self.requirement(function, codec: submission.arguments.codec)
+            requirement = try refine(base, asked.placement, options: options, of: client)
+            recall(asked.placement, requirement)
         } catch {
-            throw WireError("the store has \(stored.task), which is refused now: \(error.message)")
+            throw WireError("it has the task \(id), which is refused now: \(error.message)")
         }
         var dependencies: [UInt64] = []
-        var reader = ByteReader(bytes, at: submission.dependenciesStart)
+        var reader = ByteReader(entry.bytes, at: submission.dependenciesStart)
         for _ in 0..<submission.dependencies { dependencies.append(try reader.uint64("dependency")) }
-        core.replay(StoredFact(.submitted(stored), dependencies: dependencies), into: &actions)
-        guard let task = core.task(stored.task) else { return }
-        let size = Self.byteCount(submission.arguments, of: record, in: frame)
-        functions[stored.function].tasks += 1
-        let counted = min(size, Limits.countedPayloadBytesMax)
-        client.payloadBytes += counted
-        var entry = TaskEntry(
-            id: stored.task, client: client.handle, submission: StoredRecord(record, of: frame),
-            submissionBytes: UInt32(counted), function: stored.function, options: options)
-        entry.isAwaited = false
-        tasks.insert(entry, at: task)
+        let fact = Fact.Submission(
+            task: id, at: time, function: function, requirement: requirement,
+            options: TaskOptions(submission, asked))
+        let task = try replay(fact, dependencies: dependencies, of: client)
+        let size = Self.byteCount(submission.arguments, of: record, in: entry.frame)
+        addEntry(task, stored, bytes: size, function: function, options: options, of: client)
     }
 
-    private mutating func restore(_ end: Fact.End, _ record: StateRecord) throws(WireError) {
-        if let task = core.task(end.task), tasks.holds(task) {
-            let frame = record.frame
-            var names: [BackendName] = []
-            let outcome = try frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
-                var reader = ByteReader(bytes, at: FrameHeader.bytes)
-                var found = try reader.record(attachmentsBefore: 0)
-                if found.type == .backends {
-                    var body = ByteReader(body: found, of: bytes)
-                    names = try body.backendNames()
-                    found = try reader.record(attachmentsBefore: 0)
-                }
-                return StoredRecord(found, of: frame)
-            }
-            releaseArguments(of: task)
-            let head = outcome.head()
-            tasks.keep(outcome, for: task, waitedMicroseconds: head.waitedMicroseconds)
-            tasks[task].choice = head.choice
-            if let name = names.first?.name, let reason = head.choice.reason {
-                tasks[task].choice = BackendChoice(backends.number(of: name) ?? 0, reason)
-            }
-            tasks[task].estimatedMicroseconds = head.estimatedMicroseconds
-            tasks[task].attempt = end.attempt
+    private mutating func restoreEndedSubmission(by client: ClientPeer, _ entry: inout EntryReader)
+        throws(WireError)
+    {
+        let id = TaskID(session: client.about.session, sequence: try entry.number())
+        let (time, options) = (try time(&entry), try options(entry.content.uint32("options"), of: client))
+        try restoreWithoutFunction(id, at: time, options: options, submission: nil, of: client)
+    }
+
+    /// Restores a task that no worker runs. It waits for the outcome that it gets from elsewhere.
+    private mutating func restoreWithoutFunction(
+        _ id: TaskID, at time: Instant, options: UInt32, submission: StoredRecord?, of client: ClientPeer
+    ) throws(WireError) {
+        let (function, requirement) = try standInFunction(of: client)
+        let fact = Fact.Submission(
+            task: id, at: time, function: function, requirement: requirement, options: TaskOptions())
+        let task = try replay(fact, dependencies: [], of: client)
+        core.awaitOriginal(task)
+        addEntry(task, submission, bytes: 0, function: function, options: options, of: client)
+    }
+
+    private func options(_ number: UInt32, of client: ClientPeer) throws(WireError) -> UInt32 {
+        guard let index = client.options.index(of: number) else {
+            throw WireError("it lacks the options \(number) of session \(client.about.session)")
         }
-        core.replay(StoredFact(record.fact), into: &actions)
+        return index
     }
 
-    // MARK: Clients return
-
-    /// The client is away and has some time to return.
-    mutating func waitFor(_ client: ClientPeer) {
-        peers.detach(client)
-        absentClients.append((client, now + Limits.clientLease * 3))
+    private mutating func replay(
+        _ submission: Fact.Submission, dependencies: [UInt64], of client: ClientPeer
+    ) throws(WireError) -> TaskHandle {
+        let id = submission.task
+        guard id.sequence > core.snapshot(of: client.handle)?.watermark ?? .max,
+            dependencies.allSatisfy({ core.task(client.handle, sequence: $0) != nil })
+        else { throw WireError("the task \(id) is out of order, or lacks a dependency") }
+        core.replay(StoredFact(.submitted(submission), dependencies: dependencies), into: &actions)
+        guard let task = core.task(id) else { throw WireError("\(id) is not the id of a task") }
+        return task
     }
 
-    /// Closes the sessions of clients that have not returned in time.
-    mutating func closeAbsentClients() {
-        while let (client, until) = absentClients.first, until <= now {
-            absentClients.removeFirst()
-            close(client, .gone)
+    private mutating func restoreEnd(_ entry: inout EntryReader) throws(WireError) {
+        let (time, backend, record) = (try time(&entry), try entry.text(), try entry.record())
+        var body = Self.body(record, entry.bytes)
+        let head = try OutcomeHead(decoding: &body)
+        for _ in 0..<head.parts { _ = try body.outcomePart() }
+        guard let task = core.task(head.attempt.task), tasks.holds(task), tasks[task].outcome == nil else {
+            throw WireError("it has an outcome of \(head.attempt.task), which is unknown or has ended")
         }
-    }
-
-    /// The client of a restored session is there again. It repeats what the store may lack.
-    mutating func takeBack(_ client: ClientPeer, _ transport: TransportHandle) {
-        guard let link = acceptor.link(transport) else { return }
-        absentClients.removeAll { $0.client === client }
-        peers.attach(client, to: transport, link)
-        observer?.accepted(client.hello.session, link)
-        client.isReturning = true
-        client.restoredUpTo = core.snapshot(of: client.handle)?.watermark ?? 0
-        client.acceptedUpTo = client.restoredUpTo
-        client.acceptedSent = 0
-        client.backendsNamed = 1
-        client.deferred.removeAll()
-        welcome(client, transport)
-        acceptDue = min(acceptDue, now + Limits.acceptDelay)
-        markDirty(client)
-        logger.info("client is back", metadata: metadata(client.about))
-    }
-
-    /// The client lacks the outcome of a task that it submitted to the previous scheduler.
-    mutating func sendExpected(_ sequence: UInt64, to client: ClientPeer) {
-        if let task = core.task(client.handle, sequence: sequence) {
-            guard tasks.holds(task), !tasks[task].isAwaited else { return }
-            tasks[task].isAwaited = true
-            return absorb(.outcomeWanted(task))
+        let outcome = StoredRecord(record, of: entry.frame)
+        releaseArguments(of: task)
+        tasks.keep(outcome, for: task, waitedMicroseconds: head.waitedMicroseconds)
+        tasks[task].choice = head.choice
+        if !backend.isEmpty, let reason = head.choice.reason {
+            tasks[task].choice = BackendChoice(backends.number(of: backend) ?? 0, reason)
         }
-        // The client has not released the task, so it was never admitted. A later submission is answered.
-        guard sequence <= client.restoredUpTo else { return }
-        let refusal = SubmitRefusal(
-            reason: .limitExceeded, message: "the scheduler had refused it before it was restarted")
-        sendRefusal(sequence, refusal, named: "", to: client)
+        tasks[task].estimatedMicroseconds = head.estimatedMicroseconds
+        tasks[task].attempt = head.attempt.number
+        if peers.client(tasks[task].client)?.batch != nil { count(task) }
+        replay(.ended(outcome.end(at: time)))
     }
 }
 
-extension StateRecord {
-    /// The records as a frame, which can be read like one that a peer has sent.
-    fileprivate var frame: ReceivedFrame {
-        let header = FrameHeader(
-            kind: .data, records: UInt32(recordCount), session: SessionID(0), epoch: Epoch(0), acknowledged: 0
-        )
-        var bytes = ByteWriter(capacity: FrameHeader.bytes + records.count)
-        bytes.frameHeader(header)
-        bytes.raw(records)
-        return ReceivedFrame(header: header, frame: Message(copying: bytes.bytes), attachments: attachments)
+/// Reads the content of one entry.
+private struct EntryReader: ~Escapable {
+    let bytes: RawSpan
+    let frame: ReceivedFrame
+    var content: ByteReader
+    private(set) var attachmentsBefore: Int
+
+    @_lifetime(copy bytes)
+    init(_ bytes: RawSpan, _ range: Range<Int>, of frame: ReceivedFrame, attachmentsBefore: Int) {
+        self.bytes = bytes
+        self.frame = frame
+        self.attachmentsBefore = attachmentsBefore
+        content = ByteReader(bytes.extracting(0..<range.upperBound), at: range.lowerBound)
+    }
+
+    @_lifetime(self: copy self)
+    mutating func number() throws(WireError) -> UInt64 { try content.uint64("number in an entry") }
+
+    @_lifetime(self: copy self)
+    mutating func text() throws(WireError) -> String {
+        let count = Int(try content.uint32("length of a text"))
+        return try content.string(count, "text")
+    }
+
+    @_lifetime(self: copy self)
+    mutating func record() throws(WireError) -> Record {
+        let record = try content.record(attachmentsBefore: attachmentsBefore)
+        attachmentsBefore += record.attachments
+        guard attachmentsBefore <= frame.attachmentCount else { throw WireError("attachments are missing") }
+        return record
+    }
+}
+
+extension StoredRecord {
+    /// What the core has to know of this outcome.
+    func end(at time: Instant) -> Fact.End {
+        let (head, value) = (head(), value())
+        return Fact.End(
+            task: head.attempt.task, at: time, attempt: head.attempt.number, status: head.status,
+            reason: head.reason, codec: value?.payload.codec ?? .raw,
+            valueBytes: UInt32(clamping: value.map { byteCount(of: $0) } ?? 0))
     }
 }

@@ -28,6 +28,17 @@ struct SubmitOptions: Hashable, Sendable {
     var replicas = 1
 }
 
+extension TaskOptions {
+    init(_ submission: Submission, _ asked: borrowing SubmitOptions) {
+        self.init(
+            retries: UInt16(clamping: asked.retries), idempotent: asked.idempotent,
+            needsNeutral: submission.kind == .swift, isNested: submission.parent != nil,
+            priority: asked.priority, backoffMilliseconds: asked.backoffMilliseconds,
+            backoffMaxMilliseconds: asked.backoffMaxMilliseconds,
+            deadlineMilliseconds: asked.deadlineMilliseconds)
+    }
+}
+
 /// The option sets of one session, by the client's number. Number 0 refers to the defaults.
 struct OptionTable {
     private var sets: [Result<SubmitOptions, SubmitRefusal>] = []
@@ -36,6 +47,8 @@ struct OptionTable {
     private var indexes: [UInt32: UInt32] = [0: 0]
     private var lastNumber: UInt32 = 0
     private var lastIndex: UInt32 = 0
+    /// The sets from index 1 on, as the client has sent them. For snapshots.
+    private(set) var definitions: [(number: UInt32, fields: [Field])] = []
 
     init() { sets.append(.success(SubmitOptions())) }
 
@@ -47,6 +60,9 @@ struct OptionTable {
         lastIndex = index
         return index
     }
+
+    /// The client's number of the set at `index`.
+    func number(at index: UInt32) -> UInt32 { index == 0 ? 0 : definitions[Int(index) - 1].number }
 
     subscript(index: UInt32) -> Result<SubmitOptions, SubmitRefusal> { sets[Int(index)] }
 
@@ -73,6 +89,7 @@ struct OptionTable {
         }
         indexes[number] = UInt32(sets.count)
         sets.append(set)
+        definitions.append((number, fields))
     }
 
     static func read(_ fields: [Field]) -> Result<SubmitOptions, SubmitRefusal> {

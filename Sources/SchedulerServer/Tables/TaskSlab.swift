@@ -62,12 +62,13 @@ struct TaskEntry {
     fileprivate(set) var isCharged = true
     /// Whether a `MadeOutcome` describes how the task ended.
     fileprivate(set) var isMade = false
-    /// False for a restored task, until its client says that it lacks the outcome.
+    /// False if its client has been away, until the client says that it lacks the outcome.
     var isAwaited = true
     /// Whether the client has requested the value, even if it is large.
     var isWanted = false
     /// Whether the outcome was sent to the client without its value.
     var omitsValue = false
+    var result: ResultFlags = []
     let function: FunctionKey
     /// Index in the session's `OptionTable`.
     let options: UInt32

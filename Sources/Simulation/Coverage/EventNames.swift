@@ -25,7 +25,7 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .workerLeft: self = .workerLeft
         case .drainRequested: self = .drainRequested
         case .functionForgotten: self = .functionForgotten
-        case .value: return nil
+        case .value, .workersReturned: return nil
         }
     }
 }
@@ -38,6 +38,7 @@ enum WorkerEventName: UInt8, CaseIterable {
 
     init(_ event: WorkerCore.Event) {
         switch event {
+        case .attemptDisowned: self = .sessionForgotten
         case .retractRequested: self = .retractRequested
         case .cancelRequested: self = .cancelRequested
         case .attemptBlocked: self = .attemptBlocked

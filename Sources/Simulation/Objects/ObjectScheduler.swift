@@ -61,7 +61,7 @@ final class ObjectScheduler {
         do {
             let acceptor = try Acceptor(sessions, over: lines, isLocal: false)
             loop = try SchedulerLoop(
-                configuration, acceptor: acceptor, store: MemoryRecordStore(), now: .origin)
+                configuration, acceptor: acceptor, store: MemoryStore(), now: .origin)
         } catch {
             preconditionFailure("the simulated scheduler cannot be made: \(error)")
         }

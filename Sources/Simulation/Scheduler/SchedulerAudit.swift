@@ -113,6 +113,8 @@ extension SchedulerNode: SchedulerObserver, RecordObserver {
         if verdict == .committed { ends[Int(status.rawValue)] += 1 }
     }
 
+    func records(_ fact: Fact) { store.keep(fact) }
+
     func absorbs(_ event: Event) {
         if let name = SchedulerEventName(event) { world.coverage.schedulerEvents.count(name) }
     }
@@ -123,7 +125,7 @@ extension SchedulerNode: SchedulerObserver, RecordObserver {
         world.count(SchedulerActionName(action))
         switch action {
         case .record(_, let entry):
-            noteRecord(SchedulerActionName(action), task)
+            store.record(SchedulerActionName(action), task)
             if case .ended = entry, let task { unfinished[task.session]? -= 1 }
         case .conclude(_, let status, let reason, _):
             ends[Int(status.rawValue)] += 1

@@ -216,8 +216,6 @@ final class SchedulerNode: Node {
             return []
         }
     }
-
-    func noteRecord(_ kind: SchedulerActionName, _ task: TaskID?) { store.next = (kind, task) }
 }
 
 extension Setting {
@@ -234,6 +232,8 @@ extension Setting {
     fileprivate var scheduler: SchedulerConfiguration {
         var scheduler = SchedulerConfiguration(name: "", addresses: [])
         scheduler.functionsRemovedMin = functionsRemovedMin
+        scheduler.resultsRetention = .zero
+        scheduler.workerLease = .zero
         scheduler.core.strategy = strategy
         scheduler.core.unservableGrace = unservableGrace
         scheduler.core.dropsPerTurnMax = dropsPerTurnMax

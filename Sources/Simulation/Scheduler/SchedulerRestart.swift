@@ -9,7 +9,6 @@ import SchedulerCore
 import SchedulerServer
 import StateStore
 import TaskModel
-import Wire
 
 extension SchedulerNode {
     /// A client returns with this session after a restart.
@@ -26,7 +25,7 @@ extension SchedulerNode {
             world.auditor.left(session, hasDied: false, isGoodbye: false)
             worker.orphan()
         }
-        world.auditor.restarted(from: store.records.map(\.fact))
+        world.auditor.restarted(from: store.facts)
         for index in 1...(world.workers.count + world.clients.count) {
             world.network.refuse(index, until: back)
         }
@@ -37,11 +36,6 @@ extension SchedulerNode {
         acceptor = Self.acceptor(world.setting, channel)
         loop = Self.loop(world.setting, acceptor, store)
         loop.observer = self
-        do throws(WireError) {
-            try loop.restore(store.records, lastNumber: store.lastNumber, now: localNow)
-        } catch {
-            world.complain("the store cannot be read: \(error)", nil)
-        }
         restored = Set(unfinished.keys)
         pause(until: back)
         wake()
@@ -49,8 +43,8 @@ extension SchedulerNode {
 
     private func countUnfinished() {
         unfinished.removeAll()
-        for record in store.records {
-            switch record.fact {
+        for fact in store.facts {
+            switch fact {
             case .sessionOpened(let session, _, _): unfinished[session] = 0
             case .sessionClosed(let session): unfinished[session] = nil
             case .submitted(let submission): unfinished[submission.task.session]? += 1

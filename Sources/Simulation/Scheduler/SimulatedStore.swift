@@ -1,10 +1,10 @@
 import SchedulerCore
-import SchedulerServer
+import StateStore
 import TaskModel
 
 /// A store that may take its time. If it is durable, it keeps what it has when its scheduler crashes. The
 /// auditor is told when a record is stored.
-final class SimulatedStore: RecordStore {
+final class SimulatedStore: StateStore {
     private unowned let world: World
     let isDurable: Bool
     private(set) var recordedUpTo: UInt64 = 0
@@ -17,10 +17,15 @@ final class SimulatedStore: RecordStore {
     /// How many of the requests on their way to the disk are of a scheduler that has crashed.
     private var requests = 0
     private var voidRequests = 0
-    /// All records of a durable store.
-    private(set) var records: [StateRecord] = []
-    /// What the next record is about.
-    var next: (kind: SchedulerActionName, task: TaskID?)?
+    /// All facts of a durable store, and the commits with the number of the last fact in each.
+    private(set) var facts: [Fact] = []
+    private var commits: [(bytes: [UInt8], number: UInt64)] = []
+    /// How many commits the present scheduler has found, has read, and was told are written.
+    private var found = 0
+    private var read = 0
+    private var written = 0
+    private var epoch: UInt64 = 0
+    private var leads = false
     /// Whether the scheduler crashes in this turn.
     private(set) var isSchedulerDying = false
 
@@ -29,14 +34,36 @@ final class SimulatedStore: RecordStore {
         self.isDurable = isDurable
     }
 
-    func record(_ number: UInt64, _ record: StateRecord?) {
-        guard let next, number == lastNumber + 1 else {
-            return world.complain("record \(number) does not follow \(lastNumber)", next?.task)
+    var durability: Durability { isDurable ? .journal : .none }
+    let lease: Interval? = nil
+    let pollDescriptor: Int32? = nil
+    let wantsSnapshot = false
+
+    func next(now: Instant) -> StateEvent? {
+        if read < found {
+            read += 1
+            return .read(commits[read - 1].bytes)
         }
-        self.next = nil
-        lastNumber = number
-        pending.append(next)
-        if let record { records.append(record) }
+        guard leads else {
+            (leads, written) = (true, found)
+            epoch += 1
+            return .leads(Epoch(epoch))
+        }
+        let before = written
+        while written < commits.count, commits[written].number <= recordedUpTo { written += 1 }
+        return written > before ? .written(UInt64(written - found)) : nil
+    }
+
+    func append(_ commit: [UInt8]) { commits.append((commit, lastNumber)) }
+    func replace(with snapshot: [[UInt8]]) {}
+    func close() {}
+
+    func keep(_ fact: Fact) { facts.append(fact) }
+
+    func record(_ kind: SchedulerActionName, _ task: TaskID?) {
+        lastNumber += 1
+        let number = lastNumber
+        pending.append((kind, task))
         if !world.faultOccurs(.slowStore), pending.count == 1 { store(upTo: number) }
         // Engines need some time between two crashes to end tasks.
         let mayCrash = isDurable && (world.setting.theme != .engines || world.random.happens(300))
@@ -74,8 +101,11 @@ final class SimulatedStore: RecordStore {
 
     /// The scheduler has crashed. What was confirmed is there, and an arbitrary part of the rest.
     func lose(_ random: inout RandomNumbers) {
-        let last = recordedUpTo + UInt64(random.below(pending.count + 1))
-        records.removeLast(Int(lastNumber - last))
+        let limit = recordedUpTo + UInt64(random.below(pending.count + 1))
+        commits.removeAll { $0.number > limit }
+        let last = max(commits.last?.number ?? 0, recordedUpTo)
+        facts.removeLast(Int(lastNumber - last))
+        (found, read, leads) = (commits.count, 0, false)
         (lastNumber, recordedUpTo, handedOver) = (last, last, last)
         pending.removeAll()
         voidRequests = requests

@@ -1,0 +1,86 @@
+internal import ArgumentParser
+internal import Logging
+internal import Posix
+internal import RedisStore
+internal import SchedulerServer
+internal import StateStore
+internal import TaskModel
+
+/// Options for the state that survives a scheduler, shared by `up` and `scheduler`.
+struct StateOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Keep accepted tasks and their results in this folder, or in Redis at redis://HOST:PORT. "
+                + "Schedulers with the same state stand by for each other.",
+            discussion: "The password of Redis is read from \(StateOptions.passwordVariable).",
+            valueName: "dir|url"))
+    var state: String?
+
+    @Flag(help: "Go on from the intact part of a damaged journal. The damaged files are kept.")
+    var stateRepair = false
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
+            "With Redis, how long a leader may be silent before a standby takes over. Default: 2.",
+            valueName: "seconds"),
+        transform: { try Seconds.parse($0, least: 0.2, most: 60) })
+    var leaderLease: Interval?
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
+            "How long the results of batches are kept after they were fetched. Default: a day.",
+            valueName: "seconds"),
+        transform: { try Seconds.parse($0, least: 0) })
+    var resultsRetention: Interval?
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
+            "Memory for the results of batches. Beyond it, fetched ones are dropped early, and then detached "
+                + "tasks are refused. Default: \(Limits.resultsBytesMax >> 20)MiB.", valueName: "size"),
+        transform: ByteCount.parse)
+    var resultsMax: ByteCount?
+
+    static let passwordVariable = "ISTHMUS_REDIS_PASSWORD"
+
+    private var isURL: Bool { state?.split(separator: "/").first?.hasSuffix(":") == true }
+
+    func validate() throws {
+        try OptionChecks.text(state, "--state", "a folder or redis://HOST:PORT")
+        if isURL { _ = try redis(holder: "") }
+        if leaderLease != nil, !isURL {
+            throw ValidationError("--leader-lease is for --state redis://HOST:PORT; a journal has a lock")
+        }
+        if stateRepair, state == nil || isURL {
+            throw ValidationError("--state-repair is for a journal: give --state DIR")
+        }
+    }
+
+    func apply(to configuration: inout SchedulerConfiguration) {
+        if let resultsRetention { configuration.resultsRetention = resultsRetention }
+        if let resultsMax { configuration.resultsBytesMax = Int(clamping: resultsMax.bytes) }
+    }
+
+    /// Makes the store, when it is called on the scheduler's thread.
+    func opener() throws -> @Sendable () throws -> any StateStore {
+        guard let state else { return { MemoryStore() } }
+        guard isURL else {
+            let (directory, repairs) = (ClusterPlaces.absolute(state), stateRepair)
+            return { try JournalStore(directory: directory, repairs: repairs) }
+        }
+        let settings = try redis(holder: "\(hostName()):\(processID())")
+        return { RedisStateStore(settings, logger: Logger(label: "redis")) }
+    }
+
+    private func redis(holder: String) throws -> RedisSettings {
+        do throws(RedisSettingsError) {
+            return try RedisSettings(
+                url: state ?? "", password: ClusterPlaces.environment(Self.passwordVariable),
+                lease: leaderLease ?? Limits.leaderLease, holder: holder)
+        } catch {
+            throw ValidationError("--state: \(error)")
+        }
+    }
+}

@@ -1,0 +1,122 @@
+// Tasks go on running while their scheduler is replaced.
+//
+// The store does not know which worker had which task. After a restart, a task that a worker may have is
+// therefore an *orphan*: it waits as it does for a dependency, while new tasks are placed. A worker that
+// returns names its attempts, and each becomes the current attempt of its task again. When all workers have
+// returned, or the server stops waiting for them, the other orphans are queued, or end as lost if they must
+// not start twice.
+//
+// Only a task whose dependencies had their values in the store is an orphan. Any other attempt was given a
+// value that was never recorded, and that a new attempt of its producer may not return again.
+
+package import TaskModel
+
+/// What a task waits for that is neither a dependency nor room on a worker.
+enum Pause: BitwiseCopyable {
+    /// It is an orphan.
+    case forWorker
+    /// It is attached to a task of another session; see `AttachedTasks.swift`.
+    case forOriginal
+}
+
+/// An attempt that a returning worker has.
+package struct Claim: Sendable, BitwiseCopyable {
+    package var task: TaskHandle
+    package var attempt: UInt32
+    package var worker: WorkerHandle
+    /// The gpus that it was given, as a bit set.
+    package var devices: UInt64
+    /// Whether the previous scheduler knew that the worker had it. If not, that scheduler may have computed
+    /// its dependencies again.
+    package var wasKnown: Bool
+
+    package init(task: TaskHandle, attempt: UInt32, worker: WorkerHandle, devices: UInt64, wasKnown: Bool) {
+        self.task = task
+        self.attempt = attempt
+        self.worker = worker
+        self.devices = devices
+        self.wasKnown = wasKnown
+    }
+}
+
+extension Scheduler {
+    /// Makes the attempt of a returning worker the current one of its task.
+    /// - Returns: false if the task is no orphan, or the worker has no room for it. The worker must then
+    ///   drop the attempt without a report.
+    package mutating func adopt(_ claim: Claim, now: Instant, into actions: inout [Action]) -> Bool {
+        guard isLive(claim.task), workers.isCurrent(claim.worker), pause(of: claim.task.row) == .forWorker
+        else { return false }
+        let (task, worker, row) = (claim.task.row, claim.worker.row, tasks[claim.task.row])
+        let hasRightValues = claim.wasKnown || row.producers == .none || !row.flags.contains(.idempotent)
+        guard hasRightValues, claim.attempt > 0, claim.attempt < row.attempt, canHold(row, on: worker) else {
+            return false
+        }
+        pauses[claim.task] = nil
+        attemptsBeforeAdoption[claim.task] = row.attempt
+        tasks[task].attempt = claim.attempt
+        if hasLargeValues(row) { tasks[task].flags.insert(.needsLargeValues) }
+        sessions[row.session].remember(worker: worker)
+        if backends.isInUse { noteInner(task, on: worker) }
+        let holding = Holding(worker: worker, weight: estimates.weight(row.function), charged: 0, since: now)
+        tasks.enter(.assigned(holding), task)
+        occupy(task, holding)
+        if claim.devices != 0 { takeDevices(claim.devices, for: task, of: worker) }
+        if row.flags.contains(.cancelledUnlessStarted) { retract(task, from: worker, into: &actions) }
+        return true
+    }
+
+    /// A returning worker keeps definitions of this session, so it has to be told when the session ends.
+    package mutating func note(_ session: SessionHandle, knownBy worker: WorkerHandle) {
+        guard sessions.isCurrent(session), workers.isCurrent(worker) else { return }
+        sessions[session.row].remember(worker: worker.row)
+    }
+
+    /// Why a waiting task is paused; nil if it is not.
+    func pause(of task: TaskRow) -> Pause? {
+        guard !pauses.isEmpty, tasks[task].phase.name == .waiting else { return nil }
+        return pauses[tasks.handle(task)]
+    }
+
+    mutating func pause(_ task: TaskRow, _ pause: Pause) {
+        tasks.update(.waiting(missing: 1), task)
+        pauses[tasks.handle(task)] = pause
+    }
+
+    /// No further worker returns. O(tasks).
+    mutating func releaseOrphans(now: Instant, into actions: inout [Action]) {
+        awaitsWorkers = false
+        for task in waitingTasks() where pause(of: task) == .forWorker {
+            pauses[tasks.handle(task)] = nil
+            if !tasks[task].flags.isDisjoint(with: .anyCancel), tasks[task].flags.contains(.idempotent) {
+                conclude(task, .cancelled, .clientRequest, now: now, into: &actions)
+            } else {
+                startAgain(task, now: now, into: &actions)
+            }
+            announce(now: now, into: &actions)
+        }
+    }
+
+    /// A worker may have had the task, and will not report it.
+    mutating func startAgain(_ task: TaskRow, now: Instant, into actions: inout [Action]) {
+        if tasks[task].flags.contains(.idempotent) {
+            becomeReady(task, now: now)
+        } else {
+            conclude(task, .lost, .notIdempotent, now: now, into: &actions)
+        }
+    }
+
+    private func canHold(_ task: TaskRecord, on worker: WorkerRow) -> Bool {
+        guard !workers[worker].isDraining, placement.requirements(of: worker).contains(task.requirement)
+        else { return false }
+        if demands.isPlain(task.requirement), !placement.members[Int(worker)].isCounted { return true }
+        return placement.hasRoom(worker, demands.resources(task.requirement))
+    }
+
+    /// Exchanges the devices that `occupy` has chosen for those that the attempt uses.
+    private mutating func takeDevices(_ devices: UInt64, for task: TaskRow, of worker: WorkerRow) {
+        let amount = demands.resources(tasks[task].requirement)[Resources.gpu]
+        guard amount > 0 else { return }
+        placement.exchangeDevices(amount, of: task, on: worker, for: devices)
+        refresh(worker)
+    }
+}

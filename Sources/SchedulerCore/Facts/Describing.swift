@@ -1,0 +1,54 @@
+// What a snapshot needs to know about the core. A snapshot replaces the facts of a store by fewer ones, from
+// which `replay` builds the same sessions and tasks.
+
+package import TaskModel
+
+/// What the facts about one task amount to.
+package struct TaskFacts: Sendable, BitwiseCopyable {
+    package var submitted: Instant
+    /// When it ended, if it has.
+    package var ended: Instant?
+    /// The attempt of its last `dispatched`; 0 if it needs none.
+    package var dispatched: UInt32
+    package var isCancelled: Bool
+    package var isReleased: Bool
+}
+
+extension Scheduler {
+    /// The tasks of a session that its client has submitted, in their order. O(their number).
+    package func tasks(of session: SessionHandle) -> [TaskHandle] {
+        guard sessions.isCurrent(session) else { return [] }
+        var (found, sequence) = ([TaskHandle](), UInt64(1))
+        while let candidate = sequences.firstInUse(from: sequence, in: sessions[session.row].directory) {
+            let task = sequences.row(candidate, in: sessions[session.row].directory)
+            if task != .none { found.append(tasks.handle(task)) }
+            sequence = candidate + 1
+        }
+        return found
+    }
+
+    package func hasTasks(_ session: SessionHandle) -> Bool {
+        sessions.isCurrent(session) && sessions[session.row].firstTask != .none
+    }
+
+    package func facts(of task: TaskHandle) -> TaskFacts {
+        precondition(isLive(task), "only a task that exists has facts")
+        let row = tasks[task.row]
+        let ended = row.phase.ending?.at
+        return TaskFacts(
+            submitted: row.submitted, ended: ended, dispatched: ended == nil ? dispatched(task) : 0,
+            isCancelled: ended == nil && row.flags.contains(.cancelled),
+            isReleased: row.flags.contains(.released))
+    }
+
+    private func dispatched(_ task: TaskHandle) -> UInt32 {
+        let row = tasks[task.row]
+        let attempt = attemptsBeforeAdoption[task] ?? row.attempt
+        if row.flags.contains(.idempotent) { return attempt - attempt % Limits.attemptsPerLife }
+        switch row.phase {
+        case .recording, .assigned, .inside: return attempt
+        case .waiting: return pause(of: task.row) == .forWorker || row.flags.contains(.started) ? attempt : 0
+        case .vacant, .following, .delayed, .ready, .ended, .settled: return 0
+        }
+    }
+}

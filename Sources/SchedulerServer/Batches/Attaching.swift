@@ -1,0 +1,109 @@
+// A client reads a result of a batch through a task of its own that is *attached* to the original, and gets
+// a copy of its outcome. From then on the result counts as fetched. The copy shares the large parts.
+
+import SchedulerCore
+import SessionTransport
+import TaskModel
+import Wire
+
+extension SchedulerLoop {
+    mutating func submitAttached(
+        _ submission: Submission, _ record: StoredRecord, from client: ClientPeer
+    ) throws(WireError) {
+        guard submission.arguments.form == .inline, submission.arguments.inlineCount == 16,
+            submission.dependencies == 0
+        else { throw WireError("an attached task does not name one original") }
+        let (function, requirement) = try standInFunction(of: client)
+        let admission = core.admitPut(
+            client.handle, sequence: submission.sequence, function: function, requirement: requirement,
+            now: now, into: &actions)
+        switch admission {
+        case .admitted(let task):
+            core.awaitOriginal(task)
+            addEntry(task, record, bytes: 0, function: function, options: 0, of: client)
+            attach(task)
+        case .duplicate: return
+        case .refused(let refusal):
+            let id = TaskID(session: client.about.session, sequence: submission.sequence)
+            sendRefusal(submission.sequence, SubmitRefusal(refusal, id), named: "", to: client)
+        case .malformed(let misnumbering): throw WireError(misnumbering, submission.sequence)
+        }
+    }
+
+    mutating func attachRestored(of client: ClientPeer) {
+        if client.hasLeft { batches.shrunk.append(client) }
+        for task in core.tasks(of: client.handle) {
+            if core.awaitsOriginal(task) { attach(task) }
+            if tasks[task].result.contains(.counted) { retainIfDone(task, of: client) }
+        }
+    }
+
+    /// The task of a batch to which this one is attached, if both are still there.
+    func original(of task: TaskHandle) -> TaskHandle? {
+        guard core.awaitsOriginal(task), let original = originalID(of: task).flatMap({ core.task($0) }),
+            original != task, tasks.holds(original), !core.isReleased(original),
+            peers.client(tasks[original].client)?.batch != nil
+        else { return nil }
+        return original
+    }
+
+    private func originalID(of task: TaskHandle) -> TaskID? {
+        guard let record = tasks[task].submission else { return nil }
+        return record.withBody { (body, bytes) throws(WireError) in
+            let payload = try Submission(decoding: &body, flags: record.flags).arguments
+            var reader = ByteReader(bytes, at: payload.inline.lowerBound)
+            let session = SessionID(try reader.uint64("session"))
+            return TaskID(session: session, sequence: try reader.uint64("sequence"))
+        }
+    }
+
+    private mutating func attach(_ task: TaskHandle) {
+        batches.isInUse = true
+        guard let original = original(of: task) else {
+            return finishWithoutOriginal(task, originalID(of: task) ?? tasks[task].id)
+        }
+        guard core.snapshot(of: original)?.phase == .settled else {
+            return batches.attached[original, default: []].append(task)
+        }
+        finish(task, as: original)
+    }
+
+    mutating func finish(_ task: TaskHandle, as original: TaskHandle) {
+        guard core.awaitsOriginal(task), let outcome = wholeOutcome(of: original),
+            let owner = peers.client(tasks[original].client)
+        else { return }
+        var head = outcome.head()
+        head.attempt = AttemptID(task: tasks[task].id, number: head.attempt.number)
+        var writer = ByteWriter()
+        let start = writer.beginRecord(.outcome, attachments: Int(outcome.attachments))
+        writer.outcomeHead(head)
+        outcome.frame.withBytes(of: 0) { writer.raw($0.extracting(head.detailStart..<outcome.body.upperBound)) }
+        writer.endRecord(start)
+        let parts = (0..<Int(outcome.attachments)).map {
+            outcome.frame.share(part: 1 + Int(outcome.firstAttachment) + $0)
+        }
+        let entry = tasks[original]
+        (tasks[task].choice, tasks[task].estimatedMicroseconds) = (entry.choice, entry.estimatedMicroseconds)
+        finish(task, with: StoredRecord((writer.take(), parts), .ofNoPeer), waited: entry.waitedMicroseconds)
+        tasks[original].result.insert(.fetched)
+        retainIfDone(original, of: owner)
+    }
+
+    mutating func finishWithoutOriginal(_ task: TaskHandle, _ original: TaskID) {
+        guard core.awaitsOriginal(task) else { return }
+        let detail =
+            "no batch keeps the task \(original): its batch was dropped, or its result was fetched and "
+            + "kept for all of --results-retention"
+        let link = OutgoingLink()
+        Self.write(
+            MadeOutcome(status: .lost, reason: .sessionClosed, attempt: 0, worker: .scheduler, detail: detail),
+            of: tasks[task], over: link)
+        finish(task, with: StoredRecord(link.lastRecord, .ofNoPeer), waited: 0)
+    }
+
+    private mutating func finish(_ task: TaskHandle, with outcome: StoredRecord, waited: UInt32) {
+        releaseArguments(of: task)
+        tasks.keep(outcome, for: task, waitedMicroseconds: waited)
+        core.finish(attached: task, as: outcome.end(at: now), now: now, into: &actions)
+    }
+}

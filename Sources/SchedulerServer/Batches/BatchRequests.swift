@@ -1,0 +1,67 @@
+// Answers what clients ask about batches; see "Batches" in docs/wire-protocol.md.
+
+import SchedulerCore
+import SessionTransport
+import TaskModel
+import Wire
+
+extension SchedulerLoop {
+    mutating func answer(_ request: BatchRequest, of client: ClientPeer) {
+        let members = peers.allClients()
+            .filter { $0.batch != nil && (request.verb == .list || $0.batch?.name == request.name) }
+            .sorted { $0.about.connectedAt < $1.about.connectedAt }
+        let sessions = members.map { describe($0, withTasks: request.verb == .describe) }
+        var answer: [(String, NeutralValue)] = [("sessions", .array(sessions))]
+        if request.verb == .forget {
+            if let user = members.first(where: { $0.transport != nil })?.about {
+                let text =
+                    "the batch \(request.name) is in use by process \(user.processID) on \(user.host); "
+                    + "close that client first"
+                answer = [("sessions", .array([])), ("error", .string(text))]
+            } else {
+                for member in members { close(member, .closed) }
+            }
+        }
+        Self.write(.batchReport, request.number, Self.map(answer), over: client.link)
+    }
+
+    private func describe(_ client: ClientPeer, withTasks: Bool) -> NeutralValue {
+        let kept = core.tasks(of: client.handle).filter { !core.isReleased($0) }
+        let ended = kept.filter { tasks[$0].result.contains(.counted) }
+        let opened = (client.about.connectedAt + configuration.clockOrigin).nanoseconds / 1_000
+        var pairs: [(String, NeutralValue)] = [
+            ("name", .string(client.batch?.name ?? "")),
+            ("session", .unsigned(client.about.session.rawValue)),
+            ("user", .string(client.hello.fields["user"]?.string ?? "")),
+            ("host", .string(client.about.host)),
+            ("opened", .int(opened)),
+            ("connected", .bool(client.transport != nil)),
+            ("unfinished", .int(Int64(kept.count - ended.count))),
+            ("finished", .int(Int64(ended.count))),
+            ("unfetched", .int(Int64(ended.count { !tasks[$0].result.contains(.fetched) }))),
+            ("bytes", .int(ended.reduce(0) { $0 + Int64(tasks[$1].outcomeBytes) })),
+        ]
+        guard withTasks else { return Self.map(pairs) }
+        let runs = kept.map { tasks[$0].id.sequence }.runs
+        pairs.append(("tasks", .array(runs.map { .array([.int(Int64($0.first)), .int(Int64($0.count))]) })))
+        return Self.map(pairs)
+    }
+
+    private static func map(_ pairs: [(String, NeutralValue)]) -> NeutralValue {
+        .map(pairs.map { NeutralPair(.string($0), $1) })
+    }
+
+    /// Answers a request of a client.
+    static func write(_ type: RecordType, _ request: UInt64, _ value: NeutralValue, over link: OutgoingLink) {
+        var answer = ByteWriter()
+        do throws(NeutralError) {
+            try answer.neutral(value)
+        } catch {
+            preconditionFailure("texts and numbers cannot be written: \(error)")
+        }
+        link.beginRecord(type)
+        link.writer.uint64(request)
+        link.writer.inlinePayload(.neutral, answer.bytes)
+        link.endRecord()
+    }
+}

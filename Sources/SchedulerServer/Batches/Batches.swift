@@ -1,0 +1,230 @@
+// A *batch* is a name under which sessions are kept without their clients. Their tasks go on, and a result
+// stays until it has been fetched and its own client is done with it. It is then *retained* for some time,
+// in case the one who fetched it fails and asks again.
+//
+//     unfinished ──▶ ended ──▶ retained ──▶ released in the core
+//                      fetched, and      retention time over,
+//                      not in use        or results too large
+//
+// A session whose client has left ends with its last result. The other files of this folder:
+//
+//     Attaching.swift      other clients read the results
+//     BatchRequests.swift  they list and drop batches
+
+import Logging
+import ObjectStore
+import SchedulerCore
+import SessionTransport
+import TaskModel
+import Wire
+
+/// Why a session is kept, and under which name.
+struct Batch {
+    enum Kind {
+        /// Its client reads its own results, and they count as fetched when it releases them.
+        case named
+        /// Only other clients fetch its results.
+        case detached
+        /// Its client is lost, and gave no name. Nobody may ever ask, so results are retained from their end.
+        case abandoned
+    }
+
+    let name: String
+    let kind: Kind
+}
+
+/// What has happened to the result of a task in a batch.
+struct ResultFlags: OptionSet {
+    let rawValue: UInt8
+
+    /// The task has ended, and its size is part of `BatchTable.bytes`.
+    static let counted = ResultFlags(rawValue: 1 << 0)
+    static let fetched = ResultFlags(rawValue: 1 << 1)
+    static let releasedByClient = ResultFlags(rawValue: 1 << 2)
+    static let retained = ResultFlags(rawValue: 1 << 3)
+}
+
+struct RetainedResult {
+    let task: TaskHandle
+    let since: Instant
+}
+
+struct BatchTable {
+    /// Oldest first. A result that has gone in another way stays until it is the first.
+    var retained: ArraySlice<RetainedResult> = []
+    /// The size of the results of all batches.
+    var bytes = 0
+    /// The tasks that are attached to each original that has not ended.
+    var attached: [TaskHandle: [TaskHandle]] = [:]
+    /// Sessions without a client that may have lost their last task.
+    var shrunk: [ClientPeer] = []
+
+    /// Whether there has ever been anything of the above.
+    var isInUse = false
+}
+
+extension SchedulerLoop {
+    // MARK: Clients
+
+    /// The link of a client has ended, and nobody waits for its return. Its session is kept or closed.
+    mutating func dismiss(_ client: ClientPeer, _ departure: Departure) {
+        // The task that owns a nested client runs again, and submits everything anew.
+        let isAbandoned =
+            client.isDurable && departure != .closed && client.hello.fields["parent"] == nil
+            && configuration.resultsRetention > .zero
+        guard client.batch != nil || isAbandoned, core.hasTasks(client.handle) else {
+            return close(client, departure)
+        }
+        leaveToBatch(client)
+        // A session whose opening is not written yet says so there.
+        let session = client.about.session
+        if state.sessions.contains(session) { state.writer.write(.clientLeft, session) }
+        awaitReturn(of: client)
+        let hasRead = departure == .closed && client.batch?.kind == .named
+        for task in core.tasks(of: client.handle) where tasks[task].result.contains(.counted) {
+            if hasRead { tasks[task].result.insert(.fetched) }
+            retainIfDone(task, of: client)
+        }
+        var details = metadata(client.about)
+        details["batch"] = "\(client.batch?.name ?? "")"
+        logger.info("client is gone, and its tasks go on", metadata: details)
+        publish(.clientClosed(client.about.session, lost: departure != .closed))
+    }
+
+    mutating func leaveToBatch(_ client: ClientPeer) {
+        client.hasLeft = true
+        batches.isInUse = true
+        batches.shrunk.append(client)
+        guard client.batch == nil else { return }
+        client.batch = Batch(name: "\(client.about.session)", kind: .abandoned)
+        for task in core.tasks(of: client.handle) where core.snapshot(of: task)?.phase == .settled {
+            count(task)
+        }
+    }
+
+    mutating func takeFromBatch(_ client: ClientPeer) {
+        client.hasLeft = false
+        for task in core.tasks(of: client.handle) {
+            tasks[task].result.remove(.retained)
+            if client.batch?.kind == .abandoned { uncount(task) }
+        }
+        if client.batch?.kind == .abandoned { client.batch = nil }
+    }
+
+    /// Handles a `release` of a client whose session belongs to a batch.
+    mutating func release(first: UInt64, count: UInt64, inBatchOf client: ClientPeer) {
+        let last = core.snapshot(of: client.handle)?.watermark ?? 0
+        guard first <= last else { return }
+        for sequence in first..<first + min(count, last - first + 1) {
+            guard let task = core.task(client.handle, sequence: sequence) else { continue }
+            tasks[task].result.insert(.releasedByClient)
+            guard tasks[task].result.contains(.counted) else { continue }
+            if client.batch?.kind == .named { tasks[task].result.insert(.fetched) }
+            retainIfDone(task, of: client)
+        }
+    }
+
+    /// Fetched results make room by themselves, so only others can reach the limit.
+    func checkRoom(inBatchOf client: ClientPeer) throws(SubmitRefusal) {
+        guard client.batch?.kind == .detached, batches.bytes > configuration.resultsBytesMax,
+            batches.retained.isEmpty
+        else { return }
+        throw SubmitRefusal(
+            reason: .limitExceeded,
+            message: "batches keep \(sizeText(batches.bytes)) of results that nobody has fetched; fetch "
+                + "them, drop some with `isthmus results NAME --forget`, or raise --results-max")
+    }
+
+    // MARK: Results
+
+    /// The outcome of a task in a batch has been recorded.
+    mutating func keepResult(of task: TaskHandle, _ client: ClientPeer) {
+        count(task)
+        for attached in batches.attached.removeValue(forKey: task) ?? [] { finish(attached, as: task) }
+        retainIfDone(task, of: client)
+    }
+
+    mutating func count(_ task: TaskHandle) {
+        guard tasks[task].result.insert(.counted).inserted else { return }
+        batches.isInUse = true
+        batches.bytes += Int(tasks[task].outcomeBytes) + Limits.resultOverheadBytes
+    }
+
+    private mutating func uncount(_ task: TaskHandle) {
+        guard tasks[task].result.remove(.counted) != nil else { return }
+        batches.bytes -= Int(tasks[task].outcomeBytes) + Limits.resultOverheadBytes
+    }
+
+    mutating func retainIfDone(_ task: TaskHandle, of client: ClientPeer) {
+        let flags = tasks[task].result
+        guard !flags.contains(.retained), flags.contains(.fetched) || client.batch?.kind == .abandoned,
+            flags.contains(.releasedByClient) || client.hasLeft
+        else { return }
+        retain(task, from: now)
+        if client.isDurable { writeFetch(RetainedResult(task: task, since: now), state.writer) }
+    }
+
+    mutating func retain(_ task: TaskHandle, from time: Instant) {
+        tasks[task].result.formUnion([.fetched, .retained])
+        batches.retained.append(RetainedResult(task: task, since: time))
+    }
+
+    func writeFetch(_ result: RetainedResult, _ writer: CommitWriter) {
+        let id = tasks[result.task].id
+        writer.write(.fetched, id.session) {
+            writer.bytes.uint64(id.sequence)
+            writer.time(result.since)
+        }
+    }
+
+    func isRetained(_ result: RetainedResult) -> Bool {
+        !core.isReleased(result.task) && tasks[result.task].result.contains(.retained)
+    }
+
+    /// Called before the entry of a task is removed.
+    mutating func forgetResult(of task: TaskHandle) {
+        uncount(task)
+        for attached in batches.attached.removeValue(forKey: task) ?? [] {
+            finishWithoutOriginal(attached, tasks[task].id)
+        }
+        guard let client = peers.client(tasks[task].client), client.hasLeft else { return }
+        if batches.shrunk.last !== client { batches.shrunk.append(client) }
+    }
+
+    // MARK: Turns
+
+    var batchesDue: Instant {
+        guard batches.shrunk.isEmpty else { return .origin }
+        guard let first = batches.retained.first else { return .distantFuture }
+        return batches.bytes > configuration.resultsBytesMax
+            ? .origin : first.since + configuration.resultsRetention
+    }
+
+    /// Releases the results whose time is over, and closes the sessions that have nothing left.
+    mutating func tendBatches() {
+        for client in batches.shrunk where client.hasLeft && !client.isClosed {
+            if !core.hasTasks(client.handle) { close(client, .closed) }
+        }
+        batches.shrunk.removeAll()
+        for _ in 0..<Limits.dropsPerTurnMax {
+            guard let result = batches.retained.first else { return }
+            let isKept = isRetained(result)
+            if isKept, batches.bytes <= configuration.resultsBytesMax,
+                now < result.since + configuration.resultsRetention
+            {
+                return
+            }
+            batches.retained.removeFirst()
+            guard isKept else { continue }
+            uncount(result.task)
+            let entry = tasks[result.task]
+            absorb(.released(entry.client, first: entry.id.sequence, count: 1))
+        }
+    }
+
+    /// A standby drops nothing by itself. It learns from the store what the leader has dropped.
+    mutating func followBatches() {
+        batches.shrunk.removeAll()
+        while let result = batches.retained.first, !isRetained(result) { batches.retained.removeFirst() }
+    }
+}

@@ -1,0 +1,161 @@
+// The format of commits. A commit is a sequence of *entries*, each of which changes the state in one way:
+//
+//     commit      u32 version, u32 end of the entries, entries, attachments (u64 size, bytes each)
+//     entry       u8 kind, u32 size of the rest, u64 session, the content of its kind
+//
+// Definitions, submissions and outcomes are stored as the records of the protocol, so a new scheduler reads
+// them with the same code as a frame. Times are nanoseconds since 1970, because the next scheduler has
+// another monotonic clock. docs/reliability.md has the rules for changing the format.
+
+import SessionTransport
+import TaskModel
+import Wire
+import ZeroMQ
+
+enum EntryKind: UInt8 {
+    /// u64 incarnation, time, u32 credit, text of the key's name, u32 number of fields, the hello's fields.
+    case sessionOpened = 1
+    case sessionClosed = 2
+    /// A record that defines or forgets a function, options or an initializer.
+    case defined = 3
+    /// Time, the `submit` record.
+    case submitted = 4
+    /// u64 sequence, time, u32 options: a task whose arguments are gone. Its `ended` is in the same commit.
+    case submittedAndEnded = 5
+    /// u64 sequence, u32 attempt.
+    case dispatched = 6
+    /// u64 sequence.
+    case cancelled = 7
+    /// Time, text of the backend's name, the outcome as a record.
+    case ended = 8
+    /// u64 first sequence, u64 count.
+    case released = 9
+    /// u64 sequence: the last one that the session has used.
+    case watermark = 10
+    /// The session's client has left it to its batch, or has returned.
+    case clientLeft = 11
+    case clientReturned = 12
+    /// u64 sequence, time: the result was fetched, and is kept for the retention time from then on.
+    case fetched = 13
+    /// u64 epoch: a scheduler began to lead. These four kinds have the session 0.
+    case restarted = 14
+    /// u64 epoch: the beginning of a snapshot by this leader.
+    case snapshot = 15
+    /// u64 life of the worker's process.
+    case workerJoined = 16
+    case workerLeft = 17
+
+    /// A reader may skip kinds from this number on if it does not know them.
+    static let firstOptional: UInt8 = 128
+}
+
+/// Writes entries, and cuts them into commits.
+final class CommitWriter {
+    static let version: UInt32 = 1
+    static let headerBytes = 8
+
+    var bytes = ByteWriter()
+    private var attachments: [MessagePart] = []
+    private var attachedBytes = 0
+    private var commits: [[UInt8]] = []
+    private let clockOrigin: Interval
+    private let bytesMax: Int
+
+    /// - Parameter clockOrigin: the time since 1970 at which the monotonic clock was 0.
+    init(clockOrigin: Interval, bytesMax: Int) {
+        self.clockOrigin = clockOrigin
+        self.bytesMax = bytesMax
+    }
+
+    /// Writes an entry, whose content is what `content` writes.
+    func write(_ kind: EntryKind, _ session: SessionID = .scheduler, content: () -> Void = {}) {
+        if bytes.count == 0 {
+            bytes.uint32(Self.version)
+            bytes.uint32(0)
+        }
+        bytes.uint8(kind.rawValue)
+        bytes.uint32(0)
+        let start = bytes.count
+        bytes.uint64(session.rawValue)
+        content()
+        bytes.patch(UInt32(bytes.count - start), at: start - 4)
+        if bytes.count + attachedBytes >= bytesMax, kind != .submittedAndEnded { closeCommit() }
+    }
+
+    /// Writes an entry that consists of numbers.
+    func write(_ kind: EntryKind, _ session: SessionID = .scheduler, _ first: UInt64, _ second: UInt64? = nil)
+    {
+        write(kind, session) {
+            bytes.uint64(first)
+            if let second { bytes.uint64(second) }
+        }
+    }
+
+    func time(_ instant: Instant) { bytes.uint64(UInt64(bitPattern: (instant + clockOrigin).nanoseconds)) }
+
+    func text(_ text: String) {
+        bytes.uint32(UInt32(text.utf8.count))
+        bytes.text(text)
+    }
+
+    func record(_ record: StoredRecord) {
+        record.frame.withBytes(of: 0) { bytes.raw($0.extracting(record.whole)) }
+        for index in 0..<Int(record.attachments) {
+            let part = record.frame.share(part: 1 + Int(record.firstAttachment) + index)
+            attachments.append(part)
+            attachedBytes += part.message.count
+        }
+    }
+
+    /// All that was written since the last call.
+    func takeCommits() -> [[UInt8]] {
+        closeCommit()
+        defer { commits = [] }
+        return commits
+    }
+
+    private func closeCommit() {
+        if bytes.count == 0 { return }
+        var commit = ByteWriter(capacity: bytes.count + attachedBytes + 8 * attachments.count)
+        commit.raw(bytes.bytes)
+        commit.patch(UInt32(bytes.count), at: 4)
+        for part in attachments {
+            commit.uint64(UInt64(part.message.count))
+            part.message.withBytes { commit.raw($0) }
+        }
+        commits.append(commit.take())
+        bytes.removeAll()
+        attachments.removeAll()
+        attachedBytes = 0
+    }
+}
+
+extension ReceivedFrame {
+    /// A commit as a frame: its entries are part 0, and begin at `CommitWriter.headerBytes`.
+    static func commit(_ commit: [UInt8]) throws(WireError) -> ReceivedFrame {
+        let whole = MessagePart(Message(sharing: commit))
+        return try whole.message.withBytes { (bytes: RawSpan) throws(WireError) in
+            var reader = ByteReader(bytes)
+            let version = try reader.uint32("version")
+            guard version == CommitWriter.version else {
+                throw WireError("it has the version \(version); use the release that wrote it, or a newer one")
+            }
+            let end = Int(try reader.uint32("end of the entries"))
+            try reader.skip(end - CommitWriter.headerBytes, "entries")
+            var attachments: [MessagePart] = []
+            while reader.remaining > 0 {
+                let size = Int(clamping: try reader.uint64("size of an attachment"))
+                attachments.append(MessagePart(Message(sharing: try reader.range(size, "bytes"), of: whole)))
+            }
+            return ReceivedFrame(
+                header: .ofNoPeer, frame: Message(copying: bytes.copied(0..<end)), attachments: attachments)
+        }
+    }
+}
+
+extension FrameHeader {
+    /// For records that did not arrive in a frame.
+    static var ofNoPeer: FrameHeader {
+        FrameHeader(kind: .data, records: 0, session: .scheduler, epoch: Epoch(0), acknowledged: 0)
+    }
+}

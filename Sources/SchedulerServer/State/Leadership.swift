@@ -1,0 +1,109 @@
+// A scheduler begins as a standby: it reads the commits of its store, and sends peers elsewhere. When the
+// store gives it the lead, it goes on from what it has read.
+//
+//     standby ──▶ leader ──▶ void
+//        └────────────────────▲
+//
+// A leader that is deposed has changed its tables in ways that the store may not have. So it is void: its
+// service drops it, and starts a new standby on the same store.
+
+import Logging
+import SchedulerCore
+import SessionTransport
+import StateStore
+import TaskModel
+import Wire
+
+struct Leadership {
+    enum Role { case standby, leader, void }
+
+    var role = Role.standby
+    /// Its own epoch, which is 0 for a standby, and that of the last leader that has written to the store.
+    var epoch = Epoch(0)
+    var previousEpoch = Epoch(0)
+    /// Why the store does not work at present, and why it never will.
+    var trouble: String?
+    var failure: String?
+    /// Whether the store may have further events.
+    var hasNews = true
+}
+
+extension SchedulerLoop {
+    /// Whether this scheduler has to be replaced by a new one.
+    package var isVoid: Bool { leadership.role == .void }
+
+    /// Why the store cannot be used. No new scheduler can go on from it.
+    package var failure: String? { leadership.failure }
+
+    mutating func takeStateEvents() {
+        var bytesRead = 0
+        // A standby answers peers and operators between large parts of the state.
+        while !isVoid, bytesRead < Limits.commitBytesPerTurnMax {
+            guard let event = state.store.next(now: now) else {
+                leadership.hasNews = false
+                return
+            }
+            if case .read(let commit) = event { bytesRead += commit.count }
+            take(event)
+        }
+        leadership.hasNews = true
+    }
+
+    private mutating func take(_ event: StateEvent) {
+        switch event {
+        case .written(let count): state.confirm(commits: count)
+        case .read(let commit):
+            do throws(WireError) {
+                try restore(commit)
+            } catch {
+                take(.failed("the stored state cannot be read: \(error)"))
+            }
+        case .leads(let epoch): lead(epoch)
+        case .troubled(let trouble):
+            leadership.trouble = trouble
+            guard let trouble else { return logger.notice("the store of the state works again") }
+            logger.warning("the store of the state is not available", metadata: ["why": "\(trouble)"])
+        case .deposed(let reason):
+            logger.warning("scheduler is deposed and becomes a standby", metadata: ["why": "\(reason)"])
+            becomeVoid()
+        case .reset: becomeVoid()
+        case .failed(let failure):
+            leadership.failure = failure
+            becomeVoid()
+        }
+    }
+
+    private mutating func lead(_ epoch: Epoch) {
+        (leadership.role, leadership.epoch) = (.leader, epoch)
+        acceptor.lead(epoch)
+        guard state.isDurable else { return }
+        awaitWorkers()
+        core.resume(awaitsWorkers: !returning.awaitedWorkers.isEmpty, now: now, into: &actions)
+        // Tasks that end now need their outcomes before others are attached to them.
+        runActions()
+        for client in peers.allClients() {
+            awaitReturn(of: client)
+            attachRestored(of: client)
+        }
+        let status = core.status()
+        logger.notice(
+            "scheduler leads",
+            metadata: [
+                "epoch": "\(epoch.rawValue)", "sessions": "\(status.sessions)",
+                "unfinished": "\(status.waiting + status.ready)", "results": "\(status.kept)",
+            ])
+    }
+
+    private mutating func becomeVoid() {
+        leadership.role = .void
+        actions.removeAll()
+        acceptor.standBy(now: now)
+    }
+
+    /// What the peers of a durable cluster have to know.
+    func stateFields(isDurable: Bool) -> [Field] {
+        let silence = state.store.lease.map { UInt64($0.nanoseconds / 1_000_000) }
+        return (isDurable ? [Field("durability", .string(state.store.durability.rawValue))] : [])
+            + (silence.map { [Field("silence_ms", .unsigned($0))] } ?? [])
+    }
+}

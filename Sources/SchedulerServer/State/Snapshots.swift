@@ -1,0 +1,106 @@
+// A snapshot describes the present state with the same entries as the commits that it replaces, but leaves
+// out what is gone: closed sessions, released tasks, forgotten functions, and the arguments of ended tasks.
+// So the size of the store is bounded by that of the state, and there is only one way to read it.
+
+import Logging
+import SchedulerCore
+import SessionTransport
+import StateStore
+import TaskModel
+import Wire
+
+extension SchedulerLoop {
+    /// Call it when no actions are pending. It takes about as long as copying the state once, and the store
+    /// asks for it only after as many bytes were appended.
+    mutating func storeSnapshotIfWanted() {
+        guard state.store.wantsSnapshot else { return }
+        state.commit()
+        let commits = snapshot()
+        // The snapshot has the definitions that are in use, and the next submissions need no others.
+        for client in peers.allClients() { client.unstored.removeAll() }
+        state.store.replace(with: commits)
+        logger.info("snapshot taken", metadata: ["bytes": "\(commits.reduce(0) { $0 + $1.count })"])
+    }
+
+    /// The commits from which a new scheduler gets the durable sessions of this one.
+    package func snapshot() -> [[UInt8]] {
+        let writer = CommitWriter(configuration)
+        writer.write(.snapshot, .scheduler, leadership.epoch.rawValue)
+        for life in returning.recordedWorkers.sorted() { writer.write(.workerJoined, .scheduler, life) }
+        let clients = peers.allClients().filter(\.isDurable)
+        for client in clients.sorted(by: { $0.about.session.rawValue < $1.about.session.rawValue }) {
+            write(client, writer)
+        }
+        for result in batches.retained where isRetained(result) {
+            if state.sessions.contains(tasks[result.task].id.session) { writeFetch(result, writer) }
+        }
+        return writer.takeCommits()
+    }
+
+    private func write(_ client: ClientPeer, _ writer: CommitWriter) {
+        let session = client.about.session
+        writeOpening(of: client, writer)
+        for (number, fields) in client.options.definitions {
+            writer.write(.defineOptions, of: session) {
+                writer.bytes.uint32(number)
+                writer.bytes.uint32(UInt32(fields.count))
+                writer.bytes.fields(fields)
+            }
+        }
+        let defined = client.functions.merging(client.forgottenFunctions) { key, _ in key }
+        for (_, key) in defined.sorted(by: { $0.key < $1.key }) {
+            if let definition = functions[key].definition { writer.write(definition, of: client) }
+        }
+        for setup in client.setups { writer.write(setup.record, of: client) }
+        writeTasks(of: client, writer)
+        for number in client.forgottenFunctions.keys.sorted() {
+            writer.write(.forgetFunction, of: session) { writer.bytes.uint32(number) }
+        }
+        writer.write(.watermark, session, core.snapshot(of: client.handle)?.watermark ?? 0)
+        if client.hasLeft { writer.write(.clientLeft, session) }
+    }
+
+    private func writeTasks(of client: ClientPeer, _ writer: CommitWriter) {
+        var released: [UInt64] = []
+        for task in core.tasks(of: client.handle) {
+            let (id, facts) = (tasks[task].id, core.facts(of: task))
+            writeSubmission(of: task, at: facts.submitted, by: client, writer)
+            if let time = facts.ended { writeEnd(of: task, at: time, writer) }
+            if facts.dispatched > 0 { writer.write(dispatchOf: id, facts.dispatched) }
+            if facts.isCancelled { writer.write(.cancelled, id.session, id.sequence) }
+            if facts.isReleased { released.append(id.sequence) }
+        }
+        // After all submissions, because these may depend on released tasks.
+        for (first, count) in released.runs { writer.write(.released, client.about.session, first, count) }
+    }
+}
+
+extension CommitWriter {
+    convenience init(_ configuration: SchedulerConfiguration) {
+        self.init(clockOrigin: configuration.clockOrigin, bytesMax: configuration.commitBytes)
+    }
+
+    /// Writes a definition as its client has sent it.
+    fileprivate func write(_ type: RecordType, of session: SessionID, body: () -> Void) {
+        write(.defined, session) {
+            let start = bytes.beginRecord(type)
+            body()
+            bytes.endRecord(start)
+        }
+    }
+}
+
+extension [UInt64] {
+    /// The runs of consecutive numbers in an ascending list.
+    var runs: [(first: UInt64, count: UInt64)] {
+        var runs: [(first: UInt64, count: UInt64)] = []
+        for number in self {
+            if let last = runs.last, last.first + last.count == number {
+                runs[runs.count - 1].count += 1
+            } else {
+                runs.append((number, 1))
+            }
+        }
+        return runs
+    }
+}

@@ -1,0 +1,18 @@
+package import TaskModel
+
+extension Limits {
+    /// A commit ends with the entry that brings it to this size. A restored task keeps its commit in memory.
+    package static let commitBytes = 256 << 10
+    /// How much of the state a standby reads before it answers peers and operators again.
+    static let commitBytesPerTurnMax = 4 << 20
+    /// How often a worker is told which of its outcomes are stored. It keeps them until then.
+    static let recordedInterval = Interval.milliseconds(50)
+    /// Frames that a returning worker may send before its `holding`. They wait in memory.
+    static let framesBeforeHoldingMax = 1 << 16
+    /// How long the fetched results of batches are kept by default: until the next working day.
+    package static let resultsRetention = Interval.seconds(24 * 3_600)
+    /// The default size of the results of all batches. They are in the scheduler's memory and in snapshots.
+    package static let resultsBytesMax = 256 << 20
+    /// What a kept result takes beside its outcome, in the tables of core and server.
+    static let resultOverheadBytes = 256
+}

@@ -1,0 +1,63 @@
+// The way of facts to the store. The core numbers its facts, and the store counts commits. The entries of a
+// turn become one commit, or several if they are large. When the store confirms it, all facts up to the last
+// one of that turn are recorded, including those of sessions without durability, which have no entries.
+
+import StateStore
+import TaskModel
+
+final class StateLog {
+    let store: any StateStore
+    let isDurable: Bool
+    let writer: CommitWriter
+    /// The sessions whose facts are written.
+    var sessions: Set<SessionID> = []
+    /// The number of the core's last fact, and of the last one that is recorded.
+    var lastNumber: UInt64 = 0
+    private(set) var recordedUpTo: UInt64 = 0
+
+    private var committedUpTo: UInt64 = 0
+    private var commits: UInt64 = 0
+    /// For the commits that are not confirmed: their count since the start, and the last fact that they cover.
+    private var unconfirmed: [(commits: UInt64, upTo: UInt64)] = []
+
+    /// Stands for the facts of a turn if the store keeps nothing.
+    private let placeholder: [UInt8] = [0]
+
+    init(_ store: any StateStore, _ writer: CommitWriter) {
+        self.store = store
+        self.writer = writer
+        isDurable = store.durability != .none
+    }
+
+    /// Passes what was written to the store. Returns false if there was nothing new.
+    @discardableResult func commit() -> Bool {
+        let before = commits
+        if isDurable {
+            for commit in writer.takeCommits() { append(commit) }
+        } else if lastNumber > committedUpTo {
+            append(placeholder)
+        }
+        guard commits > before || lastNumber > committedUpTo else { return false }
+        committedUpTo = lastNumber
+        if commits > before {
+            unconfirmed.append((commits, lastNumber))
+        } else if unconfirmed.isEmpty {
+            recordedUpTo = lastNumber
+        } else {
+            unconfirmed[unconfirmed.count - 1].upTo = lastNumber
+        }
+        return true
+    }
+
+    func confirm(commits count: UInt64) {
+        let done = unconfirmed.prefix { $0.commits <= count }.count
+        if done == 0 { return }
+        recordedUpTo = unconfirmed[done - 1].upTo
+        unconfirmed.removeFirst(done)
+    }
+
+    private func append(_ commit: [UInt8]) {
+        store.append(commit)
+        commits += 1
+    }
+}

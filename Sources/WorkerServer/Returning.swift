@@ -1,0 +1,71 @@
+// A worker of a durable cluster keeps its work when its scheduler is replaced. In a new session, it repeats
+// the outcomes that the old scheduler may not have stored, and then names the attempts that it still has. See
+// "Returning workers" in docs/wire-protocol.md.
+
+import Logging
+import ObjectStore
+import Posix
+import SessionTransport
+import TaskModel
+import Wire
+import WorkerCore
+
+extension WorkerLoop {
+    /// Whether the work of this session is worth keeping after its end.
+    var canReturn: Bool {
+        if case .leaving = stage { return false }
+        return connector?.link.retainsFrames == true
+    }
+
+    func noteDurability(of welcome: Welcome) {
+        connector?.link.retainsFrames = welcome.fields["durability"] != nil
+        epoch = welcome.epoch
+        if !awaitsAdoption { adoptedIn = welcome.epoch }
+    }
+
+    /// Begins a new session with the attempts of the old one.
+    func returnWithWork() {
+        guard let connector else { return }
+        logger.notice(
+            "the session has ended; joining anew with what runs",
+            metadata: ["attempts": "\(core.attemptCount)"])
+        dropValuesOfSession()
+        keptDefinitions.expectSetupsAgain()
+        if let time = configuration.giveUpAfter { giveUpAt = min(giveUpAt, now + time) }
+        connector.restart(
+            session: SessionID(randomUInt64()), fields: helloFields() + [Field("resumes", .flag(true))],
+            now: now)
+        let link = connector.link
+        for frame in link.takeUnrecorded() { Self.repeatOutcomes(of: frame, over: link) }
+        let attempts = core.heldAttempts().map { HeldWork.Attempt($0.id, devices: $0.devices) }
+        link.beginRecord(.holding)
+        HeldWork(epoch: adoptedIn, attempts: attempts, sessions: definitions.openSessions)
+            .encode(into: &link.writer)
+        link.endRecord()
+        awaitsAdoption = true
+    }
+
+    private static func repeatOutcomes(of frame: ReceivedFrame, over link: OutgoingLink) {
+        guard let records = try? frame.records() else {
+            preconditionFailure("a frame that was written here cannot be read")
+        }
+        for record in records where record.type == .workerFinished {
+            // Without its flag, because the values that were held are gone.
+            link.beginRecord(.workerFinished)
+            frame.withBytes(of: 0) { link.writer.raw($0.extracting(record.body)) }
+            for index in 0..<record.attachments {
+                link.attach(part: 1 + record.firstAttachment + index, of: frame)
+            }
+            link.endRecord()
+        }
+    }
+
+    /// The scheduler has adopted all attempts but these.
+    func disown(_ attempts: [AttemptID]) {
+        (awaitsAdoption, adoptedIn) = (false, epoch)
+        for attempt in attempts {
+            guard let handle = core.find(attempt) else { continue }
+            core.absorb(.attemptDisowned(handle), now: now, into: &actions)
+        }
+    }
+}
