@@ -144,14 +144,14 @@ public final class Client: Sendable {
                 fields.append(
                     Field("lease_ms", .unsigned(UInt64(milliseconds(askedLease).nanoseconds / 1_000_000))))
             }
-            let parsed = try Address(address)
-            if case .tcp = parsed { fields.append(Field("transfers", .flag(true))) }
-            configuration = ConnectorConfiguration(address: parsed, role: .client, fields: fields)
+            let parsed = try Address.list(address)
+            if case .tcp = parsed[0] { fields.append(Field("transfers", .flag(true))) }
+            configuration = ConnectorConfiguration(addresses: parsed, role: .client, fields: fields)
             if let keys { configuration.keys = try PeerKeys(reading: keys) }
         } catch {
             throw .connection("\(error)")
         }
-        if case .tcp = configuration.address, configuration.keys == nil {
+        if case .tcp = configuration.addresses[0], configuration.keys == nil {
             throw .connection(
                 "\(address) needs a key: pass keys: with the path of the client.key that `isthmus keys` wrote"
             )

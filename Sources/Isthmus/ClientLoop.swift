@@ -52,7 +52,7 @@ final class ClientLoop {
         do {
             connector = try Connector(configuration, session: session.id, context: Context(), now: now)
         } catch {
-            throw .connection("cannot connect to \(configuration.address): \(error)")
+            throw .connection("cannot connect to \(configuration.addresses[0]): \(error)")
         }
         do {
             poller = try Poller()
@@ -172,7 +172,7 @@ final class ClientLoop {
             ])
     }
 
-    private var address: Address { configuration.address }
+    private var address: Address { configuration.addresses[0] }
 
     private func close(_ now: Instant) {
         session.end(.closed)

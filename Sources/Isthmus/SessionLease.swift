@@ -36,7 +36,7 @@ final class SessionLease: Sendable {
         reconnectTimeout: Interval?, forwardOutput: Bool
     ) throws(IsthmusError) {
         let forwarder = forwardOutput ? OutputForwarder() : nil
-        let isLocal = if case .ipc = configuration.address { true } else { false }
+        let isLocal = if case .ipc = configuration.addresses[0] { true } else { false }
         let session = try ClientSession(initializer, forwarder, isLocal: isLocal)
         let finished = finished
         self.session = session

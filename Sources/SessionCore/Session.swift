@@ -58,6 +58,9 @@ package struct Session: ~Copyable {
     /// and started a new one under the same id.
     package internal(set) var begun: UInt64
 
+    /// Connecting side: the address to connect to. The owner sets it before it opens the session.
+    package var search = LeaderSearch()
+
     var phase = Phase.idle
     var wasEstablished = false
     var reconnects: UInt64 = 0
@@ -101,6 +104,7 @@ package struct Session: ~Copyable {
         case .welcomeReceived(let epoch, let received, let version, let begun):
             welcome(epoch, received, version, begun, now, &actions)
         case .refusalReceived(let hello): refusal(hello, now, &actions)
+        case .notLeader(let isEpochOld): notLeader(isEpochOld, now, &actions)
         case .frameClosed(let bytes): frameClosed(bytes, now, &actions)
         case .dataReceived(let number, let acknowledged, let epoch):
             guard hear(acknowledged, epoch, now, &actions) else { return }
@@ -126,7 +130,9 @@ package struct Session: ~Copyable {
         case .waiting(let until):
             if now >= until { greet(now, &actions) }
         case .greeting(let deadline):
-            if now >= deadline { retreat(now, &actions) }
+            guard now >= deadline else { return }
+            search.timedOut()
+            retreat(now, &actions)
         case .detached:
             if now >= leaseEnd { end(.gone, &actions) }
         case .established:

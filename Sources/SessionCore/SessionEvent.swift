@@ -16,6 +16,9 @@ package enum SessionEvent: Hashable, Sendable, BitwiseCopyable {
     /// Connecting side: a refusal arrived. If `hello` is true, the peer only does not recognise this
     /// connection and asks for a new hello; otherwise the session is refused for good.
     case refusalReceived(hello: Bool)
+    /// Connecting side: the refusal `standby` arrived, or `epoch` if `isEpochOld`. The session goes on at
+    /// the next address.
+    case notLeader(isEpochOld: Bool)
     /// The owner has closed a frame of this size. It gets the next number.
     case frameClosed(bytes: Int)
     case dataReceived(number: UInt64, acknowledged: UInt64, epoch: Epoch)
@@ -30,7 +33,8 @@ package enum SessionEvent: Hashable, Sendable, BitwiseCopyable {
 /// What the owner must do, in this order. Every frame that is sent carries `Session.received` as its
 /// acknowledgement, and `Session.epoch`.
 package enum SessionAction: Hashable, Sendable, BitwiseCopyable {
-    /// Open a new connection. Ignore everything that still arrives over an older one.
+    /// Open a new connection, to the address at `search.place`. Ignore everything that still arrives over
+    /// an older one.
     case connect
     /// Close the connection.
     case disconnect

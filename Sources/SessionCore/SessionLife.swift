@@ -13,13 +13,13 @@ extension Session {
     mutating func greet(_ now: Instant, _ actions: inout [SessionAction]) {
         actions.append(.connect)
         actions.append(.sendHello(received: received))
-        phase = .greeting(deadline: now + policy.handshakeTimeout)
+        phase = .greeting(deadline: now + search.timeout(atMost: policy.handshakeTimeout))
     }
 
     /// Sends a new hello over the same connection, because the peer does not know which session uses it.
     mutating func greetAgain(_ now: Instant, _ actions: inout [SessionAction]) {
         actions.append(.sendHello(received: received))
-        phase = .greeting(deadline: now + policy.handshakeTimeout)
+        phase = .greeting(deadline: now + search.timeout(atMost: policy.handshakeTimeout))
     }
 
     mutating func welcome(
@@ -32,6 +32,8 @@ extension Session {
             actions.append(.disconnect)
             return end(.refused, &actions)
         }
+        search.found(isEstablished: !wasEstablished || begun == self.begun)
+        if search.isDurable, wasEstablished, begun != self.begun { return meetNewLeader(epoch, &actions) }
         // A peer that has dropped the session would treat resent frames as new, and might start a task
         // twice that must not run twice. A peer that lacks frames it had acknowledged cannot be served
         // either, because they are no longer kept.
@@ -52,6 +54,7 @@ extension Session {
 
     mutating func refusal(_ hello: Bool, _ now: Instant, _ actions: inout [SessionAction]) {
         guard hello else {
+            search.found(isEstablished: false)
             actions.append(.disconnect)
             return end(.refused, &actions)
         }
@@ -59,9 +62,11 @@ extension Session {
         if phase == .established { greetAgain(now, &actions) }
     }
 
-    /// Closes the connection and schedules a reconnect after a delay that grows with each failure.
+    /// Closes the connection and goes on to the next address. After the loss of a link, and after each
+    /// round of addresses, it waits for a delay that grows with each failure.
     mutating func retreat(_ now: Instant, _ actions: inout [SessionAction]) {
-        if phase == .established {
+        let wasInUse = phase == .established
+        if wasInUse {
             actions.append(.interrupted)
             // A welcome alone does not reset the delay. Otherwise a connection that always fails on its
             // first use, for example on a message that is too large for the memory, would be reopened
@@ -69,8 +74,12 @@ extension Session {
             if now >= establishedAt + policy.heartbeat { reconnects = 0 }
         }
         actions.append(.disconnect)
+        if !search.advance() && !wasInUse {
+            phase = .waiting(until: now)
+            return
+        }
         let doubled = policy.reconnectDelayMin * (1 << Int64(min(reconnects, 16)))
-        let delay = min(doubled, policy.reconnectDelayMax)
+        let delay = min(doubled, search.isQuick ? Limits.searchDelayMax : policy.reconnectDelayMax)
         // Choose between half and all of the delay, so that a thousand workers do not reconnect at the same
         // time.
         let share = Int64(mixed(id.rawValue &+ reconnects) & 1_023)

@@ -1,3 +1,5 @@
+import TaskModel
+
 /// The address at which a scheduler listens and to which its peers connect.
 package enum Address: Hashable, Sendable {
     /// A Unix socket in a directory that only this user can access.
@@ -21,6 +23,31 @@ package enum Address: Hashable, Sendable {
             throw TransportError(
                 "\"\(text)\" is not an address: write ipc:///absolute/path or tcp://host:port")
         }
+    }
+
+    /// Parses the addresses of the schedulers of one cluster, separated by commas. The result is not empty.
+    /// All use the same transport, because a hello depends on it and is the same for all.
+    package static func list(_ text: String) throws(TransportError) -> [Address] {
+        var addresses: [Address] = []
+        for part in text.split(separator: ",", omittingEmptySubsequences: false) {
+            let next = String(part.drop { $0 == " " })
+            let hasScheme = ["ipc://", "tcp://", "inproc://"].contains { next.hasPrefix($0) }
+            // A path may contain commas.
+            if case .ipc(let path) = addresses.last, !hasScheme, !next.isEmpty {
+                addresses[addresses.count - 1] = .ipc(path: "\(path),\(part)")
+            } else {
+                addresses.append(try Address(next))
+            }
+        }
+        guard addresses.count <= Limits.schedulersMax else {
+            throw TransportError(
+                "\(addresses.count) addresses of schedulers are too many: give at most \(Limits.schedulersMax)"
+            )
+        }
+        guard Set(addresses.map { $0.description.prefix { $0 != ":" } }).count == 1 else {
+            throw TransportError("\"\(text)\" mixes transports: give only tcp or only ipc addresses")
+        }
+        return addresses
     }
 
     private static func rest(of text: String, after prefix: String) -> String? {

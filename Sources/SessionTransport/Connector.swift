@@ -5,14 +5,19 @@ package import Wire
 package import ZeroMQ
 
 package struct ConnectorConfiguration: Sendable {
-    package var address: Address
+    /// The schedulers of one cluster, at least one. See `Address.list`.
+    package var addresses: [Address]
     /// Required for tcp.
     package var keys: PeerKeys?
     package var role: Role
     package var fields: [Field]
 
     package init(address: Address, keys: PeerKeys? = nil, role: Role, fields: [Field]) {
-        self.address = address
+        self.init(addresses: [address], keys: keys, role: role, fields: fields)
+    }
+
+    package init(addresses: [Address], keys: PeerKeys? = nil, role: Role, fields: [Field]) {
+        self.addresses = addresses
         self.keys = keys
         self.role = role
         self.fields = fields
@@ -29,14 +34,15 @@ package enum ConnectorEvent {
     case unblocked
     /// The scheduler refuses this session. The code "session" in `refusal` means that the scheduler does not
     /// know the session, or no longer does: tasks that run for it are void, and `restart` begins a new one.
-    /// No further events follow until `restart`.
+    /// No further events follow until `restart`. The codes "standby" and "epoch" never arrive here.
     case refused(Refusal)
     /// The scheduler sent a goodbye. No further events follow until `restart`.
     case closed
 }
 
 /// One session with a scheduler, from the connecting side: a worker or a Swift client. It connects, sends a
-/// hello, reconnects with increasing delays, resumes the session and resends lost frames.
+/// hello, reconnects with increasing delays, resumes the session and resends lost frames. Among several
+/// addresses it looks for the leader, see `LeaderSearch`.
 ///
 /// In each turn of the loop, poll `pollDescriptor` until `wakeUp`; call `next` until it returns nil; write
 /// records into `link`; then call `flush`. Use it from one thread only.
@@ -44,9 +50,9 @@ package final class Connector {
     package let link: OutgoingLink
     /// Why there is no connection, as text for the message of a caller's timeout; nil if no problem is
     /// known.
-    package private(set) var trouble: String?
+    package var trouble: String? { troubles.text }
 
-    private var isKeyTrouble = false
+    private var troubles: Troubles
     private var configuration: ConnectorConfiguration
     private let context: Context
     private let poller: Poller
@@ -65,7 +71,7 @@ package final class Connector {
     package init(
         _ configuration: ConnectorConfiguration, session: SessionID, context: Context, now: Instant
     ) throws(TransportError) {
-        if case .tcp = configuration.address, let keys = configuration.keys,
+        if case .tcp = configuration.addresses[0], let keys = configuration.keys,
             !keys.role.mayActAs(configuration.role)
         {
             throw TransportError(
@@ -73,12 +79,15 @@ package final class Connector {
         }
         self.configuration = configuration
         self.context = context
+        troubles = Troubles(addresses: configuration.addresses.count)
         do {
             poller = try Poller()
         } catch {
-            throw TransportError("cannot connect to \(configuration.address): \(error)")
+            throw TransportError("cannot connect to \(configuration.addresses[0]): \(error)")
         }
         var core = Session(session, side: .connecting, epoch: Epoch(0), policy: SessionPolicy(), now: now)
+        core.search = LeaderSearch(
+            addresses: configuration.addresses.count, keepsID: configuration.role != .worker)
         core.absorb(.opened, now: now, into: &actions)
         link = OutgoingLink(core, touched: touched, place: 0)
         // Fail here if the address or key can never work, instead of retrying forever.
@@ -89,6 +98,11 @@ package final class Connector {
     package var isEstablished: Bool { link.session.isEstablished }
 
     package var session: SessionID { link.session.id }
+
+    /// The address that is in use, or is tried next.
+    package var address: Address { configuration.addresses[place] }
+
+    private var place: Int { link.session.search.place }
 
     /// Readable when there is something to do. The descriptor stays the same for the life of the connector.
     package var pollDescriptor: Int32 { poller.rawValue }
@@ -126,19 +140,23 @@ package final class Connector {
                 link.kept.append(frame)
                 absorb(.frameClosed(bytes: frame.bytes), now)
             }
+            let greeted = link.session.isGreeting && link.session.search.isQuick ? place : nil
             link.session.decide(now: now, into: &actions)
+            if let greeted, !link.session.isGreeting {
+                troubles.noteSilence(of: configuration.addresses[greeted], at: greeted)
+            }
             _ = run(now)
         }
         link.closed.removeAll(keepingCapacity: true)
     }
 
-    /// Begins a new session, after `refused` or `closed`. Unacknowledged records are dropped.
+    /// Begins a new session, after `refused` or `closed`. Unacknowledged records are dropped. It starts at
+    /// the address that has answered last. A returning client passes the id of its old session.
     package func restart(session: SessionID, fields: [Field], now: Instant) {
         disconnect()
         configuration.fields = fields
         link.forgetFrames()
-        link.session = Session(
-            session, side: .connecting, epoch: welcome.epoch, policy: SessionPolicy(), now: now)
+        link.session = link.session.successor(session, policy: SessionPolicy(), now: now)
         absorb(.opened, now)
     }
 
@@ -165,7 +183,7 @@ package final class Connector {
             }
             return absorb(header.event, now) ? raw.received(header) : nil
         } catch {
-            trouble = "the scheduler at \(configuration.address) sent what cannot be read: \(error)"
+            troubles.note("the scheduler at \(address) sent what cannot be read: \(error)", at: place)
             return nil
         }
     }
@@ -186,12 +204,23 @@ package final class Connector {
                 link.session.policy.lease = min(
                     .milliseconds(Int64(clamping: min(lease, UInt64(Int32.max)))), Limits.workerLease)
             }
+            if let silence = handshake.fields["silence_ms"]?.unsigned, silence > 0 {
+                link.session.policy.lease = min(
+                    .milliseconds(Int64(min(silence, UInt64(Int32.max)))), link.session.policy.lease)
+            }
+            link.session.search.isDurable = handshake.fields["durability"] != nil
             let event = SessionEvent.welcomeReceived(
                 epoch: handshake.epoch, received: handshake.received, version: handshake.highestVersion,
                 begun: handshake.fields["begun"]?.unsigned ?? 0)
             absorb(event, now)
         case .refusal:
             let refusal = handshake.refusal
+            if let code = RefusalCode(rawValue: refusal.code), code == .standby || code == .epoch {
+                let state = code == .standby ? "is a standby" : "has an older epoch than the last leader"
+                troubles.noteAnswer("the scheduler at \(address) \(state)", at: place)
+                absorb(.notLeader(isEpochOld: code == .epoch), now)
+                return
+            }
             self.refusal = refusal
             absorb(.refusalReceived(hello: refusal.code == RefusalCode.hello.rawValue), now)
         }
@@ -200,32 +229,12 @@ package final class Connector {
     /// Returns true if there was a report.
     private func readReport(_ now: Instant) -> Bool {
         guard let connection, let report = connection.nextReport() else { return false }
-        let address = configuration.address
-        switch report {
-        case .connected:
-            trouble = nil
-            isKeyTrouble = false
-        // After a failed handshake, libzmq also reports a lost connection and a retry. Keep the first
-        // reason.
-        case .lost:
-            if !isKeyTrouble { trouble = "the connection to \(address) was lost" }
-        case .unanswered(let reason):
-            if !isKeyTrouble { trouble = "nobody answers at \(address)\(reason.map { ": \($0)" } ?? "")" }
-        case .keyRefused:
-            isKeyTrouble = true
-            trouble =
-                "the scheduler at \(address) does not accept this key: is it in the file `authorized` of "
-                + "the scheduler's folder of keys, which is read when it starts?"
-        case .handshakeFailed:
-            isKeyTrouble = true
-            trouble =
-                "the handshake with \(address) failed: the key file may be that of another scheduler, or "
-                + "what listens there is none"
-        case .strange(let reason):
-            trouble = "what listens at \(address) is not a scheduler that this user may talk to: \(reason)"
-        }
+        troubles.note(report, of: address, at: place)
+        var isLost = connection.isOver || report == .lost
+        // libzmq would try the same address again, with growing delays.
+        if case .unanswered = report, link.session.search.isQuick { isLost = true }
         if connection.isOver { disconnect() }
-        if connection.isOver || report == .lost { absorb(.connectionLost, now) }
+        if isLost { absorb(.connectionLost, now) }
         return true
     }
 
@@ -255,7 +264,7 @@ package final class Connector {
             do {
                 try connect()
             } catch {
-                trouble = error.description
+                troubles.note(error.description, at: place)
                 link.session.absorb(.connectionLost, now: now, into: &actions)
             }
         case .disconnect: disconnect()
@@ -272,6 +281,7 @@ package final class Connector {
         case .drop(let number): link.kept.drop(through: number)
         case .established(let resumed):
             refusal = nil
+            troubles.clear()
             events.append(.welcomed(welcome, resumed: resumed))
         case .interrupted: events.append(.interrupted)
         case .blocked: return
@@ -285,11 +295,11 @@ package final class Connector {
     private func connect() throws(TransportError) {
         // `init` has already made the first connection.
         guard connection == nil else { return }
-        let made = try Connection(to: configuration.address, keys: configuration.keys, context: context)
+        let made = try Connection(to: address, keys: configuration.keys, context: context)
         do {
             for descriptor in made.descriptors { try poller.watch(descriptor, token: 0) }
         } catch {
-            throw TransportError("cannot connect to \(configuration.address): \(error)")
+            throw TransportError("cannot connect to \(address): \(error)")
         }
         connection = made
     }

@@ -241,12 +241,12 @@ extension WorkerLoop {
         stage = .serving
         memoryAt = configuration.executorMemoryMax == nil ? .distantFuture : now
         do {
-            let address = try Address(configuration.scheduler)
+            let addresses = try Address.list(configuration.scheduler)
             let keys = try configuration.keys.map { (path) throws(TransportError) in
                 try PeerKeys(reading: path)
             }
             let settings = ConnectorConfiguration(
-                address: address, keys: keys, role: .worker, fields: helloFields())
+                addresses: addresses, keys: keys, role: .worker, fields: helloFields())
             let connector = try Connector(
                 settings, session: SessionID(randomUInt64()), context: context, now: now)
             try poller.watch(connector.pollDescriptor, token: Token.connector)

@@ -4,7 +4,8 @@ import WorkerCore
 
 /// The configuration of a worker.
 package struct WorkerConfiguration: Sendable {
-    /// The address of the scheduler: `ipc://…`, `tcp://…`, or `inproc://…` within one process.
+    /// The address of the scheduler: `ipc://…`, `tcp://…`, or `inproc://…` within one process. The
+    /// addresses of a leader and its standbys are separated by commas.
     package var scheduler: String
     /// The scheduler's address for clients, used by tasks that submit tasks; nil: the same as `scheduler`.
     package var clientAddress: String?

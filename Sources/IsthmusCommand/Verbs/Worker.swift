@@ -19,7 +19,8 @@ struct Worker: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The scheduler: tcp://HOST:PORT (needs --keys) or ipc:///PATH/scheduler.ipc.",
+            "The scheduler: tcp://HOST:PORT (needs --keys) or ipc:///PATH/scheduler.ipc. Separate the "
+                + "addresses of a leader and its standbys by commas.",
             valueName: "address"))
     var connect: String
 
@@ -32,7 +33,7 @@ struct Worker: AsyncParsableCommand {
 
     func validate() throws {
         do throws(TransportError) {
-            _ = try Address(connect)
+            _ = try Address.list(connect)
         } catch {
             throw ValidationError("--connect: \(error)")
         }

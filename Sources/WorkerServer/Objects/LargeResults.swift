@@ -92,7 +92,7 @@ extension WorkerLoop {
                 throw WorkerError("The worker cannot serve objects at --transfer-listen: \(error)")
             }
         case .automatic:
-            guard case .tcp(let scheduler, _) = try? Address(configuration.scheduler) else { return }
+            guard case .tcp(let scheduler, _) = try? Address.list(configuration.scheduler)[0] else { return }
             guard let own = Machine.address(towards: scheduler.filter { $0 != "[" && $0 != "]" }),
                 let address = try? store.listen(host: own.contains(":") ? "[\(own)]" : own, port: 0)
             else {
