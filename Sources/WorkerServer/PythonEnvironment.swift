@@ -15,9 +15,12 @@ struct PythonEnvironment: Sendable {
         "__PYVENV_LAUNCHER__",
     ]
 
+    /// A worker in the process of a scheduler has its environment, and tasks have no business with its store.
+    static let secretVariables = ["ISTHMUS_REDIS_PASSWORD"]
+
     static func cleanEnvironment() -> [String] {
         inheritedEnvironment().filter { variable in
-            !misleadingVariables.contains { variable.hasPrefix($0 + "=") }
+            !(misleadingVariables + secretVariables).contains { variable.hasPrefix($0 + "=") }
         }
     }
 

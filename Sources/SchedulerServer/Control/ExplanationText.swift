@@ -26,6 +26,7 @@ extension SchedulerLoop {
             details.append("submitted task \(child), which \(describeState(child))")
         }
         details += backendDetails(of: handle) + recomputationDetails(of: handle) + objectDetails(of: handle)
+        if let trouble = leadership.trouble { details.append("nothing can be recorded for now: \(trouble)") }
         if tasks.holds(handle), let made = tasks.made(handle) { details.append(made.detail) }
         if tasks.holds(handle), !tasks[handle].isMade, let detail = tasks[handle].outcome?.detail(),
             !detail.isEmpty
