@@ -209,6 +209,7 @@ let package = Package(
         tests("ExecutorRuntimeTests", ["ExecutorRuntime", "Wire", "TaskModel", "Posix", "TestSupport"]),
         tests("PythonHostTests", ["PythonHost", "ExecutorRuntime", "Posix"]),
         tests("SimulationTests", ["Simulation"], exclude: ["trace-hashes.txt"]),
+        tests("StateStoreTests", ["StateStore", "TaskModel", "Posix", "TestSupport"]),
         tests(
             "SchedulerCoreTests", ["SchedulerCore", "TaskModel", "VirtualCluster"], exclude: ["Scenarios"]),
         tests(

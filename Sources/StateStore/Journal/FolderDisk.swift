@@ -1,0 +1,58 @@
+internal import Posix
+
+/// A real directory as the disk of a journal. It keeps the files open that it has used.
+final class FolderDisk: JournalDisk {
+    private let folder: Folder
+    private var files: [String: FolderFile] = [:]
+
+    init(_ folder: Folder) { self.folder = folder }
+
+    var path: String { folder.path }
+
+    func list() throws(StateError) -> [String] { try reporting { try folder.list() } }
+
+    func size(of name: String) throws(StateError) -> Int { try reporting { try file(name).size() } }
+
+    func read(_ name: String, at offset: Int, count: Int) throws(StateError) -> [UInt8] {
+        try reporting { try file(name).read(count, at: offset) }
+    }
+
+    func create(_ name: String) throws(StateError) {
+        files[name] = nil
+        files[name] = try reporting { try folder.open(name, creates: true) }
+    }
+
+    func write(_ name: String, _ bytes: [UInt8], at offset: Int) throws(StateError) {
+        try reporting { try file(name).write(bytes, at: offset) }
+    }
+
+    func truncate(_ name: String, to size: Int) throws(StateError) {
+        try reporting { try file(name).truncate(to: size) }
+    }
+
+    func sync(_ name: String) throws(StateError) { try reporting { try file(name).sync() } }
+
+    func rename(_ name: String, to new: String) throws(StateError) {
+        try reporting { try folder.rename(name, to: new) }
+        files[name] = nil
+        files[new] = nil
+    }
+
+    func remove(_ name: String) throws(StateError) {
+        files[name] = nil
+        try reporting { try folder.remove(name) }
+    }
+
+    func syncFolder() throws(StateError) { try reporting { try folder.sync() } }
+
+    private func file(_ name: String) throws(PosixError) -> FolderFile {
+        if let file = files[name] { return file }
+        let file = try folder.open(name)
+        files[name] = file
+        return file
+    }
+
+    private func reporting<Value>(_ body: () throws -> Value) throws(StateError) -> Value {
+        do { return try body() } catch { throw StateError("cannot \(error)") }
+    }
+}
