@@ -81,6 +81,15 @@ let package = Package(
         // MARK: Doing
         ours("SessionTransport", ["SessionCore", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
         ours("StateStore", ["Wire", "TaskModel", "Posix"]),
+        ours(
+            "RedisStore",
+            [
+                "StateStore", "TaskModel", "Posix",
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl"),
+            ]),
         ours("ObjectStore", ["ObjectCore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
         ours(
             "SchedulerServer",

@@ -1,0 +1,125 @@
+// What the replies of Redis mean for the store, and how they are explained to an operator.
+
+/// Why a request had no success. The text follows "Redis at HOST:PORT".
+struct Fault: Error {
+    enum Kind {
+        /// It may end by itself.
+        case passing
+        /// The settings are wrong, if it happens at the start. Later, Redis may be being reconfigured.
+        case settings
+        /// Going on could serve a wrong state.
+        case fatal
+    }
+
+    let kind: Kind
+    let text: String
+
+    init(_ kind: Kind, _ text: String) {
+        self.kind = kind
+        self.text = text
+    }
+
+    /// Explains an error reply. Redis 6 puts other words before the code of an error in a script.
+    init(reply: String) {
+        let words = reply.split { $0 == " " || $0 == "-" }
+        let known = Self.explanations.first { words.contains($0.code[...]) }
+        self.init(known?.kind ?? .passing, known?.text ?? "answers: \(reply)")
+    }
+
+    private static let explanations: [(code: String, kind: Kind, text: String)] = [
+        ("OOM", .passing, "is out of memory (OOM); raise its maxmemory"),
+        ("READONLY", .passing, "is a replica (READONLY); the address must lead to the primary"),
+        ("LOADING", .passing, "is loading its data (LOADING); this ends by itself"),
+        ("MISCONF", .passing, "cannot write to its disk (MISCONF); see its log"),
+        ("NOAUTH", .settings, "needs a password; set ISTHMUS_REDIS_PASSWORD"),
+        ("NOPERM", .settings, "denies access (NOPERM); allow the user scripts and the keys isthmus:*"),
+        ("MOVED", .settings, "is part of a Redis Cluster (MOVED); name the node that has the keys"),
+    ]
+
+    static let malformed = Fault(
+        .fatal, "holds a state that cannot be read; restore it from a backup, or choose another cluster=NAME")
+}
+
+/// The reply of a script: a word and values.
+struct Answer {
+    let word: String
+    let values: [Reply]
+
+    init(_ reply: Reply) throws(Fault) {
+        if case .error(let text) = reply { throw Fault(reply: text) }
+        guard case .array(let all) = reply, let word = all.first?.text else { throw .malformed }
+        self.word = word
+        values = Array(all.dropFirst())
+        if word == "layout" {
+            throw Fault(
+                .fatal,
+                "holds a state of layout \(text(0) ?? "?"), but this scheduler reads layout \(Scripts.layout); "
+                    + "run the version of Isthmus that wrote it, or choose another cluster=NAME")
+        }
+        if word == "damaged" {
+            throw Fault(
+                .fatal,
+                "has lost some keys of the state; set maxmemory-policy to noeviction, then restore the keys "
+                    + "from a backup or choose another cluster=NAME")
+        }
+    }
+
+    func text(_ index: Int) -> String? { index < values.count ? values[index].text : nil }
+
+    func number(_ index: Int) -> Int64? {
+        guard index < values.count, case .integer(let number) = values[index], number >= 0 else { return nil }
+        return number
+    }
+
+    /// Why the leader has to resign, if it has to.
+    var dismissal: String? {
+        switch word {
+        case "ok": nil
+        case "lost": "Redis has lost writes that it had confirmed, in a restart or a change to a replica"
+        default: "Redis does not accept this epoch: another scheduler has taken over, or Redis has lost data"
+        }
+    }
+}
+
+extension Reply {
+    /// The content of a string.
+    package var text: String? {
+        switch self {
+        case .bytes(let bytes): String(decoding: bytes, as: UTF8.self)
+        case .status(let text): text
+        case .error, .integer, .array, .null: nil
+        }
+    }
+}
+
+/// The settings of a Redis server that decide what it can lose.
+enum Persistence {
+    private static let names = ["appendonly", "appendfsync", "no-appendfsync-on-rewrite", "maxmemory-policy"]
+    static let questions = names.map { command("CONFIG", "GET", $0) }
+
+    /// What can be lost, given the replies to `questions`. Empty if Redis does not allow CONFIG.
+    static func warnings(_ replies: [Reply]) -> [String] {
+        var values: [String: String] = [:]
+        for case (let name, .array(let pair)) in zip(names, replies) { values[name] = pair.last?.text }
+        var warnings: [String] = []
+        if values["appendonly"] == "no" {
+            warnings.append(
+                "Redis has appendonly no: if it restarts, all tasks and results since its last dump are lost; "
+                    + "set appendonly yes and appendfsync always")
+        } else if let mode = values["appendfsync"], mode != "always" {
+            warnings.append(
+                "Redis has appendfsync \(mode): if it or its machine crashes, the tasks and results of the last "
+                    + "\(mode == "everysec" ? 2 : 30) seconds can be lost; set appendfsync always")
+        } else if values["no-appendfsync-on-rewrite"] == "yes" {
+            warnings.append(
+                "Redis has no-appendfsync-on-rewrite yes: if its machine crashes during a rewrite, the tasks "
+                    + "and results of the last 30 seconds can be lost; set it to no")
+        }
+        if let policy = values["maxmemory-policy"], policy.hasPrefix("allkeys") {
+            warnings.append(
+                "Redis has maxmemory-policy \(policy): if its memory is full, it can delete the whole state; "
+                    + "set maxmemory-policy noeviction")
+        }
+        return warnings
+    }
+}
