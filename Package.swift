@@ -151,7 +151,7 @@ let package = Package(
             name: "IsthmusCommand",
             dependencies: [
                 "SchedulerServer", "WorkerServer", "ControlServer", "ControlAPI", "SessionTransport",
-                "ObjectStore", "Simulation", "TaskModel", "ZeroMQ", "Posix",
+                "ObjectStore", "StateStore", "RedisStore", "Simulation", "TaskModel", "ZeroMQ", "Posix",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "CoreMetrics", package: "swift-metrics"),
