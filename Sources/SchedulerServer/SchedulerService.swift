@@ -97,7 +97,9 @@ package final class SchedulerService: Service {
         defer { store.close() }
         let acceptor = try Acceptor(acceptorConfiguration(leaderLease: store.lease), context: context)
         try acceptor.watch(mailbox.pollDescriptor, bit: SchedulerLoop.mailboxBit)
-        if let descriptor = store.pollDescriptor { try acceptor.watch(descriptor, bit: SchedulerLoop.stateBit) }
+        if let descriptor = store.pollDescriptor {
+            try acceptor.watch(descriptor, bit: SchedulerLoop.stateBit)
+        }
         let addresses = acceptor.addresses.map(\.description)
         logger.info(
             "scheduler listens",
@@ -120,7 +122,8 @@ package final class SchedulerService: Service {
         } while !signal.isRaised
     }
 
-    private func acceptorConfiguration(leaderLease: Interval?) throws(TransportError) -> AcceptorConfiguration {
+    private func acceptorConfiguration(leaderLease: Interval?) throws(TransportError) -> AcceptorConfiguration
+    {
         var keys: SchedulerKeys?
         if let folder = configuration.keysDirectory { keys = try SchedulerKeys(readingFolder: folder) }
         var addresses: [Address] = []

@@ -94,12 +94,12 @@ import Testing
         }
 
         /// The worker that has joined last says that it has this attempt.
-        mutating func claim(_ sequence: UInt64, attempt: UInt32 = 1, wasKnown: Bool = true) throws -> Bool {
+        mutating func offer(_ sequence: UInt64, attempt: UInt32 = 1, wasKnown: Bool = true) throws -> Bool {
             let worker = scheduler.worker(SessionID(0xe000 + workers))
-            let claim = Claim(
+            let survivor = SurvivingAttempt(
                 task: try task(sequence), attempt: attempt, worker: try #require(worker), devices: 0,
                 wasKnown: wasKnown)
-            return scheduler.adopt(claim, now: .origin, into: &actions)
+            return scheduler.adopt(survivor, now: .origin, into: &actions)
         }
     }
 
@@ -159,7 +159,7 @@ import Testing
         try world.submit(5)
         world.turn()
         #expect(world.assigned == [5: 1], "new tasks do not wait for the workers")
-        let adopted = try [world.claim(1), world.claim(2), world.claim(2), world.claim(5)]
+        let adopted = try [world.offer(1), world.offer(2), world.offer(2), world.offer(5)]
         #expect(adopted == [true, true, false, false])
         try world.finish(2)
         world.absorb(.workersReturned)

@@ -20,7 +20,7 @@ enum Pause: BitwiseCopyable {
 }
 
 /// An attempt that a returning worker has.
-package struct Claim: Sendable, BitwiseCopyable {
+package struct SurvivingAttempt: Sendable, BitwiseCopyable {
     package var task: TaskHandle
     package var attempt: UInt32
     package var worker: WorkerHandle
@@ -43,24 +43,28 @@ extension Scheduler {
     /// Makes the attempt of a returning worker the current one of its task.
     /// - Returns: false if the task is no orphan, or the worker has no room for it. The worker must then
     ///   drop the attempt without a report.
-    package mutating func adopt(_ claim: Claim, now: Instant, into actions: inout [Action]) -> Bool {
-        guard isLive(claim.task), workers.isCurrent(claim.worker), pause(of: claim.task.row) == .forWorker
+    package mutating func adopt(_ survivor: SurvivingAttempt, now: Instant, into actions: inout [Action])
+        -> Bool
+    {
+        guard isLive(survivor.task), workers.isCurrent(survivor.worker),
+            pause(of: survivor.task.row) == .forWorker
         else { return false }
-        let (task, worker, row) = (claim.task.row, claim.worker.row, tasks[claim.task.row])
-        let hasRightValues = claim.wasKnown || row.producers == .none || !row.flags.contains(.idempotent)
-        guard hasRightValues, claim.attempt > 0, claim.attempt < row.attempt, canHold(row, on: worker) else {
+        let (task, worker, row) = (survivor.task.row, survivor.worker.row, tasks[survivor.task.row])
+        let hasRightValues = survivor.wasKnown || row.producers == .none || !row.flags.contains(.idempotent)
+        guard hasRightValues, survivor.attempt > 0, survivor.attempt < row.attempt, canHold(row, on: worker)
+        else {
             return false
         }
-        pauses[claim.task] = nil
-        attemptsBeforeAdoption[claim.task] = row.attempt
-        tasks[task].attempt = claim.attempt
+        pauses[survivor.task] = nil
+        attemptsBeforeAdoption[survivor.task] = row.attempt
+        tasks[task].attempt = survivor.attempt
         if hasLargeValues(row) { tasks[task].flags.insert(.needsLargeValues) }
         sessions[row.session].remember(worker: worker)
         if backends.isInUse { noteInner(task, on: worker) }
         let holding = Holding(worker: worker, weight: estimates.weight(row.function), charged: 0, since: now)
         tasks.enter(.assigned(holding), task)
         occupy(task, holding)
-        if claim.devices != 0 { takeDevices(claim.devices, for: task, of: worker) }
+        if survivor.devices != 0 { takeDevices(survivor.devices, for: task, of: worker) }
         if row.flags.contains(.cancelledUnlessStarted) { retract(task, from: worker, into: &actions) }
         return true
     }

@@ -77,7 +77,9 @@ extension SchedulerLoop {
         var writer = ByteWriter()
         let start = writer.beginRecord(.outcome, attachments: Int(outcome.attachments))
         writer.outcomeHead(head)
-        outcome.frame.withBytes(of: 0) { writer.raw($0.extracting(head.detailStart..<outcome.body.upperBound)) }
+        outcome.frame.withBytes(of: 0) {
+            writer.raw($0.extracting(head.detailStart..<outcome.body.upperBound))
+        }
         writer.endRecord(start)
         let parts = (0..<Int(outcome.attachments)).map {
             outcome.frame.share(part: 1 + Int(outcome.firstAttachment) + $0)
@@ -96,7 +98,8 @@ extension SchedulerLoop {
             + "kept for all of --results-retention"
         let link = OutgoingLink()
         Self.write(
-            MadeOutcome(status: .lost, reason: .sessionClosed, attempt: 0, worker: .scheduler, detail: detail),
+            MadeOutcome(
+                status: .lost, reason: .sessionClosed, attempt: 0, worker: .scheduler, detail: detail),
             of: tasks[task], over: link)
         finish(task, with: StoredRecord(link.lastRecord, .ofNoPeer), waited: 0)
     }

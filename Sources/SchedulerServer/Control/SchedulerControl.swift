@@ -65,7 +65,8 @@ package struct SchedulerControl: Sendable {
     private func ask<Answer: Sendable>(
         _ question: @escaping @Sendable (inout SchedulerLoop) -> Result<Answer, ControlError>
     ) async throws(ControlError) -> Answer {
-        try await askAnyRole { loop in loop.leadership.role == .leader ? question(&loop) : .failure(.standby) }
+        try await askAnyRole { loop in loop.leadership.role == .leader ? question(&loop) : .failure(.standby)
+        }
     }
 
     private func askAnyRole<Answer: Sendable>(

@@ -138,7 +138,8 @@ extension ReceivedFrame {
             var reader = ByteReader(bytes)
             let version = try reader.uint32("version")
             guard version == CommitWriter.version else {
-                throw WireError("it has the version \(version); use the release that wrote it, or a newer one")
+                throw WireError(
+                    "it has the version \(version); use the release that wrote it, or a newer one")
             }
             let end = Int(try reader.uint32("end of the entries"))
             try reader.skip(end - CommitWriter.headerBytes, "entries")

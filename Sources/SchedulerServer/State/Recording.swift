@@ -35,7 +35,8 @@ extension SchedulerLoop {
         case (.released(let id, let first, let count), _):
             if state.sessions.contains(id) { writer.write(.released, id, first, count) }
         case (.restarted, _): writer.write(.restarted, .scheduler, leadership.epoch.rawValue)
-        case (.submitted, _), (.ended, _): preconditionFailure("a fact about a task has the task as its entry")
+        case (.submitted, _), (.ended, _):
+            preconditionFailure("a fact about a task has the task as its entry")
         }
     }
 
@@ -77,7 +78,9 @@ extension SchedulerLoop {
 
     func writeEnd(of task: TaskHandle, at time: Instant, _ writer: CommitWriter) {
         let entry = tasks[task]
-        guard let outcome = wholeOutcome(of: task) else { preconditionFailure("an ended task has an outcome") }
+        guard let outcome = wholeOutcome(of: task) else {
+            preconditionFailure("an ended task has an outcome")
+        }
         writer.write(.ended, entry.id.session) {
             writer.time(time)
             // The next scheduler may number the backends differently.

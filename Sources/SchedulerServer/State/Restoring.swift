@@ -88,7 +88,8 @@ extension SchedulerLoop {
         return min(Instant(nanoseconds: stored &- configuration.clockOrigin.nanoseconds), now)
     }
 
-    private mutating func restoreOpening(of session: SessionID, _ entry: inout EntryReader) throws(WireError) {
+    private mutating func restoreOpening(of session: SessionID, _ entry: inout EntryReader) throws(WireError)
+    {
         let (incarnation, opened) = (try entry.number(), try time(&entry))
         let (tasksMax, keyName) = (try entry.content.uint32("credit"), try entry.text())
         let count = try entry.content.uint32("number of fields")

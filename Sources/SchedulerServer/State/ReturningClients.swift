@@ -26,7 +26,9 @@ extension SchedulerLoop {
 
     /// The client of a session that was kept is there again.
     mutating func takeBack(_ client: ClientPeer, _ transport: TransportHandle) {
-        guard let link = acceptor.link(transport), let session = core.snapshot(of: client.handle) else { return }
+        guard let link = acceptor.link(transport), let session = core.snapshot(of: client.handle) else {
+            return
+        }
         returning.absentClients.removeAll { $0.client === client }
         if client.hasLeft {
             takeFromBatch(client)

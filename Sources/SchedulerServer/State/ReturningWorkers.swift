@@ -137,10 +137,10 @@ extension SchedulerLoop {
 
     private mutating func adopt(_ attempt: AttemptID, devices: UInt64, of worker: WorkerPeer) -> Bool {
         guard let epoch = worker.returnsFrom, let task = core.task(attempt.task) else { return false }
-        let claim = Claim(
+        let survivor = SurvivingAttempt(
             task: task, attempt: attempt.number, worker: worker.handle, devices: devices,
             wasKnown: epoch >= leadership.previousEpoch)
-        guard core.adopt(claim, now: now, into: &actions) else { return false }
+        guard core.adopt(survivor, now: now, into: &actions) else { return false }
         observer?.adopted(attempt, by: worker.about.session)
         tasks[task].attempt = attempt.number
         tasks[task].worker = worker.handle
