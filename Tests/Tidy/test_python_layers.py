@@ -16,17 +16,18 @@ LAYERS = {
     "values": "_pickling.packing _pickling.captured _pickling.diagnosis _pickling.function_cache "
     "_outcomes _requirements options",
     "transport": "_transport.keys _transport.channel _transport.memory _transport.zmtp _transport.unix "
-    "_transport.pieces _transport.tcp _transport.addresses",
+    "_transport.pieces _transport.tcp _transport.search _transport.addresses",
     "tasks": "_ledger future",
     "link": "_link.outbox _link.authkey _link.unfetched _link.output _link.fallbacks "
-    "_link.transfers _link.receiving _link.state _link.single _link.losses _link.outage _link.link",
+    "_link.transfers _link.receiving _link.state _link.single _link.losses _link.outage "
+    "_link.history _link.ending _link.joining _link.link",
     "engine": "_engine.waker _engine.waiting _engine.lead _engine.subtasks _engine.inner "
-    "_engine.blocking _engine.engine",
-    "submitter": "_current _argument_types _task _submitter _put _memory",
+    "_engine.blocking _engine.cancelling _engine.engine",
+    "submitter": "_current _argument_types _task _submitter _put _questions _memory _batches",
     "many calls": "_map.element_errors _map.pace _map.source _map.room _map.feed "
     "_graph.dask_graph _graph.dask_callbacks _graph.dask_shuffle _graph.nodes _graph.run",
     "client": "_running_task _completion _async_signatures _signatures _progress _view _embedded "
-    "client _current_client",
+    "_client_arguments client _current_client",
     "backend workers": "_backend_worker.clients _backend_worker.link _backend_worker.attempts "
     "_backend_worker.channel backend_worker",
 }

@@ -12,6 +12,7 @@ from isthmus import _attempt_records as records
 from isthmus import _limits as limits
 from isthmus import _wire as wire
 from isthmus._backend_worker.channel import SchedulerChannel
+from isthmus._transport.search import Search
 from isthmus.errors import ClusterError
 from isthmus_bridge.backends import base
 from isthmus_bridge.backends.base import Call, CallId, Health, Outcome
@@ -122,10 +123,14 @@ def scheduler() -> Scheduler:
     return Scheduler()
 
 
+def searching(*channels: Any) -> Search:
+    return Search(channels)
+
+
 @pytest.fixture
 def channel(scheduler: Scheduler) -> SchedulerChannel:
     """The channel of a worker that has joined with two slots."""
-    channel = SchedulerChannel(lambda: scheduler, {"backend": "ray"})
+    channel = SchedulerChannel(lambda: searching(scheduler), {"backend": "ray"})
     channel.tell(READY, 2, {})
     assert work(channel) == []
     return channel
@@ -144,7 +149,7 @@ def name(sequence: int, attempt: int = 1) -> CallId:
 
 
 def test_worker_joins_and_leaves_with_its_engine(scheduler: Scheduler) -> None:
-    channel = SchedulerChannel(lambda: scheduler, {"backend": "ray"})
+    channel = SchedulerChannel(lambda: searching(scheduler), {"backend": "ray"})
     channel.tell(AWAY, 0, {})
     assert work(channel) == []
     assert not scheduler.hellos
@@ -310,7 +315,7 @@ def test_an_attempt_that_comes_after_the_acknowledgement_of_a_drain_is_returned(
 
 def test_a_refusal_is_reported() -> None:
     scheduler = Scheduler({"code": "limit", "field": "slots", "message": "at most 1,024 slots"})
-    channel = SchedulerChannel(lambda: scheduler, {"backend": "ray"})
+    channel = SchedulerChannel(lambda: searching(scheduler), {"backend": "ray"})
     channel.tell(READY, 2, {})
     with pytest.raises(ClusterError, match="limit: slots: at most 1,024 slots"):
         work(channel)
@@ -328,7 +333,7 @@ def test_attempts_on_their_way_are_returned_when_the_engine_is_lost(
 @pytest.mark.parametrize("between", [READY, AWAY])
 def test_a_busy_engine_announces_new_slots_and_keeps_its_calls(between: Health) -> None:
     old, new = Scheduler(), Scheduler()
-    channel = SchedulerChannel([new, old].pop, {"backend": "ray"})
+    channel = SchedulerChannel([searching(new), searching(old)].pop, {"backend": "ray"})
     channel.tell(READY, 1, {})
     work(channel)
     old.assign(1)

@@ -169,6 +169,12 @@ def test_a_want_is_written() -> None:
     assert wire.want(case["value"]["sequence"]) == raw(case)
 
 
+def test_the_records_of_a_returning_client_are_written() -> None:
+    for name, encode in (("expect", wire.expect), ("skip", wire.skip)):
+        case = cases(name)[0].values[0]
+        assert encode(case["value"]["sequence"]) == raw(case)
+
+
 def test_accepted_is_read() -> None:
     case = cases("accepted")[0].values[0]
     assert wire.decode_accepted(raw(case), wire.decode_record(raw(case), 0, 0)) == case["value"]["sequence"]

@@ -15,6 +15,7 @@ from concurrent.futures import (
     CancelledError,
 )
 
+from ._batches import Batch
 from ._current_client import current, dask_get, get_client
 from ._memory import StoreMemory
 from ._outcomes import Outcome, Output
@@ -42,6 +43,7 @@ from .errors import (
     TaskNotLoadable,
     TaskRefused,
     TaskTimeout,
+    UnknownBatch,
     ValueLost,
     VersionMismatch,
     WorkerLost,
@@ -55,6 +57,7 @@ __all__ = [
     "ALL_COMPLETED",
     "FIRST_COMPLETED",
     "FIRST_EXCEPTION",
+    "Batch",
     "CancelledError",
     "Client",
     "ClusterError",
@@ -84,6 +87,7 @@ __all__ = [
     "TaskRefused",
     "TaskTimeout",
     "TaskView",
+    "UnknownBatch",
     "ValueLost",
     "VersionMismatch",
     "WorkerLost",

@@ -7,10 +7,11 @@ from typing import Any, Final
 
 from . import _current
 from ._running_task import get_task
+from ._transport.addresses import needs_keys
 from .client import Client
 from .errors import ClusterError
 
-#: Set by workers for their executors: the scheduler's address and, for TCP, a client's key file.
+#: Set by workers for their executors: the schedulers' addresses and, for TCP, a client's key file.
 _ADDRESS: Final = "ISTHMUS_SCHEDULER"
 _KEYS: Final = "ISTHMUS_CLIENT_KEY"
 
@@ -55,13 +56,13 @@ def _client_of_task() -> Client | None:
             "the worker of this task does not say where its scheduler is: give the address to "
             "`isthmus.Client(address)` in the task"
         )
-    keys = os.environ.get(_KEYS)
-    if address.startswith("tcp:") and not keys:
+    keys = os.environ.get(_KEYS) if needs_keys(address) else None
+    if needs_keys(address) and not keys:
         raise ClusterError(
             f"a client of {address} needs a key: start the worker with {_KEYS}=FILE, the client.key that "
             "`isthmus keys` made, so that its tasks may submit others"
         )
-    _task_clients[:] = [Client(address, keys=keys, name="task")]
+    _task_clients[:] = [Client(address, keys=keys)]
     return _task_clients[0]
 
 

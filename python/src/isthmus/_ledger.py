@@ -189,11 +189,12 @@ class Ledger:
 
     # CPython reads the attributes of an object more slowly if it has over 30 of them and no slots.
     __slots__ = (
-        "_released_at", "accepted", "backends", "bytes_finished", "bytes_submitted", "call_back", "cells",
-        "credit_bytes", "credit_tasks", "failures", "functions_lock", "given_up", "granted_bytes",
-        "granted_tasks", "has_failed", "has_unfetched", "inner", "labels_tasks", "lead_lock", "link_lock",
-        "memory_reports", "memory_requests", "noted_choices", "outbox_lock", "refusal", "released",
-        "releases_large", "sequence", "session", "table", "upload_bytes", "uploads",
+        "_released_at", "accepted", "attached", "backends", "bytes_finished", "bytes_submitted", "call_back",
+        "cells", "credit_bytes", "credit_tasks", "detached", "failures", "functions_lock", "given_up",
+        "granted_bytes", "granted_tasks", "has_failed", "has_unfetched", "has_warned", "inner",
+        "labels_tasks", "lead_lock", "leaves_tasks", "link_lock", "noted_choices", "outbox_lock", "questions",
+        "refusal", "released", "releases_large", "reports", "requests", "returns", "sequence", "session",
+        "table", "upload_bytes", "uploads",
     )  # fmt: skip
 
     def __init__(self, call_back: Callable[[Any, Callbacks], None], session: int = 0) -> None:
@@ -240,10 +241,20 @@ class Ledger:
         self.cells = TasksByCell()
         #: Tasks that are to run inside the running one, each with the definition of its function.
         self.inner: deque[tuple[Received | None, Received]] = deque()
-        #: Numbers the calls of `Client.memory`.
-        self.memory_requests = itertools.count(1)
-        #: The answer to each such call; None until it arrives. A call adds and removes its own entry.
-        self.memory_reports: dict[int, bytes | None] = {}
+        #: Numbers the requests for reports, such as that of `Client.memory`.
+        self.requests = itertools.count(1)
+        #: The record of each, and its answer; None until it arrives. A call adds and removes its own entries.
+        self.questions: dict[int, bytes] = {}
+        self.reports: dict[int, bytes | None] = {}
+        #: How often the client has returned to a scheduler that has restored its session.
+        self.returns = 0
+        #: The name of the batch if the client is detached, and whether it has warned of a refused task.
+        self.detached = ""
+        self.has_warned = False
+        #: The tasks that stand for tasks of a batch. `submit` adds them.
+        self.attached: set[int] = set()
+        #: Whether tasks go on after the goodbye, so that it must not overtake their cancellations.
+        self.leaves_tasks = False
         #: Larger payloads are uploaded in chunks. Only a scheduler over TCP lowers this, in its welcome.
         self.upload_bytes = limits.PAYLOAD_BYTES_MAX
         #: Their parts by sequence number, until the scheduler has read them. `submit` adds them.
@@ -293,6 +304,10 @@ class Ledger:
         self.granted_tasks = self.sequence + self.credit_tasks - tasks
         self.granted_bytes = self.bytes_finished + self.credit_bytes
         return tasks < self.credit_tasks and (tasks == 0 or waiting + size <= self.credit_bytes)
+
+    def has_accepted(self, last: int) -> bool:
+        """Whether the scheduler has all tasks up to this one, with their arguments. For any thread."""
+        return self.accepted >= last and min(self.uploads.copy(), default=last + 1) > last
 
     def has_room(self, tasks: int, size: int, tasks_sent: int, bytes_sent: int) -> bool:
         """Whether a frame with this many tasks and bytes may be sent, given what has been sent before."""

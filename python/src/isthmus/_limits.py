@@ -148,6 +148,22 @@ CONNECT_SECONDS: Final = 10.0
 #: The client fails its tasks after this time without a connection; an option of the client. The scheduler
 #: ends the session of a client that uses TCP after about the same time.
 RECONNECT_SECONDS: Final = 60.0
+#: The same for a durable session: enough to restart a machine. A new leader waits as long for the client.
+RETURN_SECONDS: Final = 180.0
+#: Addresses in one list. More than a few standbys only slow the search for the leader.
+SCHEDULERS_MAX: Final = 8
+#: How long one of several schedulers may take to answer at first. A paused one never answers.
+SEARCH_TIMEOUT_SECONDS_MIN: Final = 0.25
+#: The longest delay before the next address of a durable cluster is tried. It adds to the time of a failover.
+SEARCH_DELAY_SECONDS_MAX: Final = 0.05
+#: How often libzmq is asked meanwhile whether the connection has failed.
+SEARCH_LOOK_SECONDS: Final = 0.02
+#: A scheduler whose epoch stays too old for this long is no deposed leader. It has begun with a new state.
+OLD_EPOCH_SECONDS: Final = 10.0
+#: A durable session looks for cancellations that it need not repeat when it has this many more of them.
+CANCELLATIONS_KEPT_MIN: Final = 1_024
+#: The error for an unknown batch names this many known ones, which fit into a line or two.
+BATCH_NAMES_SHOWN_MAX: Final = 5
 #: A task that waits longer than this for tasks that it submitted lends its slot to others.
 LEND_AFTER_SECONDS: Final = 0.002
 #: A task that still waits after this time repeats its report. The interval doubles up to the maximum.

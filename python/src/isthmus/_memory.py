@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields
 
+from . import _questions as questions
 from . import _wire as wire
 from ._engine.engine import Engine
-from ._engine.waiting import Condition
 from ._submitter import Submitter
 from .errors import ClusterError
 
@@ -62,33 +62,10 @@ def _size(count: int) -> str:
 
 def ask(engine: Engine, submitter: Submitter, timeout: float | None = None) -> list[StoreMemory]:
     """See `Client.memory`. Raises `ClusterError` if there is no answer within `timeout` seconds."""
-    ledger = engine.ledger
-    reports, number = ledger.memory_reports, next(ledger.memory_requests)
+    report = questions.ask(engine, submitter, wire.memory, timeout)
     try:
-        reports[number] = None
-        with ledger.outbox_lock:
-            if ledger.refusal is not None:
-                raise submitter.refusal()
-            engine.outbox.add(wire.memory(number))
-        engine.push()
-        # The answer needs no slot, so a task that asks does not lend its own.
-        answered = Condition(lambda: reports[number] is not None or ledger.has_failed)
-        if not engine.lead.wait_for(answered, timeout):
-            raise ClusterError(f"the scheduler did not report its memory within {timeout} seconds")
-        report = reports[number]
-    finally:
-        reports.pop(number, None)
-    if report is None:
-        raise ClusterError("the client was shut down") if ledger.refusal is None else submitter.refusal()
-    return _decode(report)
-
-
-def _decode(report: bytes) -> list[StoreMemory]:
-    """Keys that a later scheduler has added are ignored."""
-    from isthmus_bridge import neutral
-
-    try:
+        # Keys that a later scheduler has added are ignored.
         names = [field.name for field in fields(StoreMemory)]
-        return [StoreMemory(*(store[name] for name in names)) for store in neutral.unpack(report)]
+        return [StoreMemory(*(store[name] for name in names)) for store in report]
     except (KeyError, TypeError) as error:
         raise ClusterError(f"the scheduler sent a malformed report of its memory: {error!r}") from None

@@ -288,6 +288,8 @@ class Submitter:
                         self._table[sequence] = future
                         if upload:
                             ledger.uploads[sequence] = upload
+                        elif flags == wire.IS_ATTACHED:
+                            ledger.attached |= {sequence}
                         outbox.records += new
                         outbox.attachments += attachments
                         outbox.size += length

@@ -6,11 +6,13 @@ import asyncio
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from isthmus_bridge.references import Reference, are_possible, replaced
 
 from . import _limits as limits
+from ._batches import map_calls
 from ._engine.engine import Engine
 from ._graph.run import compute, start
 from ._map.feed import map_chunks
@@ -141,11 +143,16 @@ class View(Calls):
             are two exceptions: iterables without a length from which results were taken, since they may be
             endless, and maps with `buffersize`. In these cases the iterator raises `RuntimeError` after the
             elements that were read ahead.
+
+            A detached client submits all calls at once, each as a task of its own, and cancels none.
             """
-            results = map_chunks(
-                self, self._engine, self._submitter, self._task_options, self._slots,
-                fn, iterables, timeout, chunksize, buffersize,
-            )  # fmt: skip
+            if self._engine.ledger.detached:
+                results = map_calls(partial(self.submit, fn), iterables, timeout, buffersize)
+            else:
+                results = map_chunks(
+                    self, self._engine, self._submitter, self._task_options, self._slots,
+                    fn, iterables, timeout, chunksize, buffersize,
+                )  # fmt: skip
             return shown(results, iterables, progress, fn) if progress else results
 
     def put(self, value: T, /) -> Future[T]:

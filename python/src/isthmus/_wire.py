@@ -31,21 +31,23 @@ ROLE_CLIENT: Final = 1
 ROLE_WORKER: Final = 2
 
 DEFINE_FUNCTION, FORGET_FUNCTION, DEFINE_OPTIONS, SUBMIT, CANCEL, RELEASE, SETUP, WANT, BLOCKED = range(1, 10)
-MEMORY, TRANSFER = 12, 13
-ACCEPTED, OUTCOME, STARTED, BACKENDS, RUN_INSIDE, MEMORY_REPORT = 17, 18, 20, 21, 22, 23
+EXPECT, SKIP, MEMORY, TRANSFER, BATCHES = range(10, 15)
+ACCEPTED, OUTCOME, STARTED, BACKENDS, RUN_INSIDE, MEMORY_REPORT, BATCH_REPORT = 17, 18, *range(20, 25)
 FINISHED, WORKER_STARTED, RETURNED, REPORT = range(33, 37)
 FUNCTION, ASSIGN, RETRACT, STOP, WORKER_SETUP, FORGET_SESSION, FORGET_WORKER_FUNCTION, DRAIN = range(49, 57)
-VALUE, FORGET_VALUES, FREE_SLOT = 57, 58, 59
+VALUE, FORGET_VALUES, FREE_SLOT, RECORDED = 57, 58, 59, 62
 _KNOWN_RECORDS: Final = frozenset(
-    (*range(1, 14), 17, 18, *range(20, 24), *range(33, 37), *range(49, 61), *range(64, 70))
+    (*range(1, 15), 17, 18, *range(20, 25), *range(33, 38), *range(49, 63), *range(64, 70))
 )
+#: The verbs of a `batches` record.
+LIST_BATCHES, DESCRIBE_BATCH, FORGET_BATCH = 1, 2, 3
 
 KIND_PYTHON, KIND_SWIFT = 1, 2
 PICKLE, NEUTRAL, RAW = 1, 2, 3
 FORM_NOTHING, FORM_INLINE, FORM_ATTACHED, FORM_REFERENCE, FORM_STORED = range(5)
 #: Flags of a submission: a task has submitted it; its payload is its value and not its arguments; its
-#: payload only has the sizes of what the scheduler is to read in chunks.
-HAS_PARENT, IS_VALUE, IS_UPLOADED = 1, 2, 4
+#: payload only has the sizes of what the scheduler is to read in chunks; it names a task of a batch.
+HAS_PARENT, IS_VALUE, IS_UPLOADED, IS_ATTACHED = 1, 2, 4, 8
 #: Flag of `drain`: it is no request, but answers the worker's report that it drains.
 CONFIRMS_DRAIN: Final = 1
 #: Flag of an outcome whose value was left out. The client receives it on request.
@@ -321,16 +323,36 @@ def want(sequence: int) -> bytes:
     return record(WANT, _U64.pack(sequence))
 
 
+def expect(sequence: int) -> bytes:
+    """Tell a scheduler that has restored the session that the client has no outcome of a task."""
+    return record(EXPECT, _U64.pack(sequence))
+
+
+def skip(sequence: int) -> bytes:
+    """Tell such a scheduler that the submission with this number was refused."""
+    return record(SKIP, _U64.pack(sequence))
+
+
+def batches(request: int, verb: int, name: str) -> bytes:
+    """List the batches, or describe or forget the one with this name."""
+    return record(BATCHES, _U64.pack(request) + _U8.pack(verb) + name.encode())
+
+
+def task_id(session: int, sequence: int) -> bytes:
+    """The arguments of a submission with the flag `IS_ATTACHED`."""
+    return _U64_PAIR.pack(session, sequence)
+
+
 def memory(request: int) -> bytes:
     """Ask for the state of all stores."""
     return record(MEMORY, _U64.pack(request))
 
 
-def decode_memory_report(data: Bytes, found: Record) -> tuple[int, bytes]:
+def decode_report(data: Bytes, found: Record, attachments: Sequence[Bytes] = ()) -> tuple[int, bytes]:
     """Decode the number of the request, and the neutral value that answers it."""
     body = data[: found.end]
-    (request,) = unpack(_U64, body, found.start, "memory report")
-    report, _, _ = decode_payload(body, found.start + _U64.size, (), 0)
+    (request,) = unpack(_U64, body, found.start, "report")
+    report, _, _ = decode_payload(body, found.start + _U64.size, attachments, 0)
     return request, bytes(report.data)
 
 

@@ -27,7 +27,7 @@ from isthmus_bridge.backends.loading import load
 from . import _limits as limits
 from . import _wire as wire
 from ._backend_worker.channel import SchedulerChannel
-from ._transport.addresses import channel_to, check_address
+from ._transport.addresses import check_address, needs_keys, search_at
 from ._transport.keys import read_keys
 from .errors import ClusterError
 
@@ -42,13 +42,13 @@ def main(arguments: Sequence[str] | None = None) -> int:
     logging.getLogger("isthmus").setLevel(logging.INFO)
     try:
         keys = read_keys(asked.keys) if asked.keys else None
-        if keys is None and asked.scheduler.startswith("tcp:"):
+        if keys is None and needs_keys(asked.scheduler):
             raise ClusterError(
                 f"{asked.scheduler} needs --keys FILE: the worker.key that `isthmus keys` made"
             )
         check_address(asked.scheduler, keys, is_awaited=True)
         backend = load(_change_python(asked.address, sys.argv[1:] if arguments is None else arguments))
-        channel = SchedulerChannel(partial(channel_to, asked.scheduler, keys), _about(asked))
+        channel = SchedulerChannel(partial(search_at, asked.scheduler, keys), _about(asked))
         _heed_signals(channel)
         if asked.embedded:
             threading.Thread(target=_end_with, args=(os.getppid(),), daemon=True).start()
@@ -81,7 +81,7 @@ def _change_python(address: str, arguments: Sequence[str]) -> str:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser("isthmus.backend_worker", description="Offers an engine to a cluster.")
     parser.add_argument("address", help="the engine: dask://host:8786, ray://host:10001, celery://module:app")
-    parser.add_argument("--scheduler", required=True, help="address of the cluster's scheduler")
+    parser.add_argument("--scheduler", required=True, help="addresses of the schedulers, with commas between")
     parser.add_argument("--keys", help="the worker.key made by `isthmus keys`; required for tcp")
     parser.add_argument("--name", default=f"{socket.gethostname()}:{os.getpid()}", help="name in listings")
     parser.add_argument("--embedded", action="store_true", help="end together with the parent process")

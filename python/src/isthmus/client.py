@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import platform
 import secrets
 import signal
 import sys
@@ -12,23 +11,31 @@ import threading
 import weakref
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
+from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Literal
+from typing import TYPE_CHECKING, Any, Final, Literal, cast
 
 import cloudpickle
 
-from . import _import_guard, _memory
-from . import _limits as limits
+from . import _batches, _import_guard, _memory, _questions
+from ._client_arguments import (
+    Durability,
+    check_arguments,
+    check_durability,
+    check_times,
+    introduction,
+    slots_of,
+)
 from ._current import enter, leave
 from ._embedded import Cluster
 from ._engine.engine import Engine
 from ._interrupts import is_interactive
 from ._ledger import reset_outcome_lock
 from ._submitter import Submitter
-from ._transport.addresses import channel_to, check_address
+from ._transport.addresses import check_address, joined, search_at
 from ._transport.keys import read_keys
 from ._view import View
-from .future import html_table
+from .future import Future, html_table
 from .options import TaskOptions
 
 if TYPE_CHECKING:
@@ -64,7 +71,8 @@ class Client(View, Executor):  # type: ignore[misc]
     Without an address, it starts a cluster on this machine, which ends together with the client.
 
     Args:
-        address: `ipc:///path/scheduler.ipc` or `tcp://host:port` of a running scheduler.
+        address: `ipc:///path/scheduler.ipc` or `tcp://host:port` of a running scheduler. For a cluster with
+            standbys, a list of all addresses, or a string with commas between them.
         slots: number of tasks that the embedded cluster runs at once. Default: the cores of this process.
         max_workers: the same as `slots`, under the name used by the standard library.
         keys: for TCP, the file `client.key` created by `isthmus keys`.
@@ -76,14 +84,18 @@ class Client(View, Executor):  # type: ignore[misc]
             Python callable, or `swift("name")`. If it raises an exception, all tasks of this client fail with
             `InitializerFailed`.
         initargs: the arguments of the initializer.
-        name: name of this client in listings.
+        name: name of this client in listings. If its session is durable, the scheduler keeps its tasks and
+            results as a batch with this name, also after the client has ended; see `attach`.
+        durability: what its tasks must survive: "none", "journal" (a restart of the scheduler) or "redis"
+            (the loss of its machine). Default: what the scheduler offers. Unless it is "none", futures go on
+            waiting while the scheduler is restarted or replaced.
         forward_output: print the output of each task in this process when the task ends, each line prefixed
             with the task's name. Output that arrives faster than the terminal shows it is omitted here;
             `future.output` has all of it.
         reconnect_timeout: seconds without a connection to the scheduler after which unfinished tasks end with
             `SessionLost`, which says what is known about each task. Until then, the client tries to reconnect
             and logs one warning (logger `isthmus`). After a successful reconnect, all tasks continue. None
-            means no limit.
+            means no limit. Default: 60, and 180 for a durable session.
         lease: seconds for which the scheduler keeps this client's tasks while the client is silent (a stopped
             process, a sleeping laptop) or disconnected. Default: the scheduler's setting, 60. On the
             scheduler's own machine, the time starts when the connection ends, so a stopped client loses
@@ -95,7 +107,7 @@ class Client(View, Executor):  # type: ignore[misc]
 
     def __init__(
         self,
-        address: str | None = None,
+        address: str | Sequence[str] | None = None,
         *,
         slots: int | None = None,
         max_workers: int | None = None,
@@ -106,13 +118,16 @@ class Client(View, Executor):  # type: ignore[misc]
         initializer: Callable[..., object] | None = None,
         initargs: tuple[Any, ...] = (),
         name: str = "",
+        durability: Durability | None = None,
         forward_output: bool = False,
-        reconnect_timeout: float | None = limits.RECONNECT_SECONDS,
+        reconnect_timeout: float | Literal["auto"] | None = "auto",
         lease: float | None = None,
     ) -> None:
-        slots = _slots(slots, max_workers)
-        _check_arguments(address, slots, python, swift, backends, initializer, keys)
-        _check_times(reconnect_timeout, lease)
+        slots = slots_of(slots, max_workers)
+        address = None if address is None else joined(address)
+        check_arguments(address, slots, python, swift, backends, initializer, keys)
+        check_times(reconnect_timeout, lease)
+        check_durability(durability, address)
         cluster: Cluster | None = None
         loaded = read_keys(keys) if keys is not None else None
         if address is None:
@@ -120,19 +135,22 @@ class Client(View, Executor):  # type: ignore[misc]
             cluster = Cluster(slots, python, swift, backends)
             cluster.wait_until_ready()
             address = cluster.address
-        #: The scheduler's address. Other clients can connect to it.
+        #: The scheduler's address, or several with commas between them. Other clients can connect to it.
         self.address: str = address
         #: The control socket of an embedded cluster, for `isthmus status --control`; otherwise empty.
         self.control: str = cluster.control if cluster is not None else ""
+        #: Its name in listings, and that of its batch.
+        self.name: str = name
+        self._make_detached = partial(
+            _DetachedClient, address, keys=keys, initializer=initializer, initargs=initargs,
+            durability=durability, forward_output=forward_output, reconnect_timeout=reconnect_timeout,
+            lease=lease,
+        )  # fmt: skip
         _send_main_by_value()
         try:
             check_address(address, loaded)
-            engine = Engine(
-                channel_to(address, loaded),
-                secrets.randbits(64) | 1,
-                _introduction(name, lease, address),
-                reconnect_timeout,
-            )
+            hello = introduction(address, name, lease, durability, isinstance(self, _DetachedClient))
+            engine = Engine(search_at(address, loaded), secrets.randbits(64) | 1, hello, reconnect_timeout)
             submitter = Submitter(engine)
             if forward_output:
                 engine.when_closed(engine.forward_output())
@@ -195,6 +213,47 @@ class Client(View, Executor):  # type: ignore[misc]
         session is lost.
         """
         return _memory.ask(self._engine, self._submitter)
+
+    @property
+    def durability(self) -> Durability:
+        """What the accepted tasks of this client survive: "none", "journal" or "redis"."""
+        return cast("Durability", self._engine.link.durability)
+
+    def flush(self, timeout: float | None = None) -> None:
+        """Wait until the scheduler has accepted all tasks that were submitted so far.
+
+        If the session is durable, they are in its store then. A task that was refused has the error in its
+        future. A `map` submits its calls bit by bit. Raises `TimeoutError` after `timeout` seconds, and the
+        reason if the session is lost.
+        """
+        _questions.flush(self._engine, self._submitter, timeout)
+
+    def detached(self, name: str | None = None) -> Client:
+        """A new client of the same cluster, whose tasks outlive it. `attach(name)` finds them later.
+
+        It has the settings and the initializer of this client. Without a name, one is generated; see `name`.
+        Its `shutdown`, the end of its `with` block and the end of the program only wait until its tasks are
+        accepted. Ctrl-C does not cancel them.
+        """
+        name = f"batch-{secrets.token_hex(4)}" if name is None else name
+        _batches.check_name(name)
+        return self._make_detached(name=name)
+
+    def attach(self, name: str) -> list[Future[Any]]:
+        """A future for each task that the batch keeps, in the order of their submission.
+
+        They can be arguments of other tasks. `cancel` reaches the task in the batch, but Ctrl-C does not.
+        Raises `UnknownBatch`.
+        """
+        return _batches.attach(self._engine, self._submitter, name)
+
+    def batches(self) -> list[_batches.Batch]:
+        """The batches that the scheduler keeps, oldest first."""
+        return _batches.listed(self._engine, self._submitter)
+
+    def forget(self, name: str) -> None:
+        """Drop a batch with its results and its unfinished tasks. Raises `UnknownBatch`."""
+        _batches.forget(self._engine, self._submitter, name)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Accept no more tasks, and end the session (and an embedded cluster) when all tasks have ended.
@@ -263,51 +322,14 @@ class Client(View, Executor):  # type: ignore[misc]
         return f"<Client {self._engine.session_id:016x} of {self.address}>"
 
 
-def _slots(slots: int | None, max_workers: int | None) -> int | None:
-    """Combine `slots` and `max_workers`, with the standard library's error messages for the latter."""
-    if max_workers is None:
-        return slots
-    if slots is not None:
-        raise TypeError("max_workers is another name for slots: give only one of them")
-    if isinstance(max_workers, bool) or not isinstance(max_workers, int):
-        raise TypeError(f"max_workers is a whole number, not {max_workers!r}")
-    if max_workers <= 0:
-        raise ValueError("max_workers must be greater than 0")
-    return max_workers
+class _DetachedClient(Client):
+    """See `Client.detached`."""
 
-
-def _check_arguments(
-    address: str | None,
-    slots: int | None,
-    python: object,
-    swift: object,
-    backends: Sequence[str],
-    initializer: Callable[..., object] | None,
-    keys: object,
-) -> None:
-    if slots is not None and (isinstance(slots, bool) or not isinstance(slots, int)):
-        raise TypeError(f"slots is a whole number, not {slots!r}")
-    if slots is not None and slots <= 0:
-        raise ValueError("slots must be greater than 0")
-    if isinstance(backends, str) or not all(isinstance(address, str) for address in backends):
-        raise TypeError(f"backends is a list of addresses, as ['dask'], not {backends!r}")
-    if initializer is not None and not callable(initializer):
-        raise TypeError("initializer must be a callable")
-    if address is not None and not isinstance(address, str):
-        raise TypeError(f"address is a string like tcp://host:port, not {address!r}")
-    if keys is not None and (address is None or address.startswith("ipc:")):
-        raise ValueError(f"keys are for tcp addresses; {address or 'an embedded cluster'} needs none")
-    if address is not None:
-        for name, value in (
-            ("slots", slots),
-            ("python", python),
-            ("swift", swift),
-            ("backends", backends or None),
-        ):
-            if value is not None:
-                raise TypeError(
-                    f"{name} is for an embedded cluster: at {address} it is an option of `isthmus worker`"
-                )
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        """Like `Client.shutdown`, but it only waits for acceptance, and raises the reason if that fails."""
+        super().shutdown(wait, cancel_futures=cancel_futures)
+        if wait and self._engine.ledger.has_failed:
+            self.flush()
 
 
 def _send_main_by_value() -> None:
@@ -321,39 +343,13 @@ def _send_main_by_value() -> None:
         cloudpickle.register_pickle_by_value(main)
 
 
-def _check_times(reconnect_timeout: float | None, lease: float | None) -> None:
-    for name, value in (("reconnect_timeout", reconnect_timeout), ("lease", lease)):
-        if value is not None and (isinstance(value, bool) or not isinstance(value, (int, float))):
-            raise TypeError(f"{name} is a number of seconds, not {value!r}")
-    if reconnect_timeout is not None and not reconnect_timeout > 0:
-        raise ValueError("reconnect_timeout must be greater than 0, or None to wait for ever")
-    if lease is not None and not limits.LEASE_SECONDS_MIN <= lease <= limits.LEASE_SECONDS_MAX:
-        raise ValueError(
-            f"lease must be between {limits.LEASE_SECONDS_MIN:g} and {limits.LEASE_SECONDS_MAX:.0f} seconds"
-        )
-
-
-def _introduction(name: str, lease: float | None, address: str) -> dict[str, Any]:
-    """The fields of this client's hello."""
-    asked = {} if lease is None else {"lease_ms": int(lease * 1_000)}
-    if address.startswith("tcp:"):
-        asked["transfers"] = True
-    return asked | {
-        "python": f"{sys.version_info.major}.{sys.version_info.minor}",
-        "cloudpickle": str(cloudpickle.__version__),
-        "host": platform.node()[: limits.FIELD_NAME_BYTES_MAX],
-        "pid": os.getpid(),
-        "name": name,
-        "value_bytes": limits.VALUE_BYTES_UNASKED_MAX,
-    }
-
-
 _live: weakref.WeakSet[Engine] = weakref.WeakSet()
 
 
 def _finish_at_exit() -> None:
     """Let unfinished tasks finish when a program ends without `shutdown`, like concurrent.futures."""
-    engines = list(_live)
+    # Detached clients come first, because their cluster may end with another client.
+    engines = sorted(_live, key=lambda engine: not engine.ledger.detached)
     try:
         for engine in engines:
             engine.link.unfetched.is_wanted = False

@@ -39,8 +39,8 @@ class SessionLost(SessionRefused, BrokenProcessPool):
 
     - "unreachable": the scheduler could not be reached for `reconnect_timeout`.
     - "closed": the scheduler was stopped.
-    - "session": the scheduler does not know the session any more, because it was restarted or did not hear
-      from this client for longer than the lease.
+    - "session": the scheduler does not know the session any more, because it was restarted without its
+      `--state`, or did not hear from this client for longer than the lease.
 
     As the exception of a future, the message says what is known about the task. `may_have_run` is False if
     the task was certainly not started. This client can no longer be used; create a new `Client`.
@@ -55,6 +55,10 @@ class SessionLost(SessionRefused, BrokenProcessPool):
 
 class VersionMismatch(SessionRefused):
     """The client and the cluster have different versions of the protocol, Python or cloudpickle."""
+
+
+class UnknownBatch(IsthmusError, LookupError):
+    """The scheduler keeps no batch with this name. The message names some that it keeps."""
 
 
 class ForkedClientError(ClusterError):

@@ -25,7 +25,7 @@ _logger: Final = logging.getLogger("isthmus.backend")
 _MEMORY_LIMIT: Final = wire.REASONS.index("memoryLimit")
 _MALFORMED: Final = wire.REASONS.index("malformed")
 #: Codes of refusals after which the worker tries again with a new session.
-_RETRIED_REFUSALS: Final = frozenset({"", "session", "epoch", "malformed"})
+_RETRIED_REFUSALS: Final = frozenset({"", "session", "malformed"})
 
 
 class WorkerSession:
@@ -182,9 +182,9 @@ class WorkerSession:
             if not record.flags & wire.CONFIRMS_DRAIN:
                 self.start_draining("an operator requests it")
                 self._drain()
-        elif kind != wire.FREE_SLOT:
+        elif kind not in (wire.FREE_SLOT, wire.RECORDED):
             # FREE_SLOT is ignored: a backend has no slots to lend, so a task that waits for others keeps its
-            # slot.
+            # slot. So is RECORDED: this worker brings no outcomes to the next scheduler.
             raise ClusterError(f"a scheduler does not send records of type {kind} to a worker")
 
     def _assign(self, assignment: records.Assignment, attachments: Sequence[wire.Bytes]) -> None:

@@ -22,7 +22,7 @@ from .. import _limits as limits
 from .. import _requirements as requirements
 from .. import _wire as wire
 from .._engine.waker import Waker
-from .._transport.channel import Channel
+from .._transport.search import Search
 from .attempts import WorkerSession
 from .link import Ended, WorkerLink
 
@@ -32,8 +32,8 @@ _logger: Final = logging.getLogger("isthmus.backend")
 class SchedulerChannel:
     """A `driver.Channel` to a scheduler. `about` contains the fields of the hello, except the slots."""
 
-    def __init__(self, make_channel: Callable[[], Channel], about: dict[str, wire.FieldValue]) -> None:
-        self._make_channel = make_channel
+    def __init__(self, make_search: Callable[[], Search], about: dict[str, wire.FieldValue]) -> None:
+        self._make_search = make_search
         self._about = about | {"life": secrets.randbits(64)}
         self._sessions: list[WorkerSession] = []
         """The oldest comes first."""
@@ -166,7 +166,7 @@ class SchedulerChannel:
             self._notice = None
 
     def _connect(self, fields: dict[str, wire.FieldValue]) -> WorkerLink:
-        return WorkerLink(self._make_channel(), secrets.randbits(64), self._about | fields)
+        return WorkerLink(self._make_search(), secrets.randbits(64), self._about | fields)
 
     def _sleep(self, seconds: float) -> None:
         poller = select.poll()

@@ -12,8 +12,8 @@ from typing import Final, NamedTuple, TypeAlias
 
 from .. import _limits as limits
 from .. import _wire as wire
-from .._session import MILLISECOND, Session, SessionPolicy
-from .._transport.channel import Channel
+from .._session import Session
+from .._transport.search import NOT_LEADING, Search, number
 from ..errors import ClusterError
 
 _PLAIN_FRAMES: Final = {"acknowledge": wire.ACKNOWLEDGE, "resend": wire.RESEND, "goodbye": wire.GOODBYE}
@@ -58,10 +58,11 @@ class _Frame(NamedTuple):
 class WorkerLink:
     """One session. `turn` does all pending work and returns the events that occurred."""
 
-    def __init__(self, channel: Channel, session: int, hello: Mapping[str, wire.FieldValue]) -> None:
-        self.channel = channel
+    def __init__(self, search: Search, session: int, hello: Mapping[str, wire.FieldValue]) -> None:
+        self.channel = search.channel
+        self._search = search
         self.identity = session
-        self._session = Session(session, SessionPolicy(), time.monotonic_ns())
+        self._session = Session(session, search.policy, time.monotonic_ns())
         self._hello = hello
         #: Frames that the scheduler has not acknowledged, by number.
         self._kept: dict[int, _Frame] = {}
@@ -121,7 +122,8 @@ class WorkerLink:
         """The longest time to sleep before the next `turn`, in seconds."""
         if self.channel.has_received():
             return 0.0
-        return max(0.0, (self._session.wake_up - time.monotonic_ns()) / 1e9)
+        seconds = max(0.0, (self._session.wake_up - time.monotonic_ns()) / 1e9)
+        return min(seconds, self._search.sleep_limit(self._session)) if self._search.is_eager else seconds
 
     def is_delivered(self) -> bool:
         """Whether the scheduler has acknowledged everything."""
@@ -170,11 +172,13 @@ class WorkerLink:
             return
         fields = handshake.fields
         if handshake.kind == wire.WELCOME:
-            session.policy.heartbeat = int(fields.get("heartbeat_ms", 1_000)) * MILLISECOND
-            begun = int(fields.get("begun", 0))
+            self._search.welcomed(fields)
+            begun = number(fields, "begun", 0)
             session.welcome_received(
                 handshake.epoch, handshake.received, handshake.lowest_version, now, begun
             )
+        elif handshake.kind == wire.REFUSAL and fields.get("code") in NOT_LEADING:
+            self._search.turned_away(session, str(fields["code"]), now)
         elif handshake.kind == wire.REFUSAL:
             code = str(fields.get("code", ""))
             if code != "hello":
@@ -204,7 +208,7 @@ class WorkerLink:
             elif name == "hello":
                 channel.send(self._greeting())
             elif name == "connect":
-                channel.open()
+                channel = self.channel = self._search.connect()
             elif name == "disconnect":
                 channel.close()
             elif name == "established":
@@ -222,8 +226,8 @@ class WorkerLink:
             len(fields), wire.ROLE_WORKER,
         )  # fmt: skip
 
-    def _header(self, kind: int, number: int = 0, records: int = 0) -> bytes:
+    def _header(self, kind: int, frame: int = 0, records: int = 0) -> bytes:
         session = self._session
         return wire.encode_frame_header(
-            kind, session.identity, session.epoch, session.received, number, records
+            kind, session.identity, session.epoch, session.received, frame, records
         )

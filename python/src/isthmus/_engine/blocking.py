@@ -58,6 +58,8 @@ class BlockedTask:
         self._is_idle = self._is_reported = False
         #: The time of the last look, and the cpu time that the process had used.
         self._looked_at = self._used = 0.0
+        #: `Ledger.returns` at the last look.
+        self._returns = 0
 
     def enter(self, awaited: int = 0, *, runs: bool = False) -> None:
         """A wait begins, for the task with this sequence number, if it is not 0.
@@ -175,6 +177,7 @@ class BlockedTask:
         attempt = self._begin_attempt()
         if attempt is None:
             return math.inf
+        self._repeat_report()
         period = limits.IDLE_SECONDS
         if self._count:
             return period
@@ -194,6 +197,22 @@ class BlockedTask:
         self._looked_at, self._used = now, used
         self._report()
         return period
+
+    def _repeat_report(self) -> None:
+        """A scheduler that has restored the session does not know that the task waits.
+
+        It ignores the report until the task's worker is back, so an idle task goes on repeating it.
+        """
+        returns = self._engine.ledger.returns
+        if returns != self._returns:
+            self.inner.scheduler_changed()
+        elif not returns or self._count:
+            return
+        self._returns = returns
+        with self._engine.outbox.lock:
+            if self._is_reported and self._attempt is not None:
+                self._engine.outbox.add(records.blocked(self._attempt, 0, runs=False))
+        self._engine.push()
 
     def _begin_attempt(self) -> Attempt | None:
         """The running attempt. If it is a new one, it does not wait yet."""

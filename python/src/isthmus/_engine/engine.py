@@ -15,22 +15,22 @@ import select
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
 from .. import _limits as limits
 from .. import _wire as wire
-from .._interrupts import is_interactive
 from .._ledger import Callbacks, Ledger
 from .._link import authkey
 from .._link.link import Link
-from .._link.outage import Outage
+from .._link.outage import Outage, Timeout
 from .._link.output import Forwarder
-from .._transport.channel import Channel
+from .._transport.search import Search
 from ..errors import ClusterError, ForkedClientError
 from ..future import Awaited, Future, run_callbacks
 from .blocking import AsyncWait, BlockedTask, Waiters
+from .cancelling import Cancelling
 from .lead import Lead, Poller
 from .subtasks import Feed, running_attempt
 from .waiting import Condition
@@ -40,33 +40,34 @@ _monotonic = time.monotonic
 _logger = logging.getLogger("isthmus")
 
 
-class Engine:
+class Engine(Cancelling):
     """One session with a scheduler, and the threads that serve it."""
 
     def __init__(
         self,
-        channel: Channel,
+        search: Search,
         session_id: int,
         hello: dict[str, wire.FieldValue],
-        reconnect_timeout: float | None = limits.RECONNECT_SECONDS,
+        reconnect_timeout: Timeout = "auto",
     ) -> None:
         self.session_id = session_id
         #: Whether the scheduler is on this machine, and can be given shared memory.
-        self.is_local = channel.address.startswith("ipc:")
+        self.is_local = search.is_local
         self.ledger = Ledger(self._call_back, session_id)
-        self.link = Link(channel, session_id, hello, self.ledger, Outage(reconnect_timeout, self.later))
+        self.link = Link(search, hello, self.ledger, Outage(reconnect_timeout, self.later))
+        # The values of a batch stay in the cluster.
+        self.link.unfetched.is_wanted = not self.ledger.detached
         self.released = self.ledger.released
         self.outbox = self.link.outbox
         self.table = self.ledger.table
         #: Maps whose iterables have not been read completely.
-        self.feeds: set[Feed] = set()
+        self.feeds = set()
         #: After the shutdown, only operations that had already begun may still submit tasks.
         self.is_shut = False
         self._closing = False
         #: Inside a task: tells the scheduler when the task waits for others.
         self.blocked: BlockedTask | None = None
-        #: The tasks that a script was waiting for when it was interrupted.
-        self._interrupted: set[int] = set()
+        self._interrupted = set()
         self._when_closed: list[Callable[[], None]] = []
         self._say_why: Callable[[], str] | None = None
         self._callbacks: deque[Callable[[], object]] = deque()
@@ -208,34 +209,7 @@ class Engine:
 
     def share_authkey(self) -> None:
         """Let executors use proxies of this process's `multiprocessing` managers."""
-        authkey.share(self.outbox, self.link.channel.address)
-
-    def cancel_interrupted(self, sequences: Iterable[int]) -> None:
-        """A wait for these tasks was interrupted.
-
-        Cancel them if the interrupt has this meaning; see `_interrupts`.
-        """
-        waited = set(sequences)
-        if not is_interactive():
-            self._interrupted |= waited
-            return
-        cells = {cell for cell in map(self.ledger.cells.of, waited) if len(cell) > 1}
-        unfinished = list(self.table)
-        self.cancel_all([one for one in unfinished if one in waited or any(one in cell for cell in cells)])
-
-    def stop_interrupted(self) -> None:
-        """The program ends: cancel the tasks that it was waiting for when it was interrupted."""
-        self.cancel_all(self._interrupted)
-
-    def submit_interrupted(self, future: Future[Any] | None, error: BaseException) -> None:
-        """`submit` was interrupted by `error`.
-
-        The caller did not receive the future, if it already existed.
-        """
-        if future is not None:
-            self.cancel(future, True)
-        if isinstance(error, KeyboardInterrupt):
-            self.cancel_interrupted([self.ledger.sequence])
+        authkey.share(self.outbox, self.is_local)
 
     def _run(self) -> None:
         """The background thread.
@@ -263,7 +237,7 @@ class Engine:
         nap_poller.register(self._waker.descriptor, select.POLLIN)
         while True:
             self._run_callbacks()
-            is_done = self._closing and not self.table and (not self.feeds or ledger.has_failed)
+            is_done = self._closing and self._has_no_tasks() and (not self.feeds or ledger.has_failed)
             if is_done and not link.unfetched.fetch_all():
                 break
             look = math.inf if self.blocked is None else self.blocked.look()
@@ -323,55 +297,6 @@ class Engine:
         self._closing = True
         self.wake()
 
-    def _is_inside_update(self) -> bool:
-        """Whether this is a signal handler that must not wait for the link.
-
-        It has interrupted this thread while it held a lock for which the thread that uses the link may be
-        waiting.
-        """
-        return self.ledger.is_changing_here() and not self.ledger.link_lock._is_owned()
-
-    def cancel(self, future: Future[Any], running: bool) -> bool:
-        """See `Future.cancel`."""
-        if future.done() or (future.running() and not running):
-            return future.cancelled()
-        if self._is_inside_update():
-            self.later(partial(self.cancel, future, running))
-            return False
-        with self.ledger.link_lock:
-            if future.running() and not running:
-                return False
-            if future.sequence not in self.table:
-                return future.cancelled()
-            callbacks = self.link.give_up(future, running)
-        run_callbacks(callbacks, future)
-        self.lead.waker.wake()
-        self.wake()
-        return True
-
-    def cancel_all(self, sequences: Iterable[int], running: bool = True) -> None:
-        """Cancel unfinished tasks among these; if `running` is false, only those that are not running."""
-        if self._is_inside_update():
-            self.later(partial(self.cancel_all, sequences, running))
-            return
-        cancelled = []
-        with self.ledger.link_lock:
-            for sequence in sequences:
-                future = self.table.get(sequence)
-                if future is None or (future.running() and not running):
-                    continue
-                cancelled.append((self.link.give_up(future, running), future))
-        for callbacks, future in cancelled:
-            run_callbacks(callbacks, future)
-        self.lead.waker.wake()
-        self.wake()
-
-    def cancel_everything(self, running: bool) -> None:
-        """Cancel all tasks and stop reading the iterables of maps."""
-        for feed in list(self.feeds):
-            feed.give_up()
-        self.cancel_all(list(self.table), running)
-
     def feed(self, feeds: list[Feed]) -> None:
         """Finish abandoned maps in a thread of their own, because the user's iterables may block."""
 
@@ -426,17 +351,27 @@ class Engine:
             self.link.close()
 
     def _is_done(self) -> bool:
-        return (not self.table and not self.feeds) or self._closed.is_set()
+        return (self._has_no_tasks() and not self.feeds) or self._closed.is_set()
+
+    def _has_no_tasks(self) -> bool:
+        """Whether no task needs this client any more. Those of a detached one only have to be accepted."""
+        ledger = self.ledger
+        return (
+            ledger.has_failed or ledger.has_accepted(ledger.sequence) if ledger.detached else not self.table
+        )
 
     def interrupt(self, wait: bool) -> None:
-        """Handle Ctrl-C: cancel all tasks, including running ones.
+        """Handle Ctrl-C: cancel all tasks, including running ones, except those that outlive this client.
 
         `wait` is for the end of the session only.
         """
         with self.outbox.lock:
             if self.ledger.refusal is None:
                 self.ledger.refusal = RuntimeError("cannot schedule new futures after an interrupt")
-        self.cancel_everything(running=True)
+        for feed in list(self.feeds):
+            feed.give_up()
+        self.cancel_own(list(self.table))
+        self.let_go()
         self.link.unfetched.is_wanted = False
         # An embedded cluster has to end together with its client.
         self.close(wait=wait or self._say_why is not None)
@@ -448,7 +383,7 @@ class Engine:
                 try:
                     self.link.close()
                 finally:
-                    self.link.channel.dispose()
+                    self.link.search.dispose()
         except Exception:
             _logger.exception("the connection to %s could not be closed", self.link.channel.address)
         self._run_callbacks()
@@ -476,7 +411,7 @@ class Engine:
         for feed in self.feeds:
             feed.forked()
         self.feeds.clear()
-        self.link.channel.forsake()
+        self.link.search.forsake()
         self.link.fail(
             ForkedClientError(
                 "this client belongs to the parent process: a forked child has no connection to the cluster. "

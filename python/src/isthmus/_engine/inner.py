@@ -51,6 +51,10 @@ class InnerTasks:
         finally:
             self.waiting -= runs
 
+    def scheduler_changed(self) -> None:
+        """The new scheduler may send an attempt that its predecessor has sent too."""
+        self._last = None
+
     def is_due(self) -> bool:
         """Whether there is a task to run."""
         return bool(self._received)

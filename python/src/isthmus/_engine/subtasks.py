@@ -43,8 +43,8 @@ class Canceller(Protocol):
     def later(self, action: Callable[[], object]) -> None:
         """Run `action` in the background thread. Can be called from a signal handler."""
 
-    def cancel_all(self, sequences: Iterable[int], running: bool = True) -> None:
-        """Cancel unfinished tasks among these."""
+    def cancel_own(self, sequences: Iterable[int]) -> None:
+        """Cancel unfinished tasks among these, unless they are meant to outlive the client."""
 
     def when_closed(self, action: Callable[[], None]) -> None:
         """Run `action` after the session has ended."""
@@ -116,7 +116,7 @@ class SubTasks:
         for feed in list(self._engine.feeds):
             if feed.parent == attempt:
                 feed.give_up()
-        self._engine.cancel_all([number for number in list(self._ledger.table) if first <= number <= last])
+        self._engine.cancel_own([number for number in list(self._ledger.table) if first <= number <= last])
 
 
 def running_attempt() -> Callable[[], Attempt | None] | None:

@@ -11,9 +11,9 @@ from .. import _wire as wire
 from .outbox import Outbox
 
 
-def share(outbox: Outbox, address: str) -> None:
+def share(outbox: Outbox, is_local: bool) -> None:
     """Send the key to the executors of this session, once, and only if they are on this machine."""
-    if outbox.shares_authkey or not address.startswith("ipc:"):
+    if outbox.shares_authkey or not is_local:
         return
     key = bytes(multiprocessing.process.current_process().authkey)
     payload, _ = wire.payload(wire.PICKLE, pickle.dumps(((key,), {}), 5), ())

@@ -15,19 +15,14 @@ from typing import Any, Final
 
 from .. import _limits as limits
 from .. import _wire as wire
-from .._ledger import Callbacks, Ledger, fail
+from .._ledger import Callbacks, Ledger
 from .._outcomes import RawOutcome, initializer_words
-from .._session import MILLISECOND, Session, SessionPolicy
-from .._transport.channel import Channel
-from ..errors import ClusterError, InitializerFailed, SessionRefused, VersionMismatch
+from .._transport.search import Search
+from ..errors import ClusterError, InitializerFailed, SessionRefused
 from ..future import Future
 from . import single
-from .fallbacks import Fallbacks
-from .losses import losses
+from .joining import Joining
 from .outage import Outage
-from .receiving import Receiver
-from .state import LinkState
-from .unfetched import UnfetchedValues
 
 _monotonic = time.monotonic
 _monotonic_ns = time.monotonic_ns
@@ -36,29 +31,15 @@ _monotonic_ns = time.monotonic_ns
 _PLAIN_FRAMES: Final = {"acknowledge": wire.ACKNOWLEDGE, "resend": wire.RESEND, "goodbye": wire.GOODBYE}
 
 
-class Link(LinkState):
+class Link(Joining):
     """The link of one session to its scheduler."""
 
     def __init__(
-        self,
-        channel: Channel,
-        session_id: int,
-        hello: dict[str, wire.FieldValue],
-        ledger: Ledger,
-        outage: Outage,
+        self, search: Search, hello: dict[str, wire.FieldValue], ledger: Ledger, outage: Outage
     ) -> None:
-        super().__init__(channel, Session(session_id, SessionPolicy(), _monotonic_ns()), ledger)
-        self.outage = outage
-        #: Values that stay in the cluster until they are requested.
-        self.unfetched = UnfetchedValues(ledger, self.outbox)
-        fallbacks = Fallbacks(self.outbox, ledger, outage.later, lambda: self.quote_log())
-        self.receiver = Receiver(ledger, self.unfetched, fallbacks)
+        super().__init__(search, hello, ledger, outage)
         #: What the scheduler waits for in transfers. The next turn sends it.
         self.answers = self.receiver.transfers.answers
-        self.welcomed = False
-        #: Returns the end of the scheduler's log, if it belongs to an embedded cluster.
-        self.quote_log: Callable[[], str] = str
-        self._hello = hello
         self._must_reconnect = False
         self._sent_something = False
         #: Whether the last turn only received a short message.
@@ -75,12 +56,12 @@ class Link(LinkState):
 
     def why_unanswered(self) -> ClusterError:
         """The reason why there was no welcome, as far as it is known."""
-        channel = self.channel
+        channel, search = self.channel, self.search
         if channel.is_key_refused:
             return SessionRefused(f"{channel.trouble}. {limits.KEY_ADVICE}", "key")
-        why = f": {channel.trouble}" if channel.trouble else ". Is it running there?"
+        why = f": {search.trouble}" if search.trouble else ". Is it running there?"
         return ClusterError(
-            f"no scheduler answered at {channel.address} within {limits.CONNECT_SECONDS:.0f} s{why}"
+            f"no scheduler answered at {search.address} within {limits.CONNECT_SECONDS:.0f} s{why}"
         )
 
     def turn(self) -> float:
@@ -146,47 +127,22 @@ class Link(LinkState):
         frame = self.outbox.first()
         return frame is not None and self.outbox.has_room_for(frame)
 
-    def fail(self, error: BaseException, of: Callable[[Future[Any]], BaseException] | None = None) -> None:
-        """End the session in this client.
-
-        Later submits raise `error`, and each task ends with `of(future)`.
-        """
-        ledger = self.ledger
-        with self.outbox.lock:
-            if ledger.refusal is None:
-                ledger.refusal = error
-            ledger.has_failed = True
-            self.outbox.clear()
-        self._end_tasks(lambda future: error if of is None else of(future))
-        self._lose_unfetched(error)
-        self.receiver.transfers.clear()
-        ledger.given_up.clear()
-        ledger.failures += 1
-
-    def _end_tasks(self, of: Callable[[Future[Any]], BaseException]) -> None:
-        """End every unfinished task with the error `of(future)`."""
-        ledger = self.ledger
-        while ledger.table:
-            future = ledger.table.popitem()[1]
-            callbacks = fail(future, of(future))
-            if callbacks:
-                ledger.call_back(future, callbacks)
-
-    def _lose_unfetched(self, error: BaseException) -> None:
-        for future, callbacks in self.unfetched.fail(error):
-            if callbacks:
-                self.ledger.call_back(future, callbacks)
-
     def close(self) -> None:
-        """Say goodbye. The scheduler then drops everything that belongs to the session."""
+        """Say goodbye. The scheduler then drops everything of the session, unless it belongs to a batch."""
         self._closing = True
-        error = ClusterError("the client was shut down")
+        ledger, words = self.ledger, "the client was shut down"
+        if ledger.detached:
+            words += f". Its tasks go on: `client.attach({ledger.detached!r})` has their results"
+        error = ClusterError(words)
+        if (ledger.leaves_tasks or ledger.detached) and not ledger.has_failed:
+            self.push()
         with self.outbox.lock:
-            self.ledger.has_failed = True
-        self._lose_unfetched(error)
-        self.receiver.transfers.clear()
+            ledger.has_failed = True
+        self.lose_unfetched(error)
+        self.drop_transfers()
+        self.history = self.receiver.transfers.when_uploaded = None
         # Some tasks may have been submitted at the moment when the last task ended.
-        self._end_tasks(lambda _: error)
+        self.end_tasks(lambda _: error)
         self.session.close_requested()
         self._act()
         self.channel.close()
@@ -203,8 +159,10 @@ class Link(LinkState):
             # This was probably the outcome that a thread is waiting for, so return without further work.
             return 0.0
         now = _monotonic_ns()
-        session, ledger = self.session, self.ledger
         self._drain()
+        session, ledger = self.session, self.ledger
+        if self.history is not None and not self.history.trim():
+            self._lose_accepted()
         if ledger.released and ledger.release_is_due():
             self._release()
         if self.outbox:
@@ -227,6 +185,8 @@ class Link(LinkState):
 
     def _sleep_limit(self) -> float:
         longest = limits.RELEASE_SECONDS_MAX if self.ledger.released else 1.0
+        if self.search.is_eager:
+            longest = min(longest, self.search.sleep_limit(self.session))
         return max(0.0, min((self.session.wake_up - _monotonic_ns()) / 1e9, longest))
 
     def _has_given_up(self, now: int) -> bool:
@@ -234,18 +194,30 @@ class Link(LinkState):
 
         Ends the session if it has lasted too long.
         """
-        channel, outage = self.channel, self.outage
-        if not outage.look(now / 1e9, channel.address, channel.trouble, len(self.ledger.table)):
+        search, outage = self.search, self.outage
+        if not outage.look(now / 1e9, search.address, search.trouble, len(self.ledger.table)):
             return False
-        why = f" ({channel.trouble})" if channel.trouble else ""
-        self._lose(
-            f"no connection to the scheduler at {channel.address} for {outage.timeout:g} s "
+        why = f" ({search.trouble})" if search.trouble else ""
+        self.lose(
+            f"no connection to the scheduler at {search.address} for {outage.timeout:g} s "
             f"(reconnect_timeout){why}",
             "unreachable",
         )
         self.session.close_requested()
         self._act()
         return True
+
+    def _lose_accepted(self) -> None:
+        """End a session whose store has lost tasks. They cannot be repeated."""
+        assert self.history is not None
+        restored, self.ledger.accepted = self.ledger.accepted, self.history.accepted
+        self.lose(
+            f"the scheduler at {self.channel.address} has restored only {restored} of the "
+            f"{self.history.accepted} accepted tasks of this client: its store has lost data",
+            "session",
+        )
+        self.session.close_requested()
+        self._act()
 
     def _guarded(self, step: Callable[[], Any]) -> Any:
         """Run a step of the link. If it is interrupted, the next step reconnects first."""
@@ -272,6 +244,7 @@ class Link(LinkState):
         """Recover after an interrupt, using only the state that is certainly correct."""
         session = self.session
         self.channel.close()
+        self.search.stay()
         session.actions.clear()
         session.received = self.absorbed
         session.last_number = max([session.last_number, *self.kept])
@@ -324,7 +297,8 @@ class Link(LinkState):
     def _message(self, frame: bytes, attachments: Sequence[wire.Bytes]) -> None:
         self.messages += 1
         if frame[:1] == b"\0":
-            self._handshake(wire.decode_handshake(frame))
+            self.take_handshake(wire.decode_handshake(frame))
+            self._act()
             return
         session, now = self.session, _monotonic_ns()
         header = wire.decode_frame_header(frame)
@@ -351,60 +325,6 @@ class Link(LinkState):
         head, _ = wire.decode_outcome_head(raw.body, 0)
         self.fail(InitializerFailed(initializer_words(head.detail)))
 
-    def _handshake(self, handshake: wire.Handshake) -> None:
-        if handshake.session != self.session.identity:
-            return
-        fields, now = handshake.fields, _monotonic_ns()
-        if handshake.kind == wire.WELCOME:
-            policy = self.session.policy
-            policy.heartbeat = _number(fields, "heartbeat_ms", 1_000) * MILLISECOND
-            self.ledger.reset(
-                _number(fields, "tasks", limits.CREDIT_TASKS_DEFAULT),
-                _number(fields, "bytes", limits.CREDIT_BYTES_DEFAULT),
-            )
-            self.ledger.upload_bytes = _number(fields, "upload_bytes", limits.PAYLOAD_BYTES_MAX)
-            self.session.welcome_received(
-                handshake.epoch,
-                handshake.received,
-                handshake.lowest_version,
-                now,
-                _number(fields, "begun", 0),
-            )
-        elif handshake.kind == wire.REFUSAL:
-            code = str(fields.get("code", ""))
-            if code != "hello":
-                self._refused(code, str(fields.get("field", "")), str(fields.get("message", "")))
-            self.session.refusal_received(code == "hello", now)
-        self._act()
-
-    def _refused(self, code: str, field: str, message: str) -> None:
-        if code == "session" and self.welcomed:
-            self._session_forgotten()
-            return
-        kind = VersionMismatch if code in ("version", "python", "cloudpickle") else SessionRefused
-        about = f"{code}: {field}" if field and field != code else code
-        self.fail(kind(f"the scheduler refused this client ({about}). {message}", code, field))
-
-    def _session_forgotten(self) -> None:
-        """The scheduler no longer knows the session, so its tasks are lost."""
-        self._lose(
-            f"the scheduler at {self.channel.address} no longer knows the session of this client: it was "
-            "restarted, or it did not hear from this client for longer than the lease",
-            "session",
-        )
-
-    def _lose(self, what: str, code: str) -> None:
-        """End every task with an error that says what is known about it."""
-        self.fail(*losses(what, code, len(self.ledger.table), self.outbox.tasks_sent, self.ledger.accepted))
-
-    def _ended(self, why: str) -> None:
-        if why == "forgotten":
-            self._session_forgotten()
-        elif why == "closed":
-            self._lose(f"the scheduler at {self.channel.address} was stopped{self.quote_log()}", "closed")
-        else:
-            self.fail(ClusterError(f"the session with {self.channel.address} has ended: {why}"))
-
     def _act(self) -> None:
         """Carry out the actions of the session state machine, in order."""
         session, channel = self.session, self.channel
@@ -419,28 +339,22 @@ class Link(LinkState):
                 channel.send(head + frame.body, frame.attachments)
             elif name == "drop":
                 while self.kept and (oldest := next(iter(self.kept))) <= value:
+                    if self.history is not None:
+                        self.history.add(self.kept[oldest], self.outbox.tasks_sent)
                     del self.kept[oldest]
             elif name in _PLAIN_FRAMES:
                 channel.send(self._header(_PLAIN_FRAMES[name], value or 0))
             elif name == "hello":
-                channel.send(self._greeting())
+                channel.send(self.greeting())
             elif name == "connect":
-                channel.open()
+                channel = self.channel = self.search.connect()
             elif name == "disconnect":
                 channel.close()
             elif name == "established":
                 self.welcomed = True
                 self.outage.over(channel.address)
             elif name == "ended" and not self._closing:
-                self._ended(value)
-
-    def _greeting(self) -> bytes:
-        session = self.session
-        fields = {**self._hello, **session.hello_fields()}
-        encoded = wire.encode_fields(fields)
-        return wire.encode_handshake(
-            wire.HELLO, session.identity, session.epoch, session.received, encoded, len(fields)
-        )
+                self.ended(value)
 
     def _header(self, kind: int, number: int = 0, records: int = 0) -> bytes:
         session = self.session
@@ -453,10 +367,7 @@ class Link(LinkState):
         sequences = self.ledger.take_released()
         if sequences:
             self.unfetched.released(sequences)
+            if self.ledger.attached:
+                self.ledger.attached.difference_update(sequences)
             with self.outbox.lock:
                 self.outbox.add(wire.release(sequences))
-
-
-def _number(fields: dict[str, wire.FieldValue], name: str, default: int) -> int:
-    value = fields.get(name, default)
-    return value if isinstance(value, int) else default

@@ -5,11 +5,14 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import Final, Literal, TypeAlias
 
 from .. import _limits as limits
 
 _logger: Final = logging.getLogger("isthmus")
+
+#: The argument `reconnect_timeout` of a client.
+Timeout: TypeAlias = float | Literal["auto"] | None
 
 
 class Outage:
@@ -18,13 +21,19 @@ class Outage:
     `later` runs an action without holding any lock, because log handlers are user code.
     """
 
-    def __init__(self, timeout: float | None, later: Callable[[Callable[[], object]], object]) -> None:
+    def __init__(self, timeout: Timeout, later: Callable[[Callable[[], object]], object]) -> None:
+        self._is_default = timeout == "auto"
         #: Seconds after which the client gives up; None means never.
-        self.timeout = timeout
+        self.timeout = limits.RECONNECT_SECONDS if isinstance(timeout, str) else timeout
         self.later = later
         self._since: float | None = None
         self._looked = 0.0
         self._is_known = False
+
+    def expect_return(self) -> None:
+        """The session is durable, so it is worth waiting for a machine to restart."""
+        if self._is_default:
+            self.timeout = limits.RETURN_SECONDS
 
     def over(self, address: str) -> None:
         """The scheduler has answered."""

@@ -6,7 +6,7 @@ are unpickled later by the thread that asks for them.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED
 from typing import Any, Final
 
@@ -30,6 +30,7 @@ from .transfers import Transfers
 from .unfetched import UnfetchedValues
 
 _STATUS_CANCELLED: Final = wire.STATUSES.index("cancelled")
+_STATUS_REFUSED: Final = wire.STATUSES.index("refused")
 _REASON_INITIALIZER: Final = wire.REASONS.index("initializerFailed")
 
 
@@ -58,6 +59,8 @@ class Receiver:
         self._definition: Received | None = None
         #: Prints the output of tasks, if this was requested.
         self.forwarder: Forwarder | None = None
+        #: Called with the outcome of each task that was refused.
+        self.when_refused: Callable[[wire.OutcomeHead], None] | None = None
 
     def absorb(self, frame: bytes, records: int, attachments: Sequence[wire.Bytes]) -> list[RawOutcome]:
         """Process one frame. Processing it twice does no harm. Raises `WireError`.
@@ -119,7 +122,7 @@ class Receiver:
             elif record.type == wire.TRANSFER:
                 self.transfers.take(frame, record, attachments[record.first_attachment : used])
             else:
-                self._note(frame, record)
+                self._note(frame, record, attachments[record.first_attachment : used])
             offset = record.end
             records -= 1
 
@@ -129,7 +132,7 @@ class Receiver:
         found.transferred.append(sequence)
         return RawOutcome(raw.body, [*self.transfers.parts(sequence), *raw.attachments])
 
-    def _note(self, frame: bytes, record: wire.Record) -> None:
+    def _note(self, frame: bytes, record: wire.Record, attachments: Sequence[wire.Bytes]) -> None:
         """Process a record that only informs the client."""
         ledger = self._ledger
         if record.type == wire.ACCEPTED:
@@ -139,10 +142,10 @@ class Receiver:
                 ledger.started(sequence)
         elif record.type == wire.BACKENDS:
             ledger.backends = wire.decode_backends(frame, record)
-        elif record.type == wire.MEMORY_REPORT:
-            request, report = wire.decode_memory_report(frame, record)
-            if request in ledger.memory_reports:
-                ledger.memory_reports[request] = report
+        elif record.type in (wire.MEMORY_REPORT, wire.BATCH_REPORT):
+            request, report = wire.decode_report(frame, record, attachments)
+            if request in ledger.reports:
+                ledger.reports[request] = report
 
     def _outcome(self, raw: RawOutcome, is_left: bool, found: _Found) -> None:
         """Process an outcome in its general form.
@@ -153,6 +156,8 @@ class Receiver:
         head, _ = wire.decode_outcome_head(raw.body, 0)
         if head.reason == _REASON_INITIALIZER:
             found.refused.append(raw)
+        if head.status == _STATUS_REFUSED and self.when_refused is not None:
+            self.when_refused(head)
         future = ledger.table.get(head.sequence)
         if future is None:
             ledger.given_up.discard(head.sequence)

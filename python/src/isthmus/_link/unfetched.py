@@ -62,6 +62,14 @@ class UnfetchedValues:
         found = self._futures.get(sequence)
         return None if found is None else found()
 
+    def sequences(self) -> list[int]:
+        """The tasks whose values are still in the cluster."""
+        return list(self._futures)
+
+    def asked(self) -> set[int]:
+        """The tasks whose values were requested. Some of them may have arrived."""
+        return self._asked.copy()
+
     def arrived(self, sequence: int) -> None:
         """The value was stored in its future."""
         self._futures.pop(sequence, None)

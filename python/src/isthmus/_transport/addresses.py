@@ -4,19 +4,51 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Sequence
 from typing import Final
 
 from .. import _limits as limits
 from ..errors import ClusterError
 from .channel import Channel
 from .keys import Keys
+from .search import Search
 
 #: Addresses that libzmq accepts: a name or an IP address (IPv6 in brackets), and a port.
 _TCP: Final = re.compile(r"(?:[^\s:/@;\[\]]+|\[[0-9A-Fa-f:.%\w]+\]):([0-9]{1,5})", re.ASCII)
 
 
-def check_address(address: str, keys: Keys | None, *, is_awaited: bool = False) -> None:
-    """Raise `ClusterError` if the address cannot work. `is_awaited`: the scheduler may be started later."""
+def split(addresses: str) -> list[str]:
+    """The addresses in a list with commas. The path of a socket may contain commas too."""
+    return re.split(r"\s*,\s*(?=\w+://)", addresses)
+
+
+def joined(addresses: str | Sequence[str]) -> str:
+    """One address or several as a list with commas. Raises `TypeError`."""
+    if isinstance(addresses, str):
+        return addresses
+    if not isinstance(addresses, (list, tuple)) or not all(isinstance(one, str) for one in addresses):
+        raise TypeError(f"address is a string like tcp://host:port, or a list of them, not {addresses!r}")
+    return ",".join(addresses)
+
+
+def needs_keys(addresses: str) -> bool:
+    """Whether one of the addresses uses TCP."""
+    return any(address.startswith("tcp:") for address in split(addresses))
+
+
+def check_address(addresses: str, keys: Keys | None, *, is_awaited: bool = False) -> None:
+    """Raise `ClusterError` if the list cannot work. `is_awaited`: the scheduler may be started later."""
+    found = split(addresses)
+    if len(found) > limits.SCHEDULERS_MAX:
+        raise ClusterError(f"{len(found)} addresses, more than schedulers_max ({limits.SCHEDULERS_MAX})")
+    for address in found:
+        _check_one(address, keys)
+    if is_awaited or needs_keys(addresses) or any(os.path.exists(one.partition("://")[2]) for one in found):
+        return
+    raise ClusterError(f"there is no scheduler at {addresses}: the socket does not exist")
+
+
+def _check_one(address: str, keys: Keys | None) -> None:
     scheme, _, rest = address.partition("://")
     if scheme not in ("ipc", "tcp") or not rest:
         raise ClusterError(f"{address!r} is not an address: ipc:///path/scheduler.ipc or tcp://host:port")
@@ -30,13 +62,15 @@ def check_address(address: str, keys: Keys | None, *, is_awaited: bool = False) 
         )
     if scheme == "ipc" and len(os.fsencode(rest)) > limits.SOCKET_PATH_BYTES_MAX:
         raise ClusterError(f"the socket path {rest} is longer than {limits.SOCKET_PATH_BYTES_MAX} bytes")
-    if scheme == "ipc" and not is_awaited and not os.path.exists(rest):
-        raise ClusterError(f"there is no scheduler at {address}: the socket does not exist")
 
 
-def channel_to(address: str, keys: Keys | None = None) -> Channel:
-    """Create the channel for an address. It is not connected yet."""
-    if address.startswith("ipc://") and keys is None:
+def search_at(addresses: str, keys: Keys | None = None) -> Search:
+    """Create the channels for a list of addresses. None is connected yet."""
+    return Search([_channel_to(address, keys) for address in split(addresses)])
+
+
+def _channel_to(address: str, keys: Keys | None) -> Channel:
+    if address.startswith("ipc://"):
         from .unix import UnixChannel
 
         return UnixChannel(address)

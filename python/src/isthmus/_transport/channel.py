@@ -21,6 +21,8 @@ class Channel(Protocol):
     trouble: str
     #: Whether the scheduler has refused the key. It will refuse it again.
     is_key_refused: bool
+    #: Whether it may go on trying if nobody listens. Otherwise it is lost then.
+    is_patient: bool
     #: Whether data is waiting until `descriptor` becomes writable. `flush` sends it.
     has_unsent: bool
 

@@ -43,6 +43,7 @@ class ZeroMQChannel:
     #: The descriptor signals each change only once, so any use of the socket may clear the signal.
     signals_once = True
     has_unsent = False
+    is_patient = True
 
     def __init__(self, address: str, keys: Keys | None = None) -> None:
         self.address = address
@@ -102,15 +103,20 @@ class ZeroMQChannel:
 
     def close(self) -> None:
         """Close the connection. Messages sent just before are still delivered."""
+        if not self.is_patient:
+            self._ask_monitor()
+        # A hello that is still waiting must not arrive after that of the next connection.
+        linger = None if self.is_patient or (self._was_ready and not self._is_lost) else 0
         socket, self._socket, self.descriptor = self._socket, None, -1
         monitor, self._monitor = self._monitor, None
         if socket is not None:
             # Do this first. libzmq's thread would wait for ever when it reports to a monitor that nobody
             # reads.
             socket.disable_monitor()
-            socket.close()
+            socket.close(linger)
         if monitor is not None:
             monitor.close(0)
+        self._is_lost = False
 
     @property
     def is_lost(self) -> bool:
@@ -120,7 +126,7 @@ class ZeroMQChannel:
         a hello.
         """
         now = time.monotonic()
-        if now - self._looked >= limits.MONITOR_SECONDS:
+        if now - self._looked >= limits.MONITOR_SECONDS or not (self._was_ready or self.is_patient):
             self._looked = now
             self._ask_monitor()
         return self._is_lost
@@ -141,8 +147,9 @@ class ZeroMQChannel:
                     f"the handshake with {self.address} failed: the key file may belong to another "
                     "scheduler, or no scheduler listens there"
                 )
-            elif event == zmq.EVENT_CLOSED and not self.trouble:
-                self.trouble = f"nobody listens at {self.address}"
+            elif event == zmq.EVENT_CLOSED:
+                self._is_lost |= not self.is_patient
+                self.trouble = self.trouble or f"nobody listens at {self.address}"
 
     def dispose(self) -> None:
         """Close the channel permanently."""

@@ -1,0 +1,136 @@
+"""Batches: names under which the scheduler keeps tasks and their results without a client."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from functools import partial
+from typing import Any, TypeVar
+
+from . import _limits as limits
+from . import _questions as questions
+from . import _wire as wire
+from ._engine.engine import Engine
+from ._submitter import Submitter
+from .errors import ClusterError, UnknownBatch
+from .future import Future
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Batch:
+    """The tasks that the scheduler keeps under one name. The numbers are sums over all its sessions."""
+
+    name: str
+    #: Who opened its first session, where, and when.
+    user: str
+    host: str
+    opened: datetime
+    #: The number of clients that have had this name.
+    sessions: int
+    #: Whether one of them is connected now.
+    connected: bool
+    #: The numbers of tasks that have not ended, that have, and whose results nobody has fetched.
+    unfinished: int
+    finished: int
+    unfetched: int
+    #: The size of the kept outcomes.
+    bytes: int
+
+
+def check_name(name: object) -> None:
+    """Raise `TypeError` or `ValueError` if this cannot name a batch."""
+    if not isinstance(name, str):
+        raise TypeError(f"the name of a batch is a string, not {name!r}")
+    if not name:
+        raise ValueError("the name of a batch cannot be empty")
+
+
+def listed(engine: Engine, submitter: Submitter) -> list[Batch]:
+    """See `Client.batches`."""
+    by_name: dict[str, list[dict[str, Any]]] = {}
+    for session in _ask(engine, submitter, wire.LIST_BATCHES, ""):
+        by_name.setdefault(session["name"], []).append(session)
+    return [_summed(sessions) for sessions in by_name.values()]
+
+
+def _summed(sessions: list[dict[str, Any]]) -> Batch:
+    first = sessions[0]
+    return Batch(
+        name=first["name"],
+        user=first["user"],
+        host=first["host"],
+        opened=datetime.fromtimestamp(first["opened"] / 1e6, timezone.utc),
+        sessions=len(sessions),
+        connected=any(session["connected"] for session in sessions),
+        **{
+            key: sum(session[key] for session in sessions)
+            for key in ("unfinished", "finished", "unfetched", "bytes")
+        },
+    )
+
+
+def attach(engine: Engine, submitter: Submitter, name: str) -> list[Future[Any]]:
+    """See `Client.attach`."""
+    ledger, futures = engine.ledger, []
+    sessions = _describe(engine, submitter, name)
+    ledger.leaves_tasks = True
+    for session in sessions:
+        for first, count in session["tasks"]:
+            for sequence in range(first, first + count):
+                payload = wire.Payload(wire.RAW, wire.task_id(session["session"], sequence), ())
+                futures.append(submitter.add(0, 0, wire.KIND_PYTHON, payload, [], flags=wire.IS_ATTACHED))
+    return futures
+
+
+def forget(engine: Engine, submitter: Submitter, name: str) -> None:
+    """See `Client.forget`."""
+    # The answer to the request itself may be empty because it was repeated after a restart.
+    _describe(engine, submitter, name)
+    _ask(engine, submitter, wire.FORGET_BATCH, name)
+
+
+def _describe(engine: Engine, submitter: Submitter, name: str) -> list[dict[str, Any]]:
+    check_name(name)
+    sessions = _ask(engine, submitter, wire.DESCRIBE_BATCH, name)
+    if sessions:
+        return sessions
+    names = [repr(batch.name) for batch in reversed(listed(engine, submitter))]
+    known = ", ".join(names[: limits.BATCH_NAMES_SHOWN_MAX]) or "none"
+    if len(names) > limits.BATCH_NAMES_SHOWN_MAX:
+        known += f" and {len(names) - limits.BATCH_NAMES_SHOWN_MAX} more (`client.batches()`)"
+    raise UnknownBatch(
+        f"the scheduler keeps no batch {name!r}. It may have been forgotten, or dropped after "
+        f"--results-retention. Known batches: {known}"
+    )
+
+
+def _ask(engine: Engine, submitter: Submitter, verb: int, name: str) -> list[dict[str, Any]]:
+    answer = questions.ask(engine, submitter, partial(wire.batches, verb=verb, name=name), None)
+    if answer.get("error"):
+        raise ClusterError(answer["error"])
+    sessions: list[dict[str, Any]] = answer["sessions"]
+    return sessions
+
+
+def map_calls(
+    submit: Callable[..., Future[T]],
+    iterables: tuple[Iterable[Any], ...],
+    timeout: float | None,
+    buffersize: int | None,
+) -> Iterator[T]:
+    """`map` of a detached client. Each call is a task, so that `attach` has a future for each element."""
+    if buffersize is not None:
+        raise ValueError("a detached client submits all calls of map at once: leave out buffersize")
+    deadline = None if timeout is None else time.monotonic() + timeout
+    futures = [submit(*args) for args in zip(*iterables, strict=False)]
+    futures.reverse()
+
+    def results() -> Iterator[T]:
+        while futures:
+            yield futures.pop().result(None if deadline is None else max(0.0, deadline - time.monotonic()))
+
+    return results()

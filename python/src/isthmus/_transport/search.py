@@ -1,0 +1,141 @@
+"""Finds the leader among the schedulers of a cluster; see "Finding the leader" in docs/wire-protocol.md.
+
+The state machine of a session decides when to connect. The search decides where, and sets the times of the
+session's policy. With one address and a scheduler without a store, it changes nothing.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from .. import _limits as limits
+from .._session import MILLISECOND, Session, SessionPolicy
+from .._wire import FieldValue
+from .channel import Channel
+
+#: The codes of refusals from a scheduler that does not lead, and what they say about it.
+NOT_LEADING: Final = {"standby": "is a standby", "epoch": "is older than the last leader"}
+
+_SECOND: Final = 1_000 * MILLISECOND
+_TIMEOUT_MIN: Final = int(limits.SEARCH_TIMEOUT_SECONDS_MIN * _SECOND)
+_TIMEOUT_MAX: Final = SessionPolicy.handshake_timeout
+
+
+class Search:
+    """The channels to all schedulers of a cluster. One of them is used at a time."""
+
+    def __init__(self, channels: Sequence[Channel]) -> None:
+        self._channels = channels
+        #: All addresses, separated by commas.
+        self.address = ",".join(channel.address for channel in channels)
+        #: Whether all schedulers are on this machine.
+        self.is_local = all(channel.address.startswith("ipc:") for channel in channels)
+        #: The channel that is in use.
+        self.channel = channels[0]
+        self.policy = SessionPolicy()
+        #: Whether the cluster may have another leader soon, so that a lost connection must be noticed early.
+        self.is_eager = False
+        self._stays = True
+        #: The last refusal of each scheduler that does not lead.
+        self._refusals: dict[str, str] = {}
+        #: When the search and its last try began, and when an epoch was first found to be too old.
+        self._began: int | None = None
+        self._tried = 0
+        self._outdated: int | None = None
+        #: What has happened in this round through the addresses.
+        self._tries = 0
+        self._was_answered = self._was_ignored = False
+        if len(channels) > 1:
+            self._hurry()
+            self.policy.handshake_timeout = _TIMEOUT_MIN
+
+    @property
+    def trouble(self) -> str:
+        """Why there is no connection to a leader, as far as it is known."""
+        found = (one.trouble or self._refusals.get(one.address) for one in self._channels)
+        return "; ".join(filter(None, found))
+
+    def connect(self) -> Channel:
+        """Open the channel to the next scheduler. Raises `ClusterError` if this can never succeed."""
+        now, channels = time.monotonic_ns(), self._channels
+        if self._began is None:
+            self._began = now
+        elif len(channels) > 1:
+            self._count_try(now - self._tried, now - self._began)
+        self._tried = now
+        self.channel.close()
+        if not self._stays:
+            self.channel = channels[(channels.index(self.channel) + 1) % len(channels)]
+        self._stays = False
+        self.channel.open()
+        return self.channel
+
+    def _count_try(self, lasted: int, searched: int) -> None:
+        policy = self.policy
+        self._was_ignored |= lasted >= policy.handshake_timeout
+        self._tries += 1
+        if self._tries < len(self._channels):
+            return
+        # A standby that answers at once must not hide a slow leader for ever.
+        if self._was_ignored and (not self._was_answered or searched > _TIMEOUT_MAX):
+            policy.handshake_timeout = min(2 * policy.handshake_timeout, _TIMEOUT_MAX)
+        self._tries, self._was_answered, self._was_ignored = 0, False, False
+
+    def stay(self) -> None:
+        """The next connection goes to the same scheduler."""
+        self._stays = True
+
+    def welcomed(self, fields: Mapping[str, FieldValue]) -> None:
+        """The leader has sent a welcome with these fields."""
+        policy = self.policy
+        policy.heartbeat = number(fields, "heartbeat_ms", 1_000) * MILLISECOND
+        policy.lease = number(fields, "silence_ms", 0) * MILLISECOND or SessionPolicy.lease
+        if "durability" in fields:
+            self._hurry()
+        if len(self._channels) > 1:
+            policy.handshake_timeout = _TIMEOUT_MIN
+        self._refusals.clear()
+        self._began = self._outdated = None
+        self._tries, self._was_answered, self._was_ignored = 0, False, False
+
+    def turned_away(self, session: Session, code: str, now: int) -> None:
+        """The scheduler has refused with a code in `NOT_LEADING`. The session goes on elsewhere."""
+        self._hurry()
+        self._was_answered = True
+        address = self.channel.address
+        self._refusals[address] = f"the scheduler at {address} {NOT_LEADING[code]}"
+        if code == "epoch" and self._outdated is None:
+            self._outdated = now
+        elif code == "epoch" and now - (self._outdated or 0) >= limits.OLD_EPOCH_SECONDS * _SECOND:
+            session.epoch = 0
+        session.connection_lost(now)
+
+    def sleep_limit(self, session: Session) -> float:
+        """The longest sleep of an eager peer, in seconds. Nothing wakes it when a TCP connection fails."""
+        if not self.channel.signals_once:
+            return 1.0
+        return limits.MONITOR_SECONDS if session.phase == "established" else limits.SEARCH_LOOK_SECONDS
+
+    def dispose(self) -> None:
+        """Close all channels permanently."""
+        for channel in self._channels:
+            channel.dispose()
+
+    def forsake(self) -> None:
+        """Release all channels in a forked child."""
+        for channel in self._channels:
+            channel.forsake()
+
+    def _hurry(self) -> None:
+        self.is_eager = True
+        self.policy.reconnect_delay_max = int(limits.SEARCH_DELAY_SECONDS_MAX * _SECOND)
+        for channel in self._channels:
+            channel.is_patient = False
+
+
+def number(fields: Mapping[str, FieldValue], name: str, default: int) -> int:
+    """The field of a welcome that is a whole number."""
+    value = fields.get(name, default)
+    return value if isinstance(value, int) else default
