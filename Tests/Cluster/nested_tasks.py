@@ -8,6 +8,8 @@ import time
 from operator import add
 from typing import Any
 
+import cluster_tasks
+
 import isthmus
 
 
@@ -139,3 +141,11 @@ def sleep(seconds: float) -> float:
 
 def wait_for_a_long_child() -> float:
     return isthmus.current().submit(sleep, 30).result()
+
+
+def note_and_wait_for_child(log: str, gate: str) -> int:
+    """Wait for a task that runs until the file `gate` exists, and then for another one."""
+    cluster_tasks.append(log, "parent")
+    client = isthmus.get_client()
+    word = client.submit(cluster_tasks.append_and_wait, log, gate).result()
+    return client.submit(len, word).result()

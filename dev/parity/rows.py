@@ -46,7 +46,19 @@ ROWS: dict[str, list[Row]] = {
             "Client(initializer); Client(initargs)",
             "Client(initializer); Client.makeEmbedded(initializer); TaskInitializer*",
         ),
-        Row("name in listings", "Client(name)", "Client.name; Client.makeEmbedded(name)"),
+        Row("name in listings", "Client.name", "Client.name; Client.makeEmbedded(name)"),
+        Row(
+            "what tasks survive",
+            "Client.durability",
+            "Client.durability",
+        ),
+        Row("waiting until tasks are accepted", "Client.flush; Client.flush(timeout)", "Client.flush"),
+        Row(
+            "batches",
+            "Client.detached; Client.detached(name); Client.attach; Client.batches; Client.forget; Batch*; "
+            "UnknownBatch",
+            "Client.detached*; Client.attach*; Client.batches; Client.forget; Batch*",
+        ),
         Row("control socket", "Client.control", "Client.control"),
         Row(
             "time limit for reconnecting to a scheduler",

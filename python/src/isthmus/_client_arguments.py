@@ -100,7 +100,6 @@ def introduction(
     parent = current_attempt()
     optional = {
         "lease_ms": lease and int(lease * 1_000),
-        # A submission that is uploaded may be repeated at any of the addresses.
         "transfers": all(one.startswith("tcp:") for one in split(address)),
         "durability": durability,
         "batch": name,

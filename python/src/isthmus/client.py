@@ -252,7 +252,10 @@ class Client(View, Executor):  # type: ignore[misc]
         return _batches.listed(self._engine, self._submitter)
 
     def forget(self, name: str) -> None:
-        """Drop a batch with its results and its unfinished tasks. Raises `UnknownBatch`."""
+        """Drop a batch with its results and its unfinished tasks.
+
+        Raises `UnknownBatch`, and `ClusterError` while a client with this name is connected.
+        """
         _batches.forget(self._engine, self._submitter, name)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:

@@ -21,8 +21,6 @@ from .outbox import Frame
 
 #: An encoded record with its attachments.
 _Record: TypeAlias = tuple[bytes, Sequence[wire.Bytes]]
-#: The parts of uploads, by the sequence numbers of their tasks.
-_Uploads: TypeAlias = dict[int, Sequence[wire.Bytes]]
 
 _unpack_head: Final = Struct("<BxHI").unpack_from
 _unpack_sequence: Final = Struct("<8xQ").unpack_from
@@ -46,8 +44,6 @@ class History:
         self.cleanups: deque[tuple[int, bytes]] = deque()
         #: Refused tasks after the last recorded one. The store knows nothing of them.
         self.refused: set[int] = set()
-        #: Uploads that the scheduler has read, until their tasks are accepted.
-        self.uploads: _Uploads = {}
         #: The definitions that were in use before `frames`, by type and number.
         self._definitions: dict[tuple[int, int], _Record] = {}
         self._cancellations: dict[int, bytes] = {}
@@ -77,8 +73,6 @@ class History:
                 cleanups.popleft()
             if self.refused:
                 self.refused = {sequence for sequence in self.refused if sequence > accepted}
-        for sequence in [sequence for sequence in self.uploads if sequence <= accepted]:
-            del self.uploads[sequence]
         return True
 
     def _keep_rest(self, frame: Frame, last: int) -> None:

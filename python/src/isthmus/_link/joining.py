@@ -2,7 +2,7 @@
 
 A durable session outlives its link. When a new leader does not know the link, the client begins another one
 with the same id, whose first frames repeat what the store may lack (`history`). They are only sent if the
-welcome shows that the session was restored.
+welcome shows that the session was restored. Such a session has no transfers in chunks.
 """
 
 from __future__ import annotations
@@ -106,7 +106,6 @@ class Joining(Ending):
         if "durability" in fields and not self.welcomed:
             self.durability = str(fields["durability"])
             self.history = History(ledger, number(fields, "incarnation", 0))
-            self.receiver.transfers.when_uploaded = self.history.uploads.__setitem__
             self.outage.expect_return()
             ledger.leaves_tasks = "batch" in self._hello
         begun = number(fields, "begun", 0)
@@ -140,9 +139,7 @@ class Joining(Ending):
         for frame in frames:
             session.frame_closed(frame.size, now)
         session.opened(now + old.policy.reconnect_delay_min)
-        ledger.uploads.update(history.uploads)
         ledger.inner.clear()
-        self.receiver.transfers.interrupt()
         self.search.stay()
         kept = dict(enumerate(frames, 1))
         history.frames, history.cleanups, self.session, self.kept, self.absorbed, self._is_returning = (

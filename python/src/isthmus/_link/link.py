@@ -140,7 +140,7 @@ class Link(Joining):
             ledger.has_failed = True
         self.lose_unfetched(error)
         self.drop_transfers()
-        self.history = self.receiver.transfers.when_uploaded = None
+        self.history = None
         # Some tasks may have been submitted at the moment when the last task ended.
         self.end_tasks(lambda _: error)
         self.session.close_requested()

@@ -8,7 +8,7 @@ not fit is ignored. The scheduler ignores repeated answers.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 
 from .. import _transfer_records as records
 from .. import _wire as wire
@@ -52,8 +52,6 @@ class Transfers:
         self._downloads: dict[int, _Download] = {}
         #: They bypass the outbox, where a frame may wait for the credit that only these uploads can free.
         self.answers: deque[Frame] = deque()
-        #: Called with the sequence number and the parts of an upload that the scheduler has closed.
-        self.when_uploaded: Callable[[int, Sequence[wire.Bytes]], None] | None = None
 
     def take(self, frame: bytes, record: wire.Record, attachments: Sequence[wire.Bytes]) -> None:
         """Process a `transfer` record with its attachments. Raises `WireError`."""
@@ -70,8 +68,6 @@ class Transfers:
         elif isinstance(message, records.Read):
             self._serve(message.chunk)
         else:
-            if self.when_uploaded is not None and message.sequence in self._uploads:
-                self.when_uploaded(message.sequence, self._uploads[message.sequence])
             self._uploads.pop(message.sequence, None)
             self._downloads.pop(message.sequence, None)
 
@@ -98,11 +94,6 @@ class Transfers:
         """These values are in their futures now."""
         for sequence in sequences:
             self._downloads.pop(sequence, None)
-
-    def interrupt(self) -> None:
-        """The link has ended. The next scheduler begins all transfers again."""
-        self._downloads.clear()
-        self.answers.clear()
 
     def clear(self) -> None:
         """Drop everything, because the session has ended."""

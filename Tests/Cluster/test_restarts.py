@@ -1,0 +1,178 @@
+"""The futures of a durable session resolve after its scheduler was killed and restarted, or replaced."""
+
+from __future__ import annotations
+
+import operator
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import TimeoutError as FutureTimeoutError
+from pathlib import Path
+
+import cluster_tasks as tasks
+import nested_tasks
+import pytest
+from cluster_kit import DEADLINE_SECONDS, Cluster, eventually
+from state_kit import lines, up
+from test_security import free_port
+
+import isthmus
+
+LARGE = 3 << 20
+
+
+def test_futures_of_all_kinds_resolve_after_a_kill(cluster: Cluster) -> None:
+    up(cluster)
+    gate, log = str(cluster.directory / "gate"), cluster.directory / "log"
+    client = cluster.client(initializer=tasks.prepare, initargs=("ready",))
+    assert client.durability == "journal"
+    unfetched = client.submit(tasks.repeated, "a", LARGE)
+    assert unfetched.exception(DEADLINE_SECONDS) is None
+    value = client.put(b"b" * LARGE)
+    held = client.submit(tasks.wait_for_file, gate, 20)
+    dependent = client.submit(operator.add, held, 1)
+    cancelled = client.submit(tasks.append, str(log), held)
+    mapped = client.map(operator.add, [held] * 50, range(50))
+    client.flush(DEADLINE_SECONDS)
+
+    cluster.kill("up")
+    assert cancelled.cancel()
+    length = client.submit(len, value)
+    prepared = client.submit(tasks.prepared_after, 0, dependent)
+    with pytest.raises(FutureTimeoutError, match="has accepted"):
+        client.flush(0.05)
+    with ThreadPoolExecutor(1) as thread:
+        memory = thread.submit(client.memory)
+        up(cluster)
+        assert memory.result(DEADLINE_SECONDS)
+    client.flush(DEADLINE_SECONDS)
+    Path(gate).touch()
+
+    assert prepared.result(DEADLINE_SECONDS) == ("ready", 21)
+    assert length.result(DEADLINE_SECONDS) == LARGE
+    assert unfetched.result(DEADLINE_SECONDS) == b"a" * LARGE
+    assert list(mapped) == list(range(20, 70))
+    assert not log.exists()
+
+
+def test_what_was_sent_and_not_recorded_is_repeated(cluster: Cluster) -> None:
+    up(cluster)
+    client = cluster.client()
+    kept = client.options(priority=1).submit(tasks.double, 1)
+    assert kept.result(DEADLINE_SECONDS) == 2
+    refused = client.submit(isthmus.swift("nobody has this"))
+    assert isinstance(refused.exception(DEADLINE_SECONDS), isthmus.TaskRefused)
+    client.flush(DEADLINE_SECONDS)
+
+    cluster.processes["up"].send_signal(signal.SIGSTOP)
+    captured = [0]
+
+    def read() -> int:
+        return captured[0]
+
+    # Each change makes the client forget the last definition of the function.
+    futures = []
+    for number in range(40):
+        captured[0] = number // 10
+        futures.append(client.options(priority=1).submit(read))
+    last = client.submit(tasks.double, kept)
+    del kept
+    cluster.kill("up")
+    up(cluster)
+    assert [future.result(DEADLINE_SECONDS) for future in futures] == [number // 10 for number in range(40)]
+    assert last.result(DEADLINE_SECONDS) == 4
+
+
+def test_a_stream_of_tasks_survives_several_kills(cluster: Cluster) -> None:
+    up(cluster)
+    client = cluster.client()
+    futures = []
+    for _ in range(3):
+        futures += [client.submit(tasks.double, len(futures) + number) for number in range(500)]
+        futures[-400].result(DEADLINE_SECONDS)
+        cluster.kill("up")
+        up(cluster)
+    assert [future.result(DEADLINE_SECONDS) for future in futures] == list(range(0, 3_000, 2))
+
+
+def test_a_running_task_and_its_own_tasks_do_not_start_again(cluster: Cluster) -> None:
+    state = ("--state", str(cluster.directory / "state"))
+    cluster.scheduler(*state)
+    cluster.worker()
+    gate, log = cluster.directory / "gate", cluster.directory / "log"
+    future = cluster.client().submit(nested_tasks.note_and_wait_for_child, str(log), str(gate))
+    eventually(lambda: lines(log) == ["parent", "run"], "both tasks run")
+    cluster.kill("scheduler")
+    cluster.scheduler(*state)
+    gate.touch()
+    assert future.result(DEADLINE_SECONDS) == 4
+    assert lines(log) == ["parent", "run"]
+
+
+def test_a_scheduler_with_another_state_has_lost_the_session(cluster: Cluster) -> None:
+    up(cluster)
+    client, unrecorded = cluster.client(), cluster.client(durability="none")
+    assert unrecorded.durability == "none"
+    with pytest.raises(isthmus.SessionRefused, match="durability"):
+        cluster.client(durability="redis")
+    future = client.submit(tasks.wait_for_file, str(cluster.directory / "gate"))
+    client.flush(DEADLINE_SECONDS)
+    cluster.kill("up")
+    up(cluster, state="empty")
+    with pytest.raises(isthmus.SessionLost, match="has not restored the session"):
+        future.result(DEADLINE_SECONDS)
+
+
+def test_an_embedded_cluster_is_not_durable() -> None:
+    with pytest.raises(isthmus.ClusterError, match="isthmus up --state DIR"):
+        isthmus.Client(durability="journal")
+
+
+@pytest.fixture
+def redis(tmp_path: Path) -> Iterator[str]:
+    """The address of a new Redis server."""
+    port, log = free_port(), tmp_path / "redis.log"
+    program = str(Path(sys.executable).with_name("redis-server"))
+    arguments = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--logfile", str(log)]
+    with subprocess.Popen([program, *arguments], cwd=tmp_path) as server:
+        try:
+            eventually(lambda: "Ready" in lines(log), "Redis is ready")
+            yield f"redis://127.0.0.1:{port}"
+        finally:
+            server.kill()
+
+
+@pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP], ids=["killed", "paused"])
+def test_a_standby_takes_over(redis: str, cluster: Cluster, fault: signal.Signals) -> None:
+    folder = cluster.directory
+    keys, gate, log = folder / "keys", folder / "gate", folder / "log"
+    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
+    cluster.expected_dead |= {"keys", "a"}
+    addresses = {name: f"tcp://127.0.0.1:{free_port()}" for name in "ba"}
+    for name, sign in (("a", "scheduler leads"), ("b", addresses["b"])):
+        cluster.start(
+            name, "scheduler", "--directory", str(folder / name), "--listen", addresses[name],
+            "--keys", str(keys), "--state", redis,
+        )  # fmt: skip
+        eventually(lambda: sign in cluster.log(name), f"{name} is ready")  # noqa: B023 - called at once
+    cluster.start(
+        "worker", "worker", "--connect", ",".join(addresses.values()), "--keys", str(keys / "worker.key"),
+        "--slots", "1", "--python", sys.executable,
+    )  # fmt: skip
+    # The standby comes first in the list.
+    client = isthmus.Client(list(addresses.values()), keys=keys, durability="redis")
+    cluster.clients.append(client)
+    running = client.submit(tasks.append_and_wait, str(log), str(gate))
+    waiting = client.submit(len, running)
+    eventually(lambda: lines(log), "the task runs")
+
+    cluster.processes["a"].send_signal(fault)
+    late = client.submit(tasks.double, waiting)
+    client.flush(DEADLINE_SECONDS)
+    gate.touch()
+    assert late.result(DEADLINE_SECONDS) == 8
+    assert lines(log) == ["run"]
+    client.shutdown()
+    cluster.kill("a")
