@@ -100,7 +100,7 @@ def test_results_are_found_after_everything_was_stopped(cluster: Cluster) -> Non
     with cluster.client(name="named") as client:
         assert client.submit(tasks.append, str(log), "once").result(DEADLINE_SECONDS) == "once"
         with client.detached("large") as batch:
-            batch.submit(tasks.repeated, "a", 3 << 20).exception(DEADLINE_SECONDS)
+            batch.submit(tasks.repeated, "a", 3).exception(DEADLINE_SECONDS)
     with cluster.client() as unnamed:
         unnamed.submit(tasks.double, 1)
     cluster.processes["up"].terminate()

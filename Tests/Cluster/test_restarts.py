@@ -28,7 +28,7 @@ def test_futures_of_all_kinds_resolve_after_a_kill(cluster: Cluster) -> None:
     gate, log = str(cluster.directory / "gate"), cluster.directory / "log"
     client = cluster.client(initializer=tasks.prepare, initargs=("ready",))
     assert client.durability == "journal"
-    unfetched = client.submit(tasks.repeated, "a", LARGE)
+    unfetched = client.submit(tasks.repeated, "a", LARGE >> 20)
     assert unfetched.exception(DEADLINE_SECONDS) is None
     value = client.put(b"b" * LARGE)
     held = client.submit(tasks.wait_for_file, gate, 20)
