@@ -31,8 +31,13 @@ def start(
 
 
 def lead(cluster: Cluster, name: str, state: Path, *options: str, mount: str | None = None) -> None:
-    start(cluster, name, state, *options, mount=mount)
-    eventually(lambda: "scheduler leads" in cluster.log(name) and cluster.control_answers(), f"{name} leads")
+    process = start(cluster, name, state, *options, mount=mount)
+
+    def leads() -> bool:
+        assert process.poll() is None, cluster.log(name)
+        return "scheduler leads" in cluster.log(name) and cluster.control_answers()
+
+    eventually(leads, f"{name} leads")
 
 
 def refusal(cluster: Cluster, name: str, state: Path, mount: str | None = None) -> str:
