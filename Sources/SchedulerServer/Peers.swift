@@ -100,6 +100,9 @@ final class ClientPeer {
     var isReturning = false
     /// The last sequence number that the restarted scheduler knew.
     var restoredUpTo: UInt64 = 0
+    var hasReturned = false
+    /// The numbers of accepted tasks that the store did not have when the client returned.
+    var lostSubmissions: [Range<UInt64>] = []
 
     /// - Parameter transport: nil if the session was restored, and its client is still away.
     init(

@@ -18,7 +18,7 @@ extension WorkerLoop {
     }
 
     func noteDurability(of welcome: Welcome) {
-        connector?.link.retainsFrames = welcome.fields["durability"] != nil
+        if let link = connector?.link { link.retainsFrames = welcome.fields["durability"] != nil }
         epoch = welcome.epoch
         if !awaitsAdoption { adoptedIn = welcome.epoch }
     }

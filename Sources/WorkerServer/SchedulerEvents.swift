@@ -68,8 +68,10 @@ extension WorkerLoop {
     private func beginAnew(after delay: Interval) {
         giveUpAt = .distantFuture
         awaitsAdoption = false
-        connector?.link.retainsFrames = false
-        _ = connector?.link.takeUnrecorded()
+        if let link = connector?.link {
+            link.retainsFrames = false
+            _ = link.takeUnrecorded()
+        }
         let before = actions.count
         core.absorb(.expelled, now: now, into: &actions)
         for case .kill(let executor, _) in actions[before...] {

@@ -57,7 +57,10 @@ struct ServiceRunner {
                     try Self.announce(try await ready())
                 } catch {
                     // If the process was asked to stop before it was ready, this is not an error.
-                    guard drain.wasAsked.load(ordering: .relaxed) else { throw error }
+                    if drain.wasAsked.load(ordering: .relaxed) { return .ready }
+                    // A service that has failed knows the cause, and ends the group before this is over.
+                    if !(error is CommandFailure) { try await Task.sleep(for: .seconds(2)) }
+                    throw error
                 }
                 return .ready
             }

@@ -62,7 +62,7 @@ extension Scheduler {
         return waiting
     }
 
-    /// All sequence numbers up to this one were used, although their tasks are gone. For snapshots.
+    /// All sequence numbers up to this one were used, although their tasks are gone.
     package mutating func replay(watermark: UInt64, of session: SessionHandle) {
         sessions[session.row].watermark = max(sessions[session.row].watermark, watermark)
     }

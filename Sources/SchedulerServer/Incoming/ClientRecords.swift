@@ -22,6 +22,7 @@ extension SchedulerLoop {
             let submission = try Submission(decoding: &body, flags: record.flags)
             try Self.expectEnd(body, record, attachments: submission.arguments.attachments)
             client.lastSubmission = max(client.lastSubmission, submission.sequence)
+            if client.hasReturned { noteLoss(before: submission.sequence, of: client) }
             guard record.flags & Submission.isAttached == 0 else {
                 return try submitAttached(submission, StoredRecord(record, of: frame), from: client)
             }
@@ -45,6 +46,7 @@ extension SchedulerLoop {
         case .skip:
             let sequence = try body.uint64("sequence")
             try Self.expectEnd(body, record)
+            if client.hasReturned { noteLoss(before: sequence, of: client) }
             _ = try useUp(sequence, of: client)
         case .memory:
             let request = try body.uint64("request")

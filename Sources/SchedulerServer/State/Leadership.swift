@@ -61,8 +61,8 @@ extension SchedulerLoop {
         case .leads(let epoch): lead(epoch)
         case .troubled(let trouble):
             leadership.trouble = trouble
-            guard let trouble else { return logger.notice("the store of the state works again") }
-            logger.warning("the store of the state is not available", metadata: ["why": "\(trouble)"])
+            guard let trouble else { return logger.notice("the store of the state works") }
+            logger.warning("the store of the state says: \(trouble)")
         case .deposed(let reason):
             logger.warning("scheduler is deposed and becomes a standby", metadata: ["why": "\(reason)"])
             becomeVoid()

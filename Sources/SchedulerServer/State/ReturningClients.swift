@@ -36,7 +36,7 @@ extension SchedulerLoop {
         }
         peers.attach(client, to: transport, link)
         observer?.accepted(session.id, link)
-        client.isReturning = true
+        (client.isReturning, client.hasReturned) = (true, true)
         client.restoredUpTo = session.watermark
         client.acceptedUpTo = session.accepted
         client.acceptedSent = 0
@@ -48,12 +48,35 @@ extension SchedulerLoop {
         logger.info("client is back", metadata: metadata(client.about))
     }
 
+    /// A returning client repeats only what was not accepted. If it leaves out numbers that this scheduler
+    /// has never seen, the store has broken its promise. These tasks are lost, and the session goes on.
+    mutating func noteLoss(before sequence: UInt64, of client: ClientPeer) {
+        guard let known = core.snapshot(of: client.handle)?.watermark, sequence > known + 1,
+            sequence - known <= Limits.lostSubmissionsMax
+        else { return }
+        core.replay(watermark: sequence - 1, of: client.handle)
+        if let last = client.lostSubmissions.last, last.upperBound == known + 1 {
+            client.lostSubmissions[client.lostSubmissions.count - 1] = last.lowerBound..<sequence
+            return
+        }
+        client.lostSubmissions.append(known + 1..<sequence)
+        logger.error("the store has lost accepted tasks of this client", metadata: metadata(client.about))
+    }
+
     /// The client lacks the outcome of a task that it submitted over an earlier link.
     mutating func sendExpected(_ sequence: UInt64, to client: ClientPeer) {
         if let task = core.task(client.handle, sequence: sequence) {
             guard tasks.holds(task), !tasks[task].isAwaited else { return }
             tasks[task].isAwaited = true
             return absorb(.outcomeWanted(task))
+        }
+        if client.hasReturned { noteLoss(before: sequence &+ 1, of: client) }
+        if client.lostSubmissions.contains(where: { $0.contains(sequence) }) {
+            let id = TaskID(session: client.about.session, sequence: sequence)
+            let detail =
+                "task \(id) was accepted, but the store of the state has lost it: Redis has lost writes, or "
+                + "a damaged journal was repaired. It may have run; submit it again"
+            return sendLoss(id, .sessionClosed, detail, to: client)
         }
         // The client has not released the task, so it was never admitted. A later submission is answered.
         guard sequence <= client.restoredUpTo else { return }

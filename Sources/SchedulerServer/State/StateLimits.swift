@@ -9,6 +9,9 @@ extension Limits {
     static let recordedInterval = Interval.milliseconds(50)
     /// Frames that a returning worker may send before its `holding`. They wait in memory.
     static let framesBeforeHoldingMax = 1 << 16
+    /// A larger gap in the numbers of a returning client is a mistake of that client. The index of a session
+    /// needs memory for a gap.
+    static let lostSubmissionsMax: UInt64 = 1 << 28
     /// How long the fetched results of batches are kept by default: until the next working day.
     package static let resultsRetention = Interval.seconds(24 * 3_600)
     /// The default size of the results of all batches. They are in the scheduler's memory and in snapshots.
