@@ -16,7 +16,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 VECTORS = HERE.parent / "WireTests" / "Vectors"
-DECODERS = ("handshake", "frame", "record", "neutral", "column", "store")
+DECODERS = ("handshake", "frame", "record", "neutral", "column", "store", "journal")
 RECORD_HEADER_BYTES = 8
 DECODER_OF_FILE = {
     "hello": "handshake",
@@ -45,6 +45,9 @@ def inputs() -> Iterator[tuple[str, bytes]]:
                 yield "frame", bytes((1, 4, 0, 0, 1, 0, 0, 0)) + bytes(32) + data
     # Nested lists that announce 4,096 elements each. A decoder must not allocate memory for all of them.
     yield "neutral", b"\xdc\x10\x00" * 128 + b"\xc0" * 4096
+    # A segment with one sealed record. Its checksums are those of JournalHarness.swift.
+    headers = (struct.pack("<8s7Q", b"ISTHMUSJ", 1, 0, 128, 1, serial, 147, 0) for serial in (0, 1))
+    yield "journal", b"".join(headers) + struct.pack("<QQ3s", 3, 0, b"abc")
     for decoder in DECODERS:
         corpus = HERE / "Corpus" / f"{decoder}.txt"
         if corpus.exists():
