@@ -2,7 +2,7 @@
 //
 // Each file has the content that reads see, the content that is durable, and the changes between the two.
 // The names have the same three parts. A loss of power applies some of the changes, in any order, torn or at
-// the wrong place. A failed sync does the same and then forgets them, while reads still see them, as on Linux.
+// the wrong place. A failed sync does the same and forgets the rest, which reads still see, as on Linux.
 
 package import StateStore
 

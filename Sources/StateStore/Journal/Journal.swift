@@ -120,8 +120,8 @@ package final class Journal {
             phase = .takingOver(reader, damage: damage)
         case .damaged(let damage):
             fail(
-                "\(damage). Restore the directory from a backup, or start once with --state-repair to keep the "
-                    + "intact commits and give up all later ones")
+                "\(damage). Restore the directory from a backup, or start once with --state-repair to keep "
+                    + "the intact commits and give up all later ones")
         case .unreadable(let reason):
             fail(reason)
         }

@@ -76,8 +76,8 @@ final class JournalReader {
             case .fault(.damage(let offset, let what)):
                 let part = offset < parser.header?.snapshotEnd ?? 0 ? ", which are a part of a snapshot" : ""
                 return .damaged(
-                    "\(disk.path)/\(name) is damaged at offset \(offset): \(what); \(count) commits are intact"
-                        + part)
+                    "\(disk.path)/\(name) is damaged at offset \(offset): \(what); "
+                        + "\(count) commits are intact\(part)")
             }
         }
         return nil
