@@ -218,7 +218,12 @@ let package = Package(
         tests("ExecutorRuntimeTests", ["ExecutorRuntime", "Wire", "TaskModel", "Posix", "TestSupport"]),
         tests("PythonHostTests", ["PythonHost", "ExecutorRuntime", "Posix"]),
         tests("SimulationTests", ["Simulation"], exclude: ["trace-hashes.txt"]),
-        tests("StateStoreTests", ["StateStore", "TaskModel", "Posix", "TestSupport"]),
+        tests(
+            "StateStoreTests",
+            [
+                "StateStore", "RedisStore", "TaskModel", "Posix", "TestSupport",
+                .product(name: "Logging", package: "swift-log"),
+            ]),
         tests(
             "SchedulerCoreTests", ["SchedulerCore", "TaskModel", "VirtualCluster"], exclude: ["Scenarios"]),
         tests(

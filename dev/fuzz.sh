@@ -26,7 +26,7 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-[ "${#decoders[@]}" -gt 0 ] || decoders=(handshake frame record neutral column store journal)
+[ "${#decoders[@]}" -gt 0 ] || decoders=(handshake frame record neutral column store journal resp)
 
 out=.build/fuzz
 python=${PYTHON:-.venv/bin/python}
@@ -46,7 +46,8 @@ compile() {
 sources=(Sources/TaskModel/*.swift Sources/Wire/*.swift Tests/WireTests/RoundTrips.swift
     Tests/Fuzz/{Harness.swift,Meter.h,Meter.c})
 journal=(Sources/StateStore/Journal/SegmentFormat.swift Tests/Fuzz/JournalHarness.swift)
-sources+=("${journal[@]}")
+resp=(Sources/RedisStore/RESP.swift Tests/Fuzz/RESPHarness.swift)
+sources+=("${journal[@]}" "${resp[@]}")
 stamp=$(swiftc --version 2>/dev/null | cat - "${sources[@]}" "$0" | sha256sum)
 if [ "$stamp" != "$(cat "$out/stamp" 2>/dev/null)" ]; then
     compile TaskModel Sources/TaskModel/*.swift
@@ -57,6 +58,7 @@ if [ "$stamp" != "$(cat "$out/stamp" 2>/dev/null)" ]; then
         Tests/Fuzz/Harness.swift Tests/WireTests/RoundTrips.swift "$out"/{TaskModel,Wire,Meter}.o
     for decoder in handshake frame record neutral column store; do ln -sf fuzz "$out/$decoder"; done
     swiftc "${rules[@]}" -module-name Fuzz -Xclang-linker -fuse-ld=lld -o "$out/journal" "${journal[@]}"
+    swiftc "${rules[@]}" -module-name Fuzz -Xclang-linker -fuse-ld=lld -o "$out/resp" "${resp[@]}"
     echo "$stamp" >"$out/stamp"
 fi
 
@@ -91,8 +93,8 @@ for decoder in "${decoders[@]}"; do
     seed=$(sed -nE 's/^INFO: Seed: //p' "$log")
     executions=$(sed -nE 's/^stat::number_of_executed_units: *//p' "$log")
     edges=$(sed -nE 's/.*cov: ([0-9]+) ft:.*/\1/p' "$log" | tail -1)
-    if [ "$decoder" = journal ]; then
-        # It has no corpus of verdicts, and no decoder in Python.
+    if [ "$decoder" = journal ] || [ "$decoder" = resp ]; then
+        # These have no corpus of verdicts, and no decoder in Python.
         echo "$decoder: $executions executions, $edges edges, seed $seed"
         continue
     fi

@@ -16,7 +16,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 VECTORS = HERE.parent / "WireTests" / "Vectors"
-DECODERS = ("handshake", "frame", "record", "neutral", "column", "store", "journal")
+DECODERS = ("handshake", "frame", "record", "neutral", "column", "store", "journal", "resp")
 RECORD_HEADER_BYTES = 8
 DECODER_OF_FILE = {
     "hello": "handshake",
@@ -48,6 +48,7 @@ def inputs() -> Iterator[tuple[str, bytes]]:
     # A segment with one sealed record. Its checksums are those of JournalHarness.swift.
     headers = (struct.pack("<8s7Q", b"ISTHMUSJ", 1, 0, 128, 1, serial, 147, 0) for serial in (0, 1))
     yield "journal", b"".join(headers) + struct.pack("<QQ3s", 3, 0, b"abc")
+    yield "resp", b"+OK\r\n-ERR no\r\n*3\r\n:-7\r\n$2\r\nab\r\n*1\r\n$-1\r\n"
     for decoder in DECODERS:
         corpus = HERE / "Corpus" / f"{decoder}.txt"
         if corpus.exists():

@@ -13,6 +13,7 @@ protocol StoreFixture: AnyObject {
 enum StoreKind: CaseIterable, Sendable {
     case memory
     case journal
+    case redis
 
     static let durable = allCases.filter { $0 != .memory }
 
@@ -21,6 +22,7 @@ enum StoreKind: CaseIterable, Sendable {
         switch self {
         case .memory: MemoryFixture()
         case .journal: JournalFixture()
+        case .redis: try RedisServer()
         }
     }
 }
@@ -49,6 +51,8 @@ final class Follower {
     private(set) var trouble: String?
     private(set) var troubles: [String] = []
     private(set) var failure: String?
+    private(set) var resets = 0
+    private(set) var dismissals: [String] = []
     private var appended: UInt64 = 0
 
     init(_ fixture: any StoreFixture) throws { store = try fixture.open() }
@@ -86,13 +90,13 @@ final class Follower {
         }
     }
 
-    private func absorb(_ event: StateEvent) {
+    func absorb(_ event: StateEvent) {
         switch event {
         case .read(let commit): state.append(commit)
-        case .reset: state = []
+        case .reset: (state, resets) = ([], resets + 1)
         case .leads(let new): (epoch, written, appended) = (new, 0, 0)
         case .written(let count): written = count
-        case .deposed: (epoch, state) = (nil, [])
+        case .deposed(let reason): (epoch, state, dismissals) = (nil, [], dismissals + [reason])
         case .troubled(let text):
             trouble = text
             if let text { troubles.append(text) }

@@ -1,0 +1,150 @@
+import Foundation
+import Logging
+import Posix
+import RedisStore
+import StateStore
+import Synchronization
+import TaskModel
+import TestSupport
+
+let repository = URL(filePath: #filePath).appending(path: "../../../..").standardized.path
+
+/// Waits on the calling thread, for conditions that no descriptor announces.
+func poll(_ what: String, until condition: () throws -> Bool) throws {
+    let deadline = MonotonicClock.now + .seconds(30)
+    while try !condition() {
+        guard MonotonicClock.now < deadline else { throw NotInTime(what) }
+        usleep(2_000)
+    }
+}
+
+/// A real Redis server with a folder of its own. Tests command it through a Unix socket.
+final class RedisServer: StoreFixture {
+    static let durable = ["--appendonly", "yes", "--appendfsync", "always"]
+
+    private(set) var port = 0
+    /// What the next store is opened with.
+    var location = "redis://127.0.0.1:PORT"
+    var password: String?
+    var lease = Interval.seconds(20)
+    let warnings = Warnings()
+
+    private let folder = NSTemporaryDirectory() + "isthmus-redis-\(String(randomUInt64(), radix: 36))"
+    private let options: [String]
+    private var process: ChildProcess?
+    private var processID: Int32 = 0
+
+    /// In `options`, PORT stands for the server's port.
+    init(_ options: [String] = []) throws {
+        self.options = options
+        try makePrivateDirectory(folder)
+        // These ports are below those that the system gives out. If one is taken, the server ends.
+        try poll("a free port") {
+            port = Int.random(in: 20_000..<32_000)
+            return try start()
+        }
+    }
+
+    deinit {
+        kill()
+        try? FileManager.default.removeItem(atPath: folder)
+    }
+
+    func open() throws -> any StateStore {
+        var settings = try RedisSettings(
+            url: location.replacing("PORT", with: "\(port)"), password: password, lease: lease, holder: "test"
+        )
+        settings.snapshotAfterBytes = 4 << 10
+        return RedisStateStore(settings, logger: Logger(label: "test") { [warnings] _ in warnings.handler })
+    }
+
+    /// False if the server has ended before it answered.
+    @discardableResult func start() throws -> Bool {
+        let arguments =
+            [
+                repository + "/.venv/bin/redis-server", "--port", "PORT", "--bind", "127.0.0.1", "--dir",
+                folder,
+            ]
+            + ["--unixsocket", folder + "/s", "--logfile", "log", "--save", "", "--repl-diskless-sync", "no"]
+        let child = try ChildProcess(
+            (arguments + options).map { $0 == "PORT" ? "\(port)" : $0 }, environment: [],
+            descriptors: [0, 1, 2])
+        processID = child.id
+        process = consume child
+        try poll("Redis answers") { hasEnded(processID) || (try? ask("PING")) != nil }
+        return !hasEnded(processID)
+    }
+
+    /// SIGKILL.
+    func kill() { process = nil }
+    func pause() { _ = Glibc.kill(processID, SIGSTOP) }
+    func resume() { _ = Glibc.kill(processID, SIGCONT) }
+
+    @discardableResult func ask(_ words: String...) throws -> Reply { try ask(words.map { Array($0.utf8) }) }
+
+    func ask(_ command: Command) throws -> Reply {
+        let socket = try FileDescriptor.connected(toUnixSocket: folder + "/s")
+        var request = Array("*\(command.count)\r\n".utf8)
+        for word in command { request += Array("$\(word.count)\r\n".utf8) + word + [13, 10] }
+        guard try socket.write(request) == .bytes(request.count) else { throw NotInTime("a long command") }
+        var poller = try Poller()
+        try poller.watch(socket.rawValue, token: 0)
+        var parser = RESPParser()
+        var buffer = [UInt8](repeating: 0, count: 1 << 16)
+        let deadline = MonotonicClock.now + .seconds(30)
+        while MonotonicClock.now < deadline {
+            _ = try poller.wait(until: deadline, now: MonotonicClock.now)
+            let transferred = try socket.read(into: &buffer)
+            if transferred == .endOfFile { break }
+            if case .bytes(let count) = transferred { parser.feed(Array(buffer[..<count])) }
+            if let reply = try parser.next() { return reply }
+        }
+        throw NotInTime("a reply of Redis")
+    }
+
+    func key(_ name: String) -> String { "isthmus:{default}:\(name)" }
+
+    func meta(_ field: String) throws -> String? { try ask("HGET", key("meta"), field).text }
+
+    /// Everything that is stored, including when the lease ends.
+    func contents() throws -> [Reply] {
+        try Scripts(cluster: "default").keys.flatMap { [try ask("DUMP", $0), try ask("PEXPIRETIME", $0)] }
+    }
+
+    func makeReplica() throws -> RedisServer {
+        let replica = try RedisServer(["--replicaof", "127.0.0.1", "\(port)"])
+        try poll("the replica is in sync") {
+            try replica.ask("INFO", "replication").text?.contains("master_link_status:up") == true
+        }
+        return replica
+    }
+
+    /// Kills this server, and lets its address lead to the other one.
+    func failOver(to replica: RedisServer) throws {
+        kill()
+        try replica.ask("REPLICAOF", "NO", "ONE")
+        try poll("the port is free") { try replica.ask("CONFIG", "SET", "port", "\(port)") == .status("OK") }
+        replica.port = port
+    }
+}
+
+/// Collects what stores log.
+final class Warnings: Sendable {
+    private let lines = Mutex<[String]>([])
+
+    var all: [String] { lines.withLock { $0 } }
+    var handler: some LogHandler { Handler(warnings: self) }
+
+    private struct Handler: LogHandler {
+        let warnings: Warnings
+        var metadata: Logger.Metadata = [:]
+        var logLevel = Logger.Level.warning
+
+        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+            get { metadata[key] }
+            set { metadata[key] = newValue }
+        }
+
+        func log(event: LogEvent) { warnings.lines.withLock { $0.append("\(event.message)") } }
+    }
+}
