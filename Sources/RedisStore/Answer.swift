@@ -53,7 +53,7 @@ struct Answer {
         if word == "layout" {
             throw Fault(
                 .fatal,
-                "holds a state of layout \(text(0) ?? "?"), but this scheduler reads layout \(Scripts.layout); "
+                "holds a state of layout \(text(0) ?? "?"), not of layout \(Scripts.layout); "
                     + "run the version of Isthmus that wrote it, or choose another cluster=NAME")
         }
         if word == "damaged" {
@@ -104,11 +104,11 @@ enum Persistence {
         var warnings: [String] = []
         if values["appendonly"] == "no" {
             warnings.append(
-                "Redis has appendonly no: if it restarts, all tasks and results since its last dump are lost; "
+                "Redis has appendonly no: if it restarts, all tasks since its last dump are lost; "
                     + "set appendonly yes and appendfsync always")
         } else if let mode = values["appendfsync"], mode != "always" {
             warnings.append(
-                "Redis has appendfsync \(mode): if it or its machine crashes, the tasks and results of the last "
+                "Redis has appendfsync \(mode): if it or its machine crashes, the tasks of the last "
                     + "\(mode == "everysec" ? 2 : 30) seconds can be lost; set appendfsync always")
         } else if values["no-appendfsync-on-rewrite"] == "yes" {
             warnings.append(

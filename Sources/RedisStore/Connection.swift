@@ -108,7 +108,7 @@ final class Connection {
     private func greet(_ channel: any Channel) throws {
         self.channel = channel
         if let tls {
-            // TLS does not send an address as the server's name. It is checked against the certificate anyway.
+            // TLS does not send an address as the server's name. The certificate must still list it.
             let isAddress = (try? SocketAddress(ipAddress: settings.host, port: 0)) != nil
             try channel.pipeline.syncOperations.addHandler(
                 NIOSSLClientHandler(context: tls, serverHostname: isAddress ? nil : settings.host))
@@ -182,7 +182,7 @@ final class Connection {
         if error is NIOSSLExtraError || isCertificate {
             return Fault(
                 .settings,
-                "fails the check of certificates; it needs one for this host name from an authority in ca=FILE, "
+                "fails the check of certificates; it needs one for this host name that ca=FILE trusts, "
                     + "and tls-auth-clients no (\(text))")
         }
         let cause = (error as? NIOConnectionError)?.connectionErrors.first.map { "\($0.error)" } ?? text

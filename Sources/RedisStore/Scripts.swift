@@ -124,7 +124,9 @@ package struct Scripts {
     private static let renew = """
         \(fenced)
         if last < tonumber(ARGV[4]) then return {'lost'} end
-        if redis.call('PEXPIRE', lease, ARGV[3]) == 0 then redis.call('SET', lease, ARGV[2], 'PX', ARGV[3]) end
+        if redis.call('PEXPIRE', lease, ARGV[3]) == 0 then
+          redis.call('SET', lease, ARGV[2], 'PX', ARGV[3])
+        end
         local keep = math.min(tonumber(ARGV[5]), number('base'))
         if keep > first then
           redis.call('LTRIM', log, keep - first, -1)
