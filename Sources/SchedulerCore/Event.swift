@@ -28,6 +28,9 @@ package enum Event: Sendable, BitwiseCopyable {
     /// The session of a client has ended. All its tasks are dropped, each with a `forget` in this turn or a
     /// later one, and workers are told to forget it.
     case sessionClosed(SessionHandle)
+    /// The worker has had no connection since this time, so what was assigned from then on has not reached
+    /// it. `workerLeft` follows.
+    case workerCutOff(WorkerHandle, since: Instant)
     /// The session of a worker has ended. Its attempts run elsewhere, or end.
     case workerLeft(WorkerHandle, Departure)
     /// An operator wants the worker to leave: it gets no more tasks, and is told to drain.

@@ -127,7 +127,10 @@ package struct Scheduler: ~Copyable {
             closeWorker(worker, departure, now: now, into: &actions)
         case .drainRequested(let worker):
             drainWorker(worker, into: &actions)
+        case .workerCutOff(let worker, let since):
+            if workers.isCurrent(worker) { workers[worker.row].cutOffAt = since }
         case .functionForgotten(let function):
+            backends.forgetFailures(of: function)
             estimates.forget(function)
             if backends.isInUse { backends.costs.forget(function) }
         case .value(let event):

@@ -34,9 +34,12 @@ extension Acceptor {
         case .sendWelcome(let received, let resumed): sendWelcome(received, resumed, entry, now)
         case .sendRefusal(let fault): sendRefusal(fault, entry)
         case .drop(let number): link.kept.drop(through: number)
-        case .established(let resumed): if resumed { events.append(.resumed(entry.handle)) }
+        case .established(let resumed):
+            link.interruptedAt = nil
+            if resumed { events.append(.resumed(entry.handle)) }
+        case .interrupted: link.interruptedAt = now
         case .unblocked: events.append(.unblocked(entry.handle))
-        case .blocked, .interrupted, .ask: return
+        case .blocked, .ask: return
         case .ended(let ending): ended(ending, entry)
         case .connect, .disconnect, .sendHello, .deliver:
             preconditionFailure("\(action) is not for the accepting side")

@@ -49,6 +49,8 @@ package final class OutgoingLink {
 
     /// When the last frame of the peer arrived, including heartbeats.
     package var lastHeard: Instant { session.lastHeard }
+    /// On the accepting side: since when the connection is known to be lost. Nothing has been sent since.
+    package internal(set) var interruptedAt: Instant?
 
     init(_ session: consuming Session, touched: TouchedLinks, place: Int) {
         self.session = session

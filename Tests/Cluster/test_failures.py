@@ -7,12 +7,14 @@ import signal
 import subprocess
 import sys
 import textwrap
+import time
 from concurrent.futures.process import BrokenProcessPool
 from pathlib import Path
 
 import cluster_tasks as tasks
 import pytest
 from cluster_kit import Cluster, children_of, descendants_of, eventually, is_alive, resident_bytes
+from test_transfers import Network
 
 from isthmus.errors import WorkerLost
 
@@ -134,6 +136,21 @@ def test_a_task_fails_after_killing_three_workers(cluster: Cluster, tmp_path: Pa
     assert len(dead) == 3
     assert all(name in str(caught.value) for name in dead)
     assert [future.result(60) for future in others] == [2 * n for n in range(200)]
+
+
+def test_a_task_is_not_blamed_for_workers_that_were_dead_before(cluster: Cluster) -> None:
+    network = Network.start(cluster, lease="2")
+    names = [f"worker-{number}" for number in range(3)]
+    network.workers(*names)
+    client = cluster.client()
+    for name in names:
+        # The run time lets the leases end in this order, so the task moves from one worker to the next.
+        client.options(affinity={"name": name}).submit(time.sleep, 0.1).result(60)
+        cluster.kill(name)
+    future = client.submit(abs, -1)
+    eventually(lambda: not cluster.nodes(), "all workers are lost")
+    network.workers("alive")
+    assert future.result(60) == 1
 
 
 def test_grandchildren_die_with_a_killed_worker(cluster: Cluster, tmp_path: Path) -> None:

@@ -31,13 +31,16 @@ class Network:
     common: tuple[str, ...]
 
     @classmethod
-    def start(cls, cluster: Cluster, host: str = "127.0.0.1", *, shares: bool = False) -> Network:
+    def start(
+        cls, cluster: Cluster, host: str = "127.0.0.1", *, shares: bool = False, lease: str | None = None
+    ) -> Network:
         """Unless it `shares`, its stores copy values as if each were on a machine of its own."""
         common = () if shares else ("--no-transfer-sharing",)
         assert cluster.start("keys", "keys", "--directory", str(cluster.directory / "keys")).wait(30) == 0
         cluster.expected_dead.add("keys")
         address = f"tcp://{host}:{free_port()}"
-        cluster.scheduler("--listen", address, "--keys", str(cluster.directory / "keys"), *common)
+        own = () if lease is None else ("--worker-lease", lease)
+        cluster.scheduler("--listen", address, "--keys", str(cluster.directory / "keys"), *own, *common)
         return cls(cluster, address, common)
 
     def workers(self, *names: str, arguments: tuple[str, ...] = (), host: str = "") -> None:

@@ -37,7 +37,7 @@ struct ScenarioWorld: ~Copyable {
 
     private mutating func perform(_ command: Command) throws {
         switch command.verb {
-        case "session", "close", "worker", "lose", "back", "drain", "draining":
+        case "session", "close", "worker", "lose", "cut", "back", "drain", "draining":
             try performMembership(command)
         case "submit":
             try submit(command)
@@ -157,6 +157,8 @@ struct ScenarioWorld: ~Copyable {
         case "lose":
             let departure: Departure = command.has("gone") ? .gone : command.has("closed") ? .closed : .silent
             scheduler.absorb(.workerLeft(try worker(name), departure), now: now, into: &actions)
+        case "cut":
+            scheduler.absorb(.workerCutOff(try worker(name), since: now), now: now, into: &actions)
         case "back":
             scheduler.absorb(.workerRejoined(try worker(name)), now: now, into: &actions)
         case "drain":

@@ -75,6 +75,11 @@ struct Backends: ~Copyable {
         }
     }
 
+    /// The number of the function will be used for another one.
+    mutating func forgetFailures(of function: FunctionKey) {
+        for index in rows.indices { rows[index].circuit.forget(function) }
+    }
+
     func suited(to kind: WorkKind) -> UInt8 { suited[Int(kind.rawValue)] }
     mutating func prefer(_ backend: UInt8, for kind: WorkKind) { suited[Int(kind.rawValue)] = backend }
 

@@ -64,6 +64,9 @@ struct Circuit: BitwiseCopyable {
         rest = min(rest * 2, Limits.backendRestMax)
     }
 
+    /// The number of the function may be given to another one, whose failure has to count.
+    mutating func forget(_ function: FunctionKey) { if failedFunction == function { failedFunction = .none } }
+
     /// The engine has joined, or is there again.
     mutating func startSlowly() { allowed = Limits.slowStartAttempts }
 

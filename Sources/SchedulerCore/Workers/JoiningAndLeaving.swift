@@ -50,7 +50,10 @@ extension Scheduler {
                 // Its session is closed, and its row will be dropped with the session.
                 tasks.enter(.ready(since: now), task)
             } else if hadLeft {
-                lose(task, mayRun ? departure.loss : .none, with: handle, now: now, into: &actions)
+                let wasMissed = tasks[task].phase.holding?.since ?? .origin >= workers[worker].cutOffAt
+                lose(
+                    task, mayRun && !wasMissed ? departure.loss : .none, with: handle, now: now,
+                    into: &actions)
             } else {
                 requeue(task, now: now)
             }

@@ -3,8 +3,9 @@
 // A task that kills its worker must not be given to one worker after another. But most tasks that are lost
 // with a worker are not the cause. Therefore a task is only blamed if the worker's process died, not if the
 // worker was silent (it may be suspended or disconnected), and only if the task was running there or may
-// have been. Prefetched tasks that had certainly not started are not blamed. A task that was blamed once is
-// no longer prefetched, so the next loss distinguishes it from other tasks on the same worker.
+// have been. Tasks that had certainly not started are not blamed: they were prefetched, or assigned when the
+// connection was already lost. A task that was blamed once is no longer prefetched, so the next loss
+// distinguishes it from other tasks on the same worker.
 
 import TaskModel
 

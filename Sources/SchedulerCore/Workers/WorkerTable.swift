@@ -28,6 +28,8 @@ struct WorkerRecord: BitwiseCopyable {
     /// How many of these attempts are being retracted.
     var retracting: UInt32 = 0
     var finished: UInt64 = 0
+    /// Attempts that were assigned from this time on have not reached it.
+    var cutOffAt = Instant.distantFuture
     /// Attempts that follow others on this worker, and their total expected run time in microseconds; see
     /// `Chains.swift`.
     var following = TaskList()

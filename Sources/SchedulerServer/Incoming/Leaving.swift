@@ -78,6 +78,7 @@ extension SchedulerLoop {
         let lost = departure != .closed
         let departure = departure == .gone && hasRejoined(worker) ? .silent : departure
         if departure == .gone, let life = worker.life { departed.keep(worker.handle, of: life) }
+        if let since = worker.link.interruptedAt { absorb(.workerCutOff(worker.handle, since: since)) }
         if lost { counters.workersLost &+= 1 }
         absorb(.workerLeft(worker.handle, departure))
         if worker.store != nil { objects?.absorb(.left(worker.about.session), now) }

@@ -6,7 +6,7 @@ import WorkerCore
 enum SchedulerEventName: UInt8, CaseIterable {
     case attemptStarted, attemptReturned, taskBlocked, taskResumed, cancelRequested, released, outcomeWanted
     case recorded, workerDraining, workerRejoined, sessionClosed, workerLeft, drainRequested
-    case functionForgotten
+    case functionForgotten, workerCutOff
 
     /// Nil for events of object stores, which these workers do not have.
     init?(_ event: SchedulerCore.Event) {
@@ -22,6 +22,7 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .workerDraining: self = .workerDraining
         case .workerRejoined: self = .workerRejoined
         case .sessionClosed: self = .sessionClosed
+        case .workerCutOff: self = .workerCutOff
         case .workerLeft: self = .workerLeft
         case .drainRequested: self = .drainRequested
         case .functionForgotten: self = .functionForgotten
