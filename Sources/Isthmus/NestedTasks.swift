@@ -32,8 +32,10 @@ private actor ClientOfTasks {
         guard let address = environmentVariable("ISTHMUS_SCHEDULER") else {
             throw IsthmusError.connection("the worker of this task does not say where its scheduler is")
         }
-        let keys = environmentVariable("ISTHMUS_CLIENT_KEY")
-        if address.hasPrefix("tcp:"), keys == nil {
+        // One environment may serve workers of both kinds, and an `ipc` address takes no key.
+        let needsKey = address.hasPrefix("tcp:")
+        let keys = needsKey ? environmentVariable("ISTHMUS_CLIENT_KEY") : nil
+        if needsKey, keys == nil {
             throw IsthmusError.connection(
                 "a client of \(address) needs a key: start the worker with ISTHMUS_CLIENT_KEY=FILE, the "
                     + "client.key that `isthmus keys` made, so that its tasks may submit others")

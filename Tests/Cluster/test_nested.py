@@ -131,6 +131,15 @@ def test_swift_tasks_wait_for_tasks_as_well() -> None:
         assert client.submit(isthmus.swift("fib"), 6).result(120) == 8
 
 
+def test_a_key_for_tcp_is_ignored_on_a_unix_socket(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.scheduler()
+    cluster.environment["ISTHMUS_CLIENT_KEY"] = str(tmp_path / "client.key")
+    cluster.worker("--swift", str(RELEASE / "TestFunctions"))
+    client = cluster.client()
+    assert client.submit(tasks.depth, 2).result(60) == 2
+    assert client.submit(isthmus.swift("fib"), 2).result(60) == 1
+
+
 def test_the_clients_of_tasks_leave_with_their_worker(cluster: Cluster) -> None:
     cluster.scheduler()
     worker = cluster.worker()

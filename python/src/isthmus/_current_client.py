@@ -55,8 +55,10 @@ def _client_of_task() -> Client | None:
             "the worker of this task does not say where its scheduler is: give the address to "
             "`isthmus.Client(address)` in the task"
         )
-    keys = os.environ.get(_KEYS)
-    if address.startswith("tcp:") and not keys:
+    # One environment may serve workers of both kinds, and an `ipc` address takes no key.
+    needs_key = address.startswith("tcp:")
+    keys = os.environ.get(_KEYS) if needs_key else None
+    if needs_key and not keys:
         raise ClusterError(
             f"a client of {address} needs a key: start the worker with {_KEYS}=FILE, the client.key that "
             "`isthmus keys` made, so that its tasks may submit others"
