@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import concurrent.futures
+import errno
+import os
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -97,3 +99,12 @@ def test_a_large_exception_is_cut_and_keeps_its_class(cluster: Cluster) -> None:
     assert (error.returncode, error.cmd, error.output[-4:]) == (3, "make", b"xend")
     assert len(error.output) < MEBIBYTE
     assert "EXCEPTION_BYTES_MAX" in vars(error)["table"]
+
+
+def test_a_large_exception_keeps_its_file_names(cluster: Cluster) -> None:
+    cluster.scheduler()
+    cluster.worker()
+    error = cluster.client().submit(os.rename, "x" * 2 * MEBIBYTE + "end", "target").exception(60)
+    assert isinstance(error, OSError)
+    assert (error.errno, error.filename[-4:], error.filename2) == (errno.ENAMETOOLONG, "xend", "target")
+    assert "characters left out" in error.filename

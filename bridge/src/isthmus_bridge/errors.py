@@ -123,6 +123,11 @@ def _bounded(error: BaseException) -> bytes | None:
     try:
         smaller = rebuilding.rebuild(type(error), tuple(map(_shortened, error.args)))
         vars(smaller).update({name: _shortened(value) for name, value in vars(error).items()})
+        if isinstance(error, OSError) and isinstance(smaller, OSError):
+            # These are neither in `args` nor in `vars`. Even None would appear in the message.
+            for name in ("filename", "filename2"):
+                if (value := getattr(error, name)) is not None:
+                    setattr(smaller, name, _shortened(value))
     except _RAISED_BY_CLASSES:
         return None
     data = _pickled(smaller)
