@@ -14,6 +14,7 @@ import numpy as np
 import pandas as pd
 import pytest
 from dask._task_spec import Task, TaskRef
+from dask.core import flatten
 
 from isthmus import Client
 from isthmus import _limits as limits
@@ -82,6 +83,24 @@ def test_a_task_that_crashes_halfway_adds_no_rows_twice(cluster: Client, tmp_pat
 def test_the_tasks_of_a_wide_shuffle_do_not_grow_with_the_square() -> None:
     groups = db.range(400, npartitions=400).groupby(abs)
     assert len(without_files(dict(groups.dask), groups.__dask_keys__())) < 400 * 50
+
+
+def test_the_steps_around_the_shuffles_of_a_join_need_no_tasks_of_their_own(cluster: Client) -> None:
+    sizes = []
+
+    def get(graph: Any, keys: Any, **_: Any) -> Any:
+        nodes = without_files(graph.__dask_graph__(), list(flatten(keys))).values()
+        sizes.append(sum(isinstance(node, Task) for node in nodes))
+        return cluster.get(graph, keys)
+
+    left, right = (
+        dd.from_map(lambda at, name: pd.DataFrame({"key": [at, at + 1], name: at}), range(3), name=name)
+        for name in "xy"
+    )
+    joined = left.merge(right, on="key", broadcast=False).map_partitions(lambda part: part + 1)
+    assert len(joined.compute(scheduler=get)) == 10
+    # The inputs, a piece for each pair of partitions, the outputs, and their concatenation.
+    assert sizes == [2 * 3 + 2 * 3 * 3 + 3 + 1]
 
 
 def test_an_unknown_use_of_the_files_is_refused(cluster: Client) -> None:

@@ -4,6 +4,9 @@ Outside of `distributed`, Dask shuffles through local files. A *store* node crea
 them, a *barrier* waits for all writers, and each *reader* then loads one output partition. Workers on other
 machines do not see these files, and a writer that runs twice appends its rows twice. So here each writer
 returns its rows, and each reader depends on its share of them (`isthmus_bridge.shuffle`).
+
+Each value that passes from one task to another is written to new memory, which takes about as long as a step
+of a data frame program. So the chains of steps in a graph that shuffles frames become one task each.
 """
 
 from __future__ import annotations
@@ -11,15 +14,18 @@ from __future__ import annotations
 import math
 import secrets
 import sys
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
 from isthmus_bridge import shuffle
 
 from .. import _limits as limits
+from .._task import TaskFunction
 
 #: The names of store nodes, for data frames and for bags.
-_STORES: Final = ("zpartd-", "partd-")
+_FRAME_STORE: Final = "zpartd-"
+_STORES: Final = (_FRAME_STORE, "partd-")
 #: Its arguments are a data frame, the column with the output partitions, the wanted ones, and the store.
 _FRAME_WRITER: Final = ("dask.dataframe.dask_expr._shuffle", "DiskShuffle._shuffle_group")
 _WRITERS: Final = {("dask.bag.core", "partition"), _FRAME_WRITER}
@@ -38,12 +44,47 @@ def without_files(nodes: Mapping[Any, Any], wanted: list[Any]) -> Mapping[Any, A
         return nodes
     graph = _needed(dask, dask.convert_legacy_graph(nodes), wanted)
     rewriter = _Rewriter(dask, graph)
-    for (store, barrier), readers in rewriter.readers(stores).items():
+    shuffles = rewriter.readers(stores)
+    for (store, barrier), readers in shuffles.items():
         rewriter.replace(store, barrier, readers)
     graph = _needed(dask, graph, wanted)
     for store in stores & graph.keys():
         raise _unknown(store)
+    if any(store[0].startswith(_FRAME_STORE) for store in stores):
+        _fuse(dask, graph, set(wanted), set().union(*shuffles.values()))
     return graph
+
+
+def _fuse(dask: Any, graph: dict[Any, Any], wanted: set[Any], readers: set[Any]) -> None:
+    """Move nodes into their only user if it has no other input, and the two readers of a join into it."""
+    uses = Counter(used for node in graph.values() for used in node.dependencies)
+    steps = {
+        key
+        for key, node in graph.items()
+        if type(key) is tuple and type(node) is dask.Task and not isinstance(node.func, TaskFunction)
+    }
+    # A join often selects columns first.
+    readers = readers | {
+        key for key in steps if len(graph[key].dependencies) == 1 and graph[key].dependencies <= readers
+    }
+    moved = {
+        used
+        for key in steps
+        for used in graph[key].dependencies
+        if uses[used] == 1
+        and used in steps
+        and used not in wanted
+        and len(graph[key].dependencies) <= (2 if used in readers else 1)
+    }
+    for key in [key for key in graph if key in steps and key not in moved]:
+        fused, waiting = [], [(key, graph[key])]
+        while waiting:
+            fused.append(step := waiting.pop())
+            waiting += [(used, graph.pop(used)) for used in step[1].dependencies & moved]
+        if len(fused) > 1:
+            inputs = list({used for _, node in fused for used in node.dependencies} - moved)
+            nodes = dask.DataNode(None, fused[::-1])
+            graph[key] = dask.Task(key, shuffle.run_fused, nodes, inputs, *map(dask.TaskRef, inputs))
 
 
 def _is_store(name: object) -> bool:
