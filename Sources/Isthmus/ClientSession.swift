@@ -207,6 +207,7 @@ final class ClientSession: Sendable {
         if mustWake { wake.signal() }
         if isIdle { return }
         if cancelsPending { cancelAll(running: false) }
+        async let _: Void = makeRoomWhileClosing()
         await withTaskCancellationHandler {
             await waiter.value
         } onCancel: {

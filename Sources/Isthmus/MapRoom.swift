@@ -14,7 +14,7 @@ final class MapRoom: Sendable {
 
     /// The scheduler tries a task that found no room again after a second. Fetching and releasing take one
     /// interval each.
-    private static let interval = Duration.milliseconds(250)
+    static let interval = Duration.milliseconds(250)
 
     private let state = Mutex(State())
 

@@ -1,5 +1,6 @@
 import Synchronization
 import TaskModel
+import Wire
 
 /// How a task ended, as seen by this client.
 enum TaskEnd: Sendable {
@@ -21,6 +22,8 @@ final class TaskEntry: Sendable {
         /// What callers that await the value get. It is the same as `end`, but stays nil until the value
         /// arrives.
         var value: TaskEnd?
+        /// Whether the task ended with a value, and `value` says that it was lost afterwards.
+        var isValueLost = false
         var waiters: [Waiter<TaskEnd>] = []
         var valueWaiters: [Waiter<TaskEnd>] = []
     }
@@ -61,10 +64,25 @@ final class TaskEntry: Sendable {
     func finishValue(_ value: TaskEnd) {
         let waiters = state.withLock { state -> [Waiter<TaskEnd>] in
             guard state.value == nil else { return [] }
-            if case .outcome = value { state.end = value }
+            if case .outcome(let outcome) = value {
+                state.end = value
+                state.isValueLost = outcome.head.reason == .valueLost
+            }
             return state.take(value)
         }
         for waiter in waiters { waiter.give(value) }
+    }
+
+    var isValueLost: Bool { state.withLock { $0.isValueLost } }
+
+    /// Lets callers wait for a lost value again. Returns false if the value is not lost.
+    func forgetLoss() -> Bool {
+        state.withLock { state in
+            guard state.isValueLost else { return false }
+            state.isValueLost = false
+            state.value = nil
+            return true
+        }
     }
 
     func wait(_ waiter: Waiter<TaskEnd>) {
@@ -130,6 +148,7 @@ final class TaskHandle: Sendable {
     /// Suspends until the task has ended and its value has arrived. Requests the value if it is large. If
     /// the awaiting Swift task is cancelled, the task is cancelled too.
     func value() async -> TaskEnd {
+        if entry.isValueLost { session.expectAgain(entry) }
         if let value = entry.value { return value }
         let waiter = Waiter<TaskEnd>()
         return await withTaskCancellationHandler {

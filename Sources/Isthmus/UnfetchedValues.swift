@@ -33,6 +33,8 @@ struct UnfetchedValues: ~Copyable {
 
     subscript(_ sequence: UInt64) -> TaskEntry? { values[sequence]?.entry }
 
+    func isAsked(_ sequence: UInt64) -> Bool { values[sequence]?.isAsked == true }
+
     mutating func isArgument(_ sequence: UInt64) { values[sequence]?.isArgument = true }
 
     /// The tasks whose values no other task used: the results of the program.
@@ -67,6 +69,16 @@ extension ClientSession {
             task.session == state.id && state.want(task.sequence) && state.mustWake()
         }
         if mustWake { wake.signal() }
+    }
+
+    /// Treats a lost value as one that was left in the cluster, since computing it again may succeed now.
+    func expectAgain(_ entry: TaskEntry) {
+        state.withLock { state in
+            guard entry.id.session == state.id, case .open = state.phase, !state.isClosing,
+                entry.forgetLoss()
+            else { return }
+            state.left.leave(entry, isAsked: false, isArgument: false)
+        }
     }
 }
 

@@ -14,6 +14,8 @@ struct StoreRecord: BitwiseCopyable {
     let site: StoreSite
     let memoryMax: Int
     var isDraining = false
+    /// It drains, and no other store would take one of its objects.
+    var isStranded = false
     /// The size of the objects that it keeps, or was asked to keep.
     var keptBytes = 0
     var uploads = 0
@@ -61,6 +63,7 @@ package struct Directory: ~Copyable {
         switch event {
         case .joined(let id, let site, let memoryMax):
             stores[id] = StoreRecord(id: id, site: site, memoryMax: memoryMax)
+            for store in stores.rows { stores[store.id]?.isStranded = false }
             reviewAll()
         case .draining(let id):
             stores[id]?.isDraining = true
@@ -95,6 +98,11 @@ package struct Directory: ~Copyable {
     package var objectCount: Int { objects.rows.count }
 
     package func contains(_ id: ObjectID) -> Bool { objects[id] != nil }
+
+    /// The draining stores with objects for which no other store had room, and how much each still keeps.
+    package var stranded: [(store: SessionID, bytes: Int)] {
+        stores.rows.filter { $0.isStranded && $0.keptBytes > 0 }.map { ($0.id, $0.keptBytes) }
+    }
 
     /// The stores that have a complete copy.
     package func holders(of id: ObjectID) -> [SessionID] {

@@ -45,6 +45,7 @@ extension Directory {
         for id in ids {
             let retryAt = askKeepers(of: id, among: staying, now: now, into: &actions)
             relieveLeavers(of: id, among: staying, into: &actions)
+            noteStranded(id)
             objects[id]?.isListed = false
             if retryAt != .distantFuture { review(id) }
             wakeUp = min(wakeUp, retryAt)
@@ -100,6 +101,16 @@ extension Directory {
             store.site == .scheduler
             ? 0 : store.site == .embedded && has(.scheduler) ? 3 : has(store.id) ? 2 : 1
         return (rank, store.memoryMax - store.keptBytes)
+    }
+
+    /// Marks the draining stores that still keep an object although no other store is being asked for it.
+    private mutating func noteStranded(_ id: ObjectID) {
+        guard let copies = objects[id]?.copies, !copies.contains(where: { $0.duty == .asked }) else { return }
+        for copy in copies where copy.duty == .kept && stores[copy.store]?.isDraining == true {
+            // It is relieved when the transfer has ended.
+            if transfers.contains(where: { $0.source == copy.store && $0.transfer.object == id }) { continue }
+            stores[copy.store]?.isStranded = true
+        }
     }
 
     private mutating func relieveLeavers(

@@ -141,6 +141,8 @@ final class WorkerPeer {
     var forgottenValues: [TaskID] = []
     /// What its object store has reported last; nil if it has none.
     var store: StoreReport?
+    /// Whether the log has said that its drain finds no room for its objects.
+    var isLoggedAsStranded = false
     /// For a worker without a store, the tasks whose stored values it was sent to hold.
     var sentObjects: Set<TaskID> = []
     var isDirty = false

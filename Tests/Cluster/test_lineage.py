@@ -136,6 +136,57 @@ def test_a_failed_recomputation_is_reported_and_can_be_repeated(
     assert client.submit(number_of, value).result(60) == 4
 
 
+def test_result_asks_again_for_a_lost_value(cluster: Cluster, client: isthmus.Client, tmp_path: Path) -> None:
+    marker = tmp_path / "marker"
+    value = client.submit(once, str(marker))
+    concurrent.futures.wait([value])
+    replace(cluster)
+    for _ in range(2):
+        with pytest.raises(isthmus.ValueLost, match="FileExistsError"):
+            value.result(60)
+    marker.unlink()
+    assert client.submit(number_of, value).result(60) == 3
+    assert number_of(value.result(60)) == 3
+    assert value.result() is value.result()
+    assert value.exception() is None
+
+
+@pytest.mark.usefixtures("client")
+def test_swift_asks_again_for_a_lost_value(cluster: Cluster, tmp_path: Path) -> None:
+    marker = tmp_path / "marker"
+    command = ["timeout", "60", str(RELEASE / "TestFunctions"), "refetch", cluster.address, str(marker)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as program:
+        assert program.stdout is not None
+        lines = program.stdout
+
+        def answer() -> str:
+            print(file=program.stdin, flush=True)
+            return str(lines.readline().strip())
+
+        assert lines.readline().startswith("ended")
+        replace(cluster)
+        assert [answer(), answer()] == ["lost", "lost"]
+        marker.unlink()
+        assert answer() == "value 3"
+
+
+def test_a_drain_without_room_says_why_it_waits(cluster: Cluster) -> None:
+    cluster.scheduler("--object-memory", "8MiB", "--spill-max", "0")
+    start_workers(cluster, "first")
+    client = cluster.client()
+    values = [client.submit(block, number, 4) for number in range(5)]
+    concurrent.futures.wait(values)
+    cluster.expected_dead.add("first")
+    assert cluster.verb("drain", stores(client)["first"].session).returncode == 0
+    why = "it drains, and no other store has room"
+    eventually(lambda: why in cluster.log("scheduler"), "the log says why")
+    assert why in cluster.verb("status").stdout
+    assert any(why in cluster.verb("explain", value.task_id).stdout for value in values)
+    start_workers(cluster, "second")
+    assert cluster.processes["first"].wait(20) == 0
+    assert cluster.log("scheduler").count(why) == 1
+
+
 def test_values_of_both_languages_come_back(cluster: Cluster) -> None:
     cluster.scheduler("--worker-lease", "1")
     arguments = ("--swift", str(RELEASE / "TestFunctions"))

@@ -182,6 +182,24 @@ def test_later_results_of_a_map_make_room_for_the_next(
     assert sorted(runs(Path(log))) == [0, *range(12)]
 
 
+@pytest.mark.parametrize("language", ["python", "swift"])
+def test_a_shutdown_makes_room_for_the_tasks_that_it_waits_for(cluster: Cluster, language: str) -> None:
+    cluster.scheduler()
+    cluster.worker("--object-memory", "32MiB", "--spill-max", "0")
+    program = """
+import sys, isthmus
+with isthmus.Client(sys.argv[1]) as client:
+    passed_on = [client.submit(bytes, 4 << 20) for _ in range(4)]
+    unread = [client.submit(bytearray, value) for value in passed_on * 3]
+print(*(len(value.result()) for value in unread))
+"""
+    command = {
+        "python": [sys.executable, "-c", program, cluster.address],
+        "swift": [str(RELEASE / "TestFunctions"), "shutdown", cluster.address],
+    }[language]
+    assert list(map(int, subprocess.check_output(command, timeout=60).split())) == [4 * MEBIBYTE] * 12
+
+
 def test_a_store_that_is_full_of_arguments_runs_their_tasks(monkeypatch: pytest.MonkeyPatch) -> None:
     def tripled(value: bytes) -> bytes:
         if value[0] == 1:

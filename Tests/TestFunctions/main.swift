@@ -113,4 +113,30 @@ if CommandLine.arguments.dropFirst().first == "map" {
     await client.shutdown()
     exit(0)
 }
+if CommandLine.arguments.dropFirst().first == "shutdown" {
+    // A client that reads large values only after its shutdown, and prints their sizes.
+    let client = try await Client(connecting: CommandLine.arguments[2])
+    var tasks: [RemoteTask<Data>] = []
+    for _ in 0..<12 {
+        tasks.append(try await client.submit(.python("builtins:bytes"), 4 << 20, as: Data.self))
+    }
+    await client.shutdown()
+    for task in tasks { print(try await task.value.count) }
+    exit(0)
+}
+if CommandLine.arguments.dropFirst().first == "refetch" {
+    // A client that awaits the same large value once for each line of its input.
+    let client = try await Client(connecting: CommandLine.arguments[2])
+    let task = try await client.submit(.python("store_kit:once"), CommandLine.arguments[3], as: NDArray.self)
+    var answer = "ended after attempt \(try await task.outcome.attempt)"
+    while true {
+        FileHandle.standardOutput.write(Data("\(answer)\n".utf8))
+        if readLine() == nil { exit(0) }
+        do {
+            answer = "value \(try await task.value.elements(as: Int64.self)[0])"
+        } catch IsthmusError.valueLost {
+            answer = "lost"
+        }
+    }
+}
 await registry.main()

@@ -18,10 +18,10 @@ LAYERS = {
     "transport": "_transport.keys _transport.channel _transport.memory _transport.zmtp _transport.unix "
     "_transport.pieces _transport.tcp _transport.addresses",
     "tasks": "_ledger future",
-    "link": "_link.outbox _link.authkey _link.unfetched _link.output _link.fallbacks "
+    "link": "_link.outbox _link.authkey _link.unfetched _link.output _link.fallbacks _link.lost_values "
     "_link.transfers _link.receiving _link.state _link.single _link.losses _link.outage _link.link",
     "engine": "_engine.waker _engine.waiting _engine.lead _engine.subtasks _engine.inner "
-    "_engine.blocking _engine.engine",
+    "_engine.blocking _engine.closing_room _engine.engine",
     "submitter": "_current _argument_types _task _submitter _put _memory",
     "many calls": "_map.element_errors _map.pace _map.source _map.room _map.feed "
     "_graph.dask_graph _graph.dask_callbacks _graph.dask_shuffle _graph.nodes _graph.run",

@@ -76,7 +76,7 @@ extension Pretty {
             lines.append(("relayed", text))
         }
         for store in stores where !store.trouble.isEmpty {
-            lines.append(("trouble", harmless("the store of \(store.name) is full: \(store.trouble)")))
+            lines.append(("trouble", harmless("the store of \(store.name): \(store.trouble)")))
         }
         return lines
     }

@@ -49,6 +49,8 @@ extension SchedulerLoop {
     mutating func sendLoss(of task: TaskHandle, _ reason: OutcomeReason, _ detail: String) {
         guard tasks.holds(task), let client = peers.client(tasks[task].client) else { return }
         if let objects, objects[task].isDeliveryOwed { objects[task].isDeliveryOwed = false }
+        // The client may ask again, and the value may be back by then.
+        if reason == .valueLost { tasks[task].omitsValue = true }
         sendLoss(tasks[task].id, reason, detail, to: client)
     }
 

@@ -62,7 +62,10 @@ extension SchedulerLoop {
     mutating func tendObjects() {
         guard let objects else { return }
         while now >= objects.due {
-            if now >= objects.directory.wakeUp { objects.directory.decide(now: now, into: &objects.actions) }
+            if now >= objects.directory.wakeUp {
+                objects.directory.decide(now: now, into: &objects.actions)
+                logStrandedStores(objects)
+            }
             let pending = objects.actions
             objects.actions.removeAll(keepingCapacity: true)
             for action in pending { run(action, objects) }
@@ -146,10 +149,29 @@ extension SchedulerLoop {
     /// The stores of the workers, and then the scheduler's own.
     func storeReports() -> [(name: String, session: SessionID, report: StoreReport)] {
         guard let objects else { return [] }
-        let ofWorkers = peers.allWorkers().compactMap { worker in
+        var ofWorkers = peers.allWorkers().compactMap { worker in
             worker.store.map { (name: worker.about.name, session: worker.about.session, report: $0) }
         }
+        for (store, bytes) in objects.directory.stranded {
+            guard let index = ofWorkers.firstIndex(where: { $0.session == store }) else { continue }
+            ofWorkers[index].report.trouble = Self.describeStranded(bytes)
+        }
         return ofWorkers + [("scheduler", .scheduler, objects.store.report)]
+    }
+
+    private func logStrandedStores(_ objects: ObjectTables) {
+        for (store, bytes) in objects.directory.stranded {
+            guard let worker = core.worker(store).flatMap({ peers.worker($0) }), !worker.isLoggedAsStranded
+            else { continue }
+            worker.isLoggedAsStranded = true
+            logger.warning(
+                "a worker waits: \(Self.describeStranded(bytes))", metadata: metadata(worker.about))
+        }
+    }
+
+    private static func describeStranded(_ bytes: Int) -> String {
+        "it drains, and no other store has room for its objects (\(sizeText(bytes))); start another worker "
+            + "or release values, or they are dropped when the drain times out"
     }
 
     /// Answers `client.memory()`.
@@ -191,7 +213,7 @@ extension SchedulerLoop {
                     ? "no store has its value of \(size) now"
                     : "its value of \(size) is held by \(names.joined(separator: ", "))")
         }
-        if snapshot.hasEnded { return details }
+        if snapshot.hasEnded { return details + drainDetails(of: task, objects) }
         for (name, session, report) in storeReports() {
             if !report.trouble.isEmpty {
                 details.append("the object store of \(name) cannot make room: \(report.trouble)")
@@ -209,4 +231,11 @@ extension SchedulerLoop {
         return details
     }
 
+    /// Says why a draining worker still has the value of an ended task.
+    private func drainDetails(of task: TaskHandle, _ objects: ObjectTables) -> [String] {
+        let holders = objects[task].value.map { objects.directory.holders(of: $0.object.id) } ?? []
+        return objects.directory.stranded.filter { holders.contains($0.store) }.map {
+            "the worker that holds it waits: \(Self.describeStranded($0.bytes))"
+        }
+    }
 }

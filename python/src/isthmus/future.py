@@ -19,7 +19,7 @@ from collections.abc import Callable, Generator, Iterable, Mapping
 from concurrent.futures import InvalidStateError
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED, PENDING, RUNNING
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 
 from isthmus_bridge.dependencies import dependency
 
@@ -99,7 +99,7 @@ class Owner(pickling.PickleOwner, Protocol):
 class Future(Entry[T], pickling.Dependency):
     """The future outcome of a task. Only `Client.submit` and similar methods create it."""
 
-    __slots__ = ("_is_passed_on", "_kept", "_limits", "_owner")
+    __slots__ = ("_is_passed_on", "_kept", "_limits", "_lost", "_owner")
 
     #: The options `timeout` and `deadline`, for error messages. Only set if the task has one of them.
     _limits: outcomes.Limits
@@ -107,6 +107,8 @@ class Future(Entry[T], pickling.Dependency):
     _is_passed_on: bool
     #: Objects that must exist until the task has ended. Only set if there are any.
     _kept: Any
+    #: A `LostValue`. Only set if the task ended with a value, and fetching it gave `ValueLost`.
+    _lost: Any
 
     def __init__(self, owner: Owner, size: int) -> None:
         self._owner = owner
@@ -175,7 +177,7 @@ class Future(Entry[T], pickling.Dependency):
         """The value of the task. Waits for at most `timeout` seconds.
 
         A large value stays in the cluster until it is requested by this method, by a callback or by an
-        `await`.
+        `await`. If it was lost and computing it again failed, the next call of this method tries again.
 
         Raises the original exception of the task, with the remote traceback as its cause, or
         `CancelledError`, `TimeoutError`, or an exception from `isthmus.errors`.
@@ -193,6 +195,8 @@ class Future(Entry[T], pickling.Dependency):
         if stage == VALUE:
             value: T = self._data
             return value
+        if hasattr(self, "_lost") and (again := self._lost.next_try(self._owner)) is not None:
+            return cast("T", again.result(timeout))
         try:
             raise self._data
         finally:
@@ -210,7 +214,7 @@ class Future(Entry[T], pickling.Dependency):
         stage = self._stage
         if stage == PICKLED or stage == RAW:
             stage = self._load()
-        if stage == VALUE or stage == UNFETCHED:
+        if stage == VALUE or stage == UNFETCHED or (hasattr(self, "_lost") and self._lost.is_back()):
             return None
         error: BaseException = self._data
         if self._state == CANCELLED_AND_NOTIFIED:
@@ -422,6 +426,11 @@ def set_limits(future: Future[Any], limits: outcomes.Limits | None) -> None:
     """Store the time limits of the task in its future, for error messages."""
     if limits is not None:
         future._limits = limits
+
+
+def set_lost(future: Future[Any], lost: Any) -> None:
+    """Let `result` ask for a lost value again."""
+    future._lost = lost
 
 
 def keep(future: Future[Any], kept: Any) -> None:

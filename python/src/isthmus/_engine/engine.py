@@ -31,6 +31,7 @@ from .._transport.channel import Channel
 from ..errors import ClusterError, ForkedClientError
 from ..future import Awaited, Future, run_callbacks
 from .blocking import AsyncWait, BlockedTask, Waiters
+from .closing_room import ClosingRoom
 from .lead import Lead, Poller
 from .subtasks import Feed, running_attempt
 from .waiting import Condition
@@ -261,11 +262,14 @@ class Engine:
         poller: Poller | None = None
         nap_poller = select.poll()
         nap_poller.register(self._waker.descriptor, select.POLLIN)
+        room = ClosingRoom(link)
         while True:
             self._run_callbacks()
             is_done = self._closing and not self.table and (not self.feeds or ledger.has_failed)
             if is_done and not link.unfetched.fetch_all():
                 break
+            if self._closing and self.table:
+                room.tend(may_submit=bool(self.feeds))
             look = math.inf if self.blocked is None else self.blocked.look()
             drives = lead.is_taken or lead.count != seen
             if drives and not link.outbox and not ledger.release_is_due():

@@ -25,12 +25,14 @@ from .._ledger import (
 )
 from .._outcomes import RawOutcome
 from .fallbacks import Fallbacks
+from .lost_values import allow_tries
 from .output import Forwarder
 from .transfers import Transfers
 from .unfetched import UnfetchedValues
 
 _STATUS_CANCELLED: Final = wire.STATUSES.index("cancelled")
 _REASON_INITIALIZER: Final = wire.REASONS.index("initializerFailed")
+_REASON_VALUE_LOST: Final = wire.REASONS.index("valueLost")
 
 
 class _Found:
@@ -158,6 +160,8 @@ class Receiver:
             ledger.given_up.discard(head.sequence)
             future = self._unfetched.future(head.sequence)
             if future is not None and is_unfetched(future) and not is_left:
+                if head.reason == _REASON_VALUE_LOST:
+                    allow_tries(future, self._unfetched.add)
                 found.ended.append((future, raw, raw, RAW, None))
             return
         if head.choice in ledger.noted_choices:

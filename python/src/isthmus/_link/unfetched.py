@@ -62,6 +62,10 @@ class UnfetchedValues:
         found = self._futures.get(sequence)
         return None if found is None else found()
 
+    def is_asked(self, sequence: int) -> bool:
+        """Whether this value was requested and has not arrived."""
+        return sequence in self._asked
+
     def arrived(self, sequence: int) -> None:
         """The value was stored in its future."""
         self._futures.pop(sequence, None)
