@@ -69,7 +69,7 @@ def test_a_store_that_cannot_make_room_says_why(cluster: Cluster) -> None:
     client = cluster.client()
     futures = [client.submit(tasks.repeated, letter, 3) for letter in "abcde"]
     line = eventually(lambda: line_of(cluster, "trouble"), "the status shows the trouble")
-    assert "the store of worker is full" in line
+    assert "the store of worker: it may spill" in line
     assert "--spill-max" in line
     for future in futures:
         future.cancel()
