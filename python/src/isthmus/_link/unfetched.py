@@ -70,6 +70,10 @@ class UnfetchedValues:
         """The tasks whose values were requested. Some of them may have arrived."""
         return self._asked.copy()
 
+    def is_asked(self, sequence: int) -> bool:
+        """Whether this value was requested and has not arrived."""
+        return sequence in self._asked
+
     def arrived(self, sequence: int) -> None:
         """The value was stored in its future."""
         self._futures.pop(sequence, None)
