@@ -126,6 +126,22 @@ def memory_reports() -> list[Json]:
     return [case("one store", record("memoryReport", body), value)]
 
 
+def batch_requests() -> list[Json]:
+    """The cases of batches.json."""
+    cases = []
+    for verb, (title, name) in enumerate([("list", ""), ("describe", "größer"), ("forget", "night")], 1):
+        body = struct.pack("<QB", 7, verb) + name.encode()
+        cases.append(case(title, record("batches", body), {"request": 7, "verb": verb, "name": name}))
+    return cases
+
+
+def batch_reports() -> list[Json]:
+    """The cases of batchReport.json."""
+    value: Json = {"request": 7, "answer": inline("neutral", b"\x81\xa8sessions\x90")}
+    body = struct.pack("<Q", value["request"]) + payload(value["answer"])
+    return [case("no batch", record("batchReport", body), value)]
+
+
 def client_transfers() -> list[Json]:
     """The cases of transfer.json."""
     chunk = {"number": 2**40, "sequence": 80, "part": 2, "length": 1 << 18, "offset": 5 << 30}

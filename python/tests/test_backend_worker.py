@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import struct
+import time
 from collections.abc import Sequence
 from typing import Any
 
@@ -169,6 +170,16 @@ def test_worker_joins_and_leaves_with_its_engine(scheduler: Scheduler) -> None:
     again = scheduler.hellos[1]
     assert again.session != hello.session
     assert again.fields["life"] == hello.fields["life"]
+
+
+def test_an_engine_goes_on_from_a_standby_to_the_leader() -> None:
+    standby, leader = Scheduler({"code": "standby"}), Scheduler()
+    channel = SchedulerChannel(lambda: searching(standby, leader), {"backend": "ray"})
+    channel.tell(READY, 1, {})
+    deadline = time.monotonic() + 60
+    while not leader.hellos and time.monotonic() < deadline:
+        channel.next(1, 0.01)
+    assert [hello.session for hello in leader.hellos] == [standby.hellos[0].session]
 
 
 def test_calls_wait_until_the_engine_has_room(channel: SchedulerChannel, scheduler: Scheduler) -> None:

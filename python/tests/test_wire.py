@@ -175,6 +175,17 @@ def test_the_records_of_a_returning_client_are_written() -> None:
         assert encode(case["value"]["sequence"]) == raw(case)
 
 
+@pytest.mark.parametrize("case", cases("batches"))
+def test_a_request_about_batches_is_written(case: Any) -> None:
+    assert wire.batches(**case["value"]) == raw(case)
+
+
+def test_a_report_of_batches_is_read() -> None:
+    (case,) = cases("batchReport")[0].values
+    request, answer = wire.decode_report(raw(case), wire.decode_record(raw(case), 0, 0))
+    assert (request, answer.hex()) == (case["value"]["request"], case["value"]["answer"]["bytes"])
+
+
 def test_accepted_is_read() -> None:
     case = cases("accepted")[0].values[0]
     assert wire.decode_accepted(raw(case), wire.decode_record(raw(case), 0, 0)) == case["value"]["sequence"]
