@@ -149,3 +149,12 @@ def note_and_wait_for_child(log: str, gate: str) -> int:
     client = isthmus.get_client()
     word = client.submit(cluster_tasks.append_and_wait, log, gate).result()
     return client.submit(len, word).result()
+
+
+def noted_fib(log: str, n: int) -> int:
+    """Like `fib`, and appends a line for each call."""
+    cluster_tasks.append(log, "call")
+    if n < 2:
+        return n
+    client = isthmus.get_client()
+    return sum(future.result() for future in [client.submit(noted_fib, log, n - step) for step in (1, 2)])

@@ -111,6 +111,19 @@ def test_a_running_task_and_its_own_tasks_do_not_start_again(cluster: Cluster) -
     assert lines(log) == ["parent", "run"]
 
 
+def test_tasks_that_run_inside_others_survive_kills(cluster: Cluster) -> None:
+    state = ("--state", str(cluster.directory / "state"))
+    cluster.scheduler(*state)
+    cluster.worker(slots=2)
+    log = cluster.directory / "log"
+    future = cluster.client().submit(nested_tasks.noted_fib, str(log), 9)
+    for calls in (30, 60):
+        eventually(lambda: len(lines(log)) >= calls, "the recursion goes on")  # noqa: B023 - called at once
+        cluster.kill("scheduler")
+        cluster.scheduler(*state)
+    assert future.result(DEADLINE_SECONDS) == 34
+
+
 def test_a_scheduler_with_another_state_has_lost_the_session(cluster: Cluster) -> None:
     up(cluster)
     client, unrecorded = cluster.client(), cluster.client(durability="none")

@@ -171,6 +171,8 @@ ASK_AGAIN_SECONDS: Final = 0.02
 ASK_AGAIN_SECONDS_MAX: Final = 0.25
 #: Tasks that run inside each other in one process. Each uses a few kilobytes of the stack, which has 16 MB.
 INNER_TASKS_MAX: Final = 100
+#: The pause between two requests to stop such tasks. A second one would interrupt the cleanup of the first.
+STOP_AGAIN_SECONDS: Final = 0.2
 #: A wait with a shorter timeout runs no tasks itself, because it might end too late.
 INNER_TIMEOUT_SECONDS_MIN: Final = 10.0
 #: A task also lends its slot if its process has used less than this share of a cpu for this long, while tasks

@@ -7,9 +7,10 @@ of an executor runs tasks, so it runs these as well, while it waits.
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Protocol
+from typing import Final, Protocol
 
 from isthmus_bridge import cancellation
 
@@ -18,6 +19,12 @@ from .. import _limits as limits
 from .. import _wire as wire
 from .._ledger import Ledger
 from .._link.outbox import Outbox
+
+#: The status and the reason of a task that was stopped, by the reason of the request.
+_STOPPED: Final = {
+    cancellation.CANCELLED: ("cancelled", "clientRequest"),
+    cancellation.TIMED_OUT: ("timed out", "executionTimeout"),
+}
 
 
 class Sender(Protocol):
@@ -37,6 +44,8 @@ class InnerTasks:
         self._engine = engine
         self._received = engine.ledger.inner
         self._last: records.Attempt | None = None
+        #: The earliest time for the next request to stop a task.
+        self._stop_at = 0.0
         #: Whether the last wait ran a task. Then the next one probably will as well.
         self.is_used = False
         #: The number of current waits that run tasks.
@@ -79,19 +88,27 @@ class InnerTasks:
 
         definition, worker, told = found
         self.is_used = True
-        outcome = inside.run(
-            inside.Inner(
-                attempt=told.attempt,
-                function=told.function,
-                definition=definition,
-                arguments=told.arguments,
-                values=[value for value in told.values if isinstance(value, wire.Payload)],
-                result_codec=told.result_codec,
-                mode=told.mode,
-                timeout=told.timeout / 1_000,
-                grace=told.grace / 1_000,
-            )
+        inner = inside.Inner(
+            attempt=told.attempt,
+            function=told.function,
+            definition=definition,
+            arguments=told.arguments,
+            values=[value for value in told.values if isinstance(value, wire.Payload)],
+            result_codec=told.result_codec,
+            mode=told.mode,
+            timeout=told.timeout / 1_000,
+            grace=told.grace / 1_000,
         )
+        try:
+            outcome = inside.run(inner)
+        except cancellation.TaskCancelled as error:
+            if error.attempt != told.attempt:
+                raise
+            # The request to stop it came when it was ending. It must not stop the waiting task instead.
+            status, reason = _STOPPED[error.reason]
+            outcome = inside.Outcome(
+                wire.STATUSES.index(status), wire.REASONS.index(reason), "", (), 0.0, None
+            )
         self._report(
             told.attempt, outcome.status, outcome.reason, outcome.detail, outcome.ran, worker, outcome.parts
         )
@@ -107,10 +124,14 @@ class InnerTasks:
                 self._report(found[2].attempt, lost, reason, "", 0.0, found[1], ())
 
     def stop_ended(self) -> None:
-        """Stop inner tasks that have ended for the scheduler, because they were cancelled."""
+        """Stop inner tasks that have ended for the scheduler.
+
+        They were cancelled, or a scheduler that has restored the session has run them again.
+        """
         session, table = self._engine.ledger.session, self._engine.ledger.table
         for attempt in list(cancellation.inner):
-            if attempt[0] == session and attempt[1] not in table:
+            if attempt[0] == session and attempt[1] not in table and time.monotonic() >= self._stop_at:
+                self._stop_at = time.monotonic() + limits.STOP_AGAIN_SECONDS
                 cancellation.stop_inner(attempt, cancellation.CANCELLED)
 
     def _take(self) -> tuple[wire.Payload | None, int, records.Assignment] | None:
