@@ -21,14 +21,7 @@ from pathlib import Path
 from assign_vectors import assignments, inner_assignments
 from column_vectors import columns
 from malformed_vectors import malformed
-from store_vectors import (
-    batch_reports,
-    batch_requests,
-    client_transfers,
-    memory_reports,
-    store_records,
-    stored_values,
-)
+from store_vectors import client_transfers, questions_and_reports, store_records, stored_values
 from vector_bytes import (
     DIGEST,
     NOTHING,
@@ -226,10 +219,8 @@ def client_records() -> None:
     write("release", [case("two ranges", record("release", body), {"ranges": ranges})])
     write("want", [case("one task", record("want", struct.pack("<Q", 78)), {"sequence": 78})])
     write("expect", [case("one task", record("expect", struct.pack("<Q", 79)), {"sequence": 79})])
-    write("memory", [case("one request", record("memory", struct.pack("<Q", 7)), {"request": 7})])
-    write("memoryReport", memory_reports())
-    write("batches", batch_requests())
-    write("batchReport", batch_reports())
+    for name, cases in questions_and_reports().items():
+        write(name, cases)
     write("skip", [case("one task", record("skip", struct.pack("<Q", 80)), {"sequence": 80})])
     setup = {"function": 3, "arguments": inline("pickle", b"\x80\x05).")}
     body = struct.pack("<II", 3, 0) + payload(setup["arguments"])

@@ -142,6 +142,16 @@ def batch_reports() -> list[Json]:
     return [case("no batch", record("batchReport", body), value)]
 
 
+def questions_and_reports() -> dict[str, list[Json]]:
+    """The cases of what a client asks about stores and batches, and of the answers, by their files."""
+    return {
+        "memory": [case("one request", record("memory", struct.pack("<Q", 7)), {"request": 7})],
+        "memoryReport": memory_reports(),
+        "batches": batch_requests(),
+        "batchReport": batch_reports(),
+    }
+
+
 def client_transfers() -> list[Json]:
     """The cases of transfer.json."""
     chunk = {"number": 2**40, "sequence": 80, "part": 2, "length": 1 << 18, "offset": 5 << 30}
