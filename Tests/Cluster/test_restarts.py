@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import operator
+import shutil
 import signal
 import subprocess
 import sys
@@ -136,6 +137,25 @@ def test_a_scheduler_with_another_state_has_lost_the_session(cluster: Cluster) -
     up(cluster, state="empty")
     with pytest.raises(isthmus.SessionLost, match="has not restored the session"):
         future.result(DEADLINE_SECONDS)
+
+
+def test_only_the_tasks_that_a_store_has_lost_fail(cluster: Cluster) -> None:
+    up(cluster)
+    folder, client = cluster.directory, cluster.client()
+    kept = client.submit(tasks.wait_for_file, str(folder / "gate"), 1)
+    client.flush(DEADLINE_SECONDS)
+    cluster.kill("up")
+    shutil.copytree(folder / "state", folder / "backup")
+    up(cluster)
+    lost = client.submit(tasks.double, kept)
+    client.flush(DEADLINE_SECONDS)
+    cluster.kill("up")
+    up(cluster, state="backup")
+    with pytest.raises(isthmus.TaskLost, match="has lost it"):
+        lost.result(DEADLINE_SECONDS)
+    client.flush(DEADLINE_SECONDS)
+    (folder / "gate").touch()
+    assert client.submit(tasks.double, kept).result(DEADLINE_SECONDS) == 2
 
 
 def test_an_embedded_cluster_is_not_durable() -> None:

@@ -54,11 +54,10 @@ class History:
         if not self.frames or self.frames[-1][1] is not frame:
             self.frames.append((tasks_sent, frame))
 
-    def trim(self) -> bool:
-        """Drop what is recorded. Returns false if the scheduler lacks tasks that were accepted earlier."""
-        accepted = self._ledger.accepted
-        if accepted < self.accepted:
-            return accepted + 1 in self.refused
+    def trim(self) -> None:
+        """Drop what is recorded."""
+        # A new scheduler may know fewer: refusals are not stored, and it ends tasks that its store has lost.
+        accepted = self._ledger.accepted = max(self._ledger.accepted, self.accepted)
         frames, cleanups = self.frames, self.cleanups
         while frames and frames[0][0] <= accepted:
             last, frame = frames[0]
@@ -66,14 +65,13 @@ class History:
                 self._keep_rest(frame, last)
             frames.popleft()
         if accepted == self.accepted:
-            return True
+            return
         self.accepted = accepted
         if accepted not in self.refused:
             while cleanups and cleanups[0][0] < accepted:
                 cleanups.popleft()
             if self.refused:
                 self.refused = {sequence for sequence in self.refused if sequence > accepted}
-        return True
 
     def _keep_rest(self, frame: Frame, last: int) -> None:
         """Keep what is still needed of a frame whose tasks are accepted."""

@@ -161,8 +161,8 @@ class Link(Joining):
         now = _monotonic_ns()
         self._drain()
         session, ledger = self.session, self.ledger
-        if self.history is not None and not self.history.trim():
-            self._lose_accepted()
+        if self.history is not None:
+            self.history.trim()
         if ledger.released and ledger.release_is_due():
             self._release()
         if self.outbox:
@@ -206,18 +206,6 @@ class Link(Joining):
         self.session.close_requested()
         self._act()
         return True
-
-    def _lose_accepted(self) -> None:
-        """End a session whose store has lost tasks. They cannot be repeated."""
-        assert self.history is not None
-        restored, self.ledger.accepted = self.ledger.accepted, self.history.accepted
-        self.lose(
-            f"the scheduler at {self.channel.address} has restored only {restored} of the "
-            f"{self.history.accepted} accepted tasks of this client: its store has lost data",
-            "session",
-        )
-        self.session.close_requested()
-        self._act()
 
     def _guarded(self, step: Callable[[], Any]) -> Any:
         """Run a step of the link. If it is interrupted, the next step reconnects first."""
