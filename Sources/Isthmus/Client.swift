@@ -1,5 +1,5 @@
 import Posix
-import SessionTransport
+import Synchronization
 import TaskModel
 import Wire
 
@@ -9,17 +9,22 @@ import Wire
 ///     let length = try await client.submit(.python("math:hypot"), 3.0, 4.0, as: Double.self).value
 ///
 /// A client can be shared between Swift tasks. The session ends with `close()`, or when the client and all
-/// its `RemoteTask`s have been deallocated. The cluster then drops the tasks that have not ended.
+/// its `RemoteTask`s have been deallocated. The cluster then drops the tasks that have not ended, unless
+/// they belong to a batch: see `name` and `detached`.
 public final class Client: Sendable {
     /// The client of the innermost `Client.run` around this code; nil outside of `run`.
     @TaskLocal public static var current: Client?
 
     let lease: SessionLease
+    let settings: ClientSettings
+    /// Keeps the embedded cluster of a detached client running.
+    private let owner: Client?
     /// The address of the scheduler, with which other clients can join the same cluster.
     public let address: String
     /// The control socket of an embedded cluster, for `isthmus status --control`; empty for other clusters.
     public let control: String
-    /// The name of this client in the cluster's listings.
+    /// The name of this client in the cluster's listings. If the client is durable or detached, its tasks and
+    /// results are kept under this name when it has gone, see `attach`.
     public let name: String
 
     /// Starts a cluster on this machine that lives as long as the client.
@@ -43,15 +48,24 @@ public final class Client: Sendable {
     ///     `init(connecting:)`. If the process of the cluster has ended, unfinished tasks end at once.
     ///   - lease: how long the scheduler keeps this client's tasks after the connection is lost; nil: 15
     ///     seconds.
+    ///   - durability: nil or `memory`, because an embedded cluster keeps no state.
     /// - Throws: `IsthmusError.connection` if the cluster cannot be started, with a hint what to do;
-    ///   `IsthmusError.invalidOptions` if `slots`, `reconnectTimeout` or `lease` is out of range.
+    ///   `IsthmusError.invalidOptions` if `slots`, `reconnectTimeout` or `lease` is out of range, or if
+    ///   more `durability` is asked for.
     public static func makeEmbedded(
         slots: Int? = nil, python: String? = nil, swiftExecutable: String? = nil, backends: [String] = [],
         binary: String? = nil, name: String = "", initializer: TaskInitializer? = nil,
-        forwardOutput: Bool = false, reconnectTimeout: Duration? = .seconds(60), lease: Duration? = nil
+        forwardOutput: Bool = false, reconnectTimeout: Duration? = Client.unsetTimeout,
+        lease: Duration? = nil,
+        durability: Durability? = nil
     ) async throws -> Client {
         if let slots, slots <= 0 { throw IsthmusError.invalidOptions("slots must be greater than 0") }
         try check(reconnectTimeout: reconnectTimeout, lease: lease)
+        if let durability, durability != .memory {
+            throw IsthmusError.invalidOptions(
+                "an embedded cluster ends with this program, so it cannot have the durability \(durability): "
+                    + "start `isthmus up --state DIR`, and pass its address to Client(connecting:)")
+        }
         let path: String
         if let binary { path = binary } else { path = try Installation.findBinary() }
         let started = Waiter<Result<EmbeddedCluster, IsthmusError>>()
@@ -72,52 +86,55 @@ public final class Client: Sendable {
         let result = await started.value
         starter.join()
         let cluster = try result.get()
-        return try await Client(
-            cluster.address, keys: nil, name: name, initializer: initializer, forwardOutput: forwardOutput,
-            reconnectTimeout: reconnectTimeout, lease: lease, cluster: cluster)
+        let settings = ClientSettings(
+            address: cluster.address, name: name, initializer: initializer, forwardOutput: forwardOutput,
+            reconnectTimeout: reconnectTimeout, lease: lease, durability: durability)
+        return try await Client(settings, cluster: cluster)
     }
 
     /// Connects to a running cluster.
     ///
     /// - Parameters:
     ///   - address: `ipc:///…/scheduler.ipc` or `tcp://host:port`, as printed by `isthmus up` and
-    ///     `isthmus scheduler`.
+    ///     `isthmus scheduler`. The addresses of a leader and its standbys are separated by commas.
     ///   - keys: the path of a client's key file (`isthmus keys` writes `client.key`); required for `tcp`.
-    ///   - name: the name of this client in listings.
+    ///   - name: the name of this client in listings. A durable client with a name is a batch: its tasks go
+    ///     on after it has closed, and `attach` finds their results.
     ///   - initializer: called once in each executor before its first task of this client.
     ///   - forwardOutput: whether to print the output of each task here when the task ends, each line
     ///     prefixed with the task's name. If the terminal is too slow, some output is not printed; it is
     ///     still available in `RemoteTask.output`.
     ///   - reconnectTimeout: how long to try to reach a lost scheduler before unfinished tasks end with
-    ///     `IsthmusError.sessionLost`, which says what is known about each task; nil: no limit.
+    ///     `IsthmusError.sessionLost`, which says what is known about each task; nil: no limit. The default
+    ///     is 60 seconds, or 180 if the client is durable.
     ///   - lease: how long the scheduler keeps this client's tasks while the client is silent or
     ///     disconnected; nil: the scheduler's default, which is 60 seconds. Over `ipc`, only a lost
     ///     connection counts, not silence, and the default is 15 seconds.
+    ///   - durability: the least that this client accepts; `memory`: its tasks are not stored; nil: what the
+    ///     scheduler has.
     /// - Throws: `IsthmusError.connection` if no scheduler answers within ten seconds,
     ///   `IsthmusError.sessionRefused` if the scheduler rejects this client, `IsthmusError.invalidOptions` if
     ///   a time is out of range, `CancellationError` if the Swift task is cancelled while it connects.
     public convenience init(
         connecting address: String, keys: String? = nil, name: String = "",
         initializer: TaskInitializer? = nil, forwardOutput: Bool = false,
-        reconnectTimeout: Duration? = .seconds(60), lease: Duration? = nil
+        reconnectTimeout: Duration? = Client.unsetTimeout, lease: Duration? = nil,
+        durability: Durability? = nil
     ) async throws {
         try Client.check(reconnectTimeout: reconnectTimeout, lease: lease)
-        try await self.init(
-            address, keys: keys, name: name, initializer: initializer, forwardOutput: forwardOutput,
-            reconnectTimeout: reconnectTimeout, lease: lease, cluster: nil)
+        let settings = ClientSettings(
+            address: address, keys: keys, name: name, initializer: initializer, forwardOutput: forwardOutput,
+            reconnectTimeout: reconnectTimeout, lease: lease, durability: durability)
+        try await self.init(settings, cluster: nil)
     }
 
-    private init(
-        _ address: String, keys: String?, name: String, initializer: TaskInitializer?, forwardOutput: Bool,
-        reconnectTimeout: Duration?, lease askedLease: Duration?, cluster: EmbeddedCluster?
-    ) async throws {
-        self.address = address
-        self.name = name
-        control = cluster?.control ?? ""
-        let configuration = try Self.configuration(address, keys: keys, name: name, lease: askedLease)
-        lease = try SessionLease(
-            configuration, initializer: initializer, cluster: cluster,
-            reconnectTimeout: reconnectTimeout.map(milliseconds), forwardOutput: forwardOutput)
+    init(_ settings: ClientSettings, cluster: EmbeddedCluster?, owner: Client? = nil) async throws {
+        self.settings = settings
+        self.owner = owner
+        address = settings.address
+        name = settings.name
+        control = cluster?.control ?? owner?.control ?? ""
+        lease = try SessionLease(settings, cluster: cluster)
         let session = lease.session
         let problem = await withTaskCancellationHandler {
             await session.opened.value
@@ -130,34 +147,8 @@ public final class Client: Sendable {
         }
     }
 
-    private static func configuration(
-        _ address: String, keys: String?, name: String, lease askedLease: Duration?
-    ) throws(IsthmusError) -> ConnectorConfiguration {
-        var configuration: ConnectorConfiguration
-        do {
-            var fields = [
-                Field("host", .string(hostName())), Field("pid", .unsigned(UInt64(processID()))),
-                Field("name", .string(name)),
-                Field("value_bytes", .unsigned(UInt64(Limits.valueBytesUnaskedMax))),
-            ]
-            if let askedLease {
-                fields.append(
-                    Field("lease_ms", .unsigned(UInt64(milliseconds(askedLease).nanoseconds / 1_000_000))))
-            }
-            let parsed = try Address.list(address)
-            if case .tcp = parsed[0] { fields.append(Field("transfers", .flag(true))) }
-            configuration = ConnectorConfiguration(addresses: parsed, role: .client, fields: fields)
-            if let keys { configuration.keys = try PeerKeys(reading: keys) }
-        } catch {
-            throw .connection("\(error)")
-        }
-        if case .tcp = configuration.addresses[0], configuration.keys == nil {
-            throw .connection(
-                "\(address) needs a key: pass keys: with the path of the client.key that `isthmus keys` wrote"
-            )
-        }
-        return configuration
-    }
+    /// What this client's accepted tasks and their outcomes survive.
+    public var durability: Durability { lease.session.state.withLock { $0.durability } }
 
     /// The path of the running executable, to pass as `swiftExecutable`.
     public static var thisExecutable: String? { try? executablePath() }
@@ -231,7 +222,7 @@ public final class Client: Sendable {
     ///
     /// Values that come before an error are delivered; then the error ends the sequence. If the iteration
     /// is abandoned, tasks that have not ended are cancelled. Nothing is submitted before the iteration
-    /// begins.
+    /// begins. Therefore a detached client has no map: its iteration throws `IsthmusError.invalidOptions`.
     ///
     /// - Parameters:
     ///   - chunkSize: the number of elements per task; nil: chosen from the measured run time.
@@ -296,21 +287,22 @@ public final class Client: Sendable {
     /// are dropped.
     ///
     /// A value of more than 1 MiB that was an argument of another task and has not been awaited is not
-    /// fetched, and cannot be read afterwards.
+    /// fetched, and cannot be read afterwards. A detached client only waits until its tasks are accepted.
     ///
     /// - Parameter cancelsPending: whether to cancel tasks that have not started instead of waiting for
     ///   them.
     public func shutdown(cancelsPending: Bool = false) async {
-        await lease.session.drain(cancelsPending: cancelsPending)
+        if !lease.session.isDetached {
+            await lease.session.drain(cancelsPending: cancelsPending)
+        } else if cancelsPending {
+            cancelAll(running: false)
+        }
         await lease.close()
     }
 
     /// Ends the session at once and stops an embedded cluster. The cluster drops unfinished tasks, which
     /// end with `IsthmusError.closed` here. Returns when everything has stopped.
+    ///
+    /// The tasks of a batch go on in the cluster. A detached client first waits until they are accepted.
     public func close() async { await lease.close() }
-}
-
-/// Clamps to between one millisecond and some thousand years.
-private func milliseconds(_ duration: Duration) -> Interval {
-    .milliseconds(Int64(min(max(duration / .milliseconds(1), 1), 1e14)))
 }

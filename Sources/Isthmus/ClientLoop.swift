@@ -16,6 +16,7 @@ final class ClientLoop {
     private let session: ClientSession
     private let connector: Connector
     private let configuration: ConnectorConfiguration
+    private let settings: ClientSettings
     /// Nil without an embedded cluster. Its `endDescriptor` becomes readable when its process has ended.
     private let cluster: EmbeddedCluster?
     private var poller: Poller
@@ -26,8 +27,15 @@ final class ClientLoop {
     private var isWelcomed = false
     /// When to give up waiting for the scheduler.
     private var patienceEnds: Instant
-    /// How long to try to reach a lost scheduler; nil: no limit.
-    private let reconnectTimeout: Interval?
+    /// Nil unless the session is durable.
+    private var log: ReturnLog?
+    /// Whether a new link was opened for the session, and is not welcomed yet.
+    private var isReturning = false
+    /// When to open that link.
+    private var returnAt = Instant.distantFuture
+    /// What has to be written to the new link before any other request.
+    private var repeated: ArraySlice<ClientRequest> = []
+    private var isRefusalTold = false
     private var lostSince: Instant?
     private var isOutageTold = false
     /// The names of the backends by their numbers in outcomes.
@@ -40,19 +48,19 @@ final class ClientLoop {
     private var isOver = false
 
     init(
-        _ session: ClientSession, _ configuration: ConnectorConfiguration, cluster: EmbeddedCluster?,
-        reconnectTimeout: Interval?
+        _ session: ClientSession, _ configuration: ConnectorConfiguration, _ settings: ClientSettings,
+        cluster: EmbeddedCluster?
     ) throws(IsthmusError) {
         self.session = session
         self.configuration = configuration
         self.cluster = cluster
-        self.reconnectTimeout = reconnectTimeout
+        self.settings = settings
         let now = MonotonicClock.now
         patienceEnds = now + Limits.connectTimeout
         do {
             connector = try Connector(configuration, session: session.id, context: Context(), now: now)
         } catch {
-            throw .connection("cannot connect to \(configuration.addresses[0]): \(error)")
+            throw .connection("cannot connect to \(settings.address): \(error)")
         }
         do {
             poller = try Poller()
@@ -75,10 +83,11 @@ final class ClientLoop {
                 break
             }
             if ready.contains(where: { $0.token == Token.wake }) { session.wake.drain() }
-            while let event = connector.next(now: now) { handle(event) }
+            while let event = connector.next(now: now) { handle(event, now) }
+            if now >= returnAt { reopen(now) }
             let mustClose = session.takeRequests(into: &requests)
-            if isWelcomed { writeRequests() }
-            if mustClose, closesBy == nil { close(now) }
+            if isWelcomed, !isReturning, !isOver { writeRequests() }
+            if mustClose, closesBy == nil, !session.isDetached || session.unaccepted == 0 { close(now) }
             connector.flush(now: now)
             watchOutage(now)
             checkPatience(now)
@@ -87,7 +96,7 @@ final class ClientLoop {
 
     private func wait() -> [Poller.Ready] {
         let now = MonotonicClock.now
-        let deadline = min(connector.wakeUp, closesBy ?? patienceEnds)
+        let deadline = min(connector.wakeUp, closesBy ?? patienceEnds, returnAt)
         do {
             let ready = try poller.wait(until: deadline, now: now)
             // A late wake-up means that this process was stopped. The scheduler may have been reachable all
@@ -105,15 +114,9 @@ final class ClientLoop {
         }
     }
 
-    private func handle(_ event: ConnectorEvent) {
+    private func handle(_ event: ConnectorEvent, _ now: Instant) {
         switch event {
-        case .welcomed(let welcome, resumed: _):
-            isWelcomed = true
-            patienceEnds = .distantFuture
-            let tasks = welcome.fields["tasks"]?.unsigned.map { Int(clamping: $0) } ?? Limits.sessionTasksMax
-            let bytes = welcome.fields["bytes"]?.unsigned.map { Int(clamping: $0) }
-            transfers.uploadBytesMin = Int(clamping: welcome.fields["upload_bytes"]?.unsigned ?? .max)
-            session.welcomed(tasks: tasks, bytes: bytes ?? Limits.sessionPayloadBytesMax)
+        case .welcomed(let welcome, resumed: _): welcomed(welcome, now)
         case .received(let frame):
             // All tasks have ended when the client closes, and its link takes no more answers.
             guard closesBy == nil else { return }
@@ -126,16 +129,59 @@ final class ClientLoop {
         case .refused(let refusal):
             if closesBy != nil {
                 end(.closed)
+            } else if refusal.code == RefusalCode.session.rawValue, log != nil {
+                // A new link is refused too while the scheduler still has the old one.
+                returnAt = isReturning ? now + Limits.searchDelayMax : now
+                isReturning = true
             } else if refusal.code == RefusalCode.session.rawValue, isWelcomed {
-                lose(
-                    "the scheduler at \(address) does not know the session of this client any more (it was "
-                        + "started anew, or it heard nothing of this client for longer than the lease)")
+                loseForgottenSession()
             } else {
                 end(.sessionRefused(code: refusal.code, message: refusal.description))
             }
         case .closed:
-            if closesBy == nil { lose("the scheduler at \(address) was stopped") } else { end(.closed) }
+            guard closesBy == nil else { return end(.closed) }
+            let otherwise = settings.hasBatch ? ", or the batch \"\(settings.name)\" was forgotten" : ""
+            lose("the scheduler at \(address) was stopped\(otherwise)")
         }
+    }
+
+    private func welcomed(_ welcome: Welcome, _ now: Instant) {
+        let incarnation = welcome.fields["incarnation"]?.unsigned
+        // A durability that only a newer scheduler has is at least a journal.
+        let durability = welcome.fields["durability"]?.string.map {
+            Client.Durability(rawValue: $0) ?? .journal
+        }
+        if isReturning, let log {
+            guard incarnation == log.incarnation, durability != nil else {
+                loseForgottenSession()
+                return connector.close(now: now)
+            }
+            isReturning = false
+            repeated = log.repeated(with: session.openRequests(upTo: log.written))[...]
+        } else if !isWelcomed, durability != nil {
+            log = ReturnLog(incarnation: incarnation)
+        }
+        isWelcomed = true
+        patienceEnds = .distantFuture
+        let tasks = welcome.fields["tasks"]?.unsigned.map { Int(clamping: $0) } ?? Limits.sessionTasksMax
+        let bytes = welcome.fields["bytes"]?.unsigned.map { Int(clamping: $0) }
+        transfers.uploadBytesMin = Int(clamping: welcome.fields["upload_bytes"]?.unsigned ?? .max)
+        session.welcomed(
+            tasks: tasks, bytes: bytes ?? Limits.sessionPayloadBytesMax, durability: durability ?? .memory)
+    }
+
+    /// Opens a new link for a durable session. What was under way on the old one begins again.
+    private func reopen(_ now: Instant) {
+        returnAt = .distantFuture
+        transfers = ClientTransfers()
+        backends = [0: "native"]
+        connector.restart(session: session.id, fields: configuration.fields, now: now)
+    }
+
+    private func loseForgottenSession() {
+        lose(
+            "the scheduler at \(address) does not know the session of this client any more (it was started "
+                + "anew, or it heard nothing of this client for longer than the lease)")
     }
 
     private func checkPatience(_ now: Instant) {
@@ -172,12 +218,17 @@ final class ClientLoop {
             ])
     }
 
-    private var address: Address { configuration.addresses[0] }
+    private var address: String { settings.address }
+
+    /// How long to try to reach a lost scheduler; nil: no limit.
+    private var reconnectTimeout: Interval? { settings.patience(isDurable: log != nil) }
 
     private func close(_ now: Instant) {
         session.end(.closed)
         requests = []
         nextRequest = 0
+        repeated = []
+        returnAt = .distantFuture
         connector.close(now: now)
         closesBy = now + Limits.closeTimeout
     }
@@ -186,6 +237,11 @@ final class ClientLoop {
     private func lose(_ what: String) {
         let error: IsthmusError =
             isWelcomed ? .sessionLost("\(what): make a new Client", mayHaveRun: false) : .connection(what)
+        if session.isDetached, session.unaccepted > 0 {
+            logger.warning(
+                "tasks of a detached client were not accepted, and may never run",
+                metadata: ["batch": "\(settings.name)", "tasks": "\(session.unaccepted)", "why": "\(what)"])
+        }
         session.end(error) {
             .sessionLost(
                 "\(what). Of this task is known: \($0.text). Make a new Client and submit it again",
@@ -208,71 +264,26 @@ extension ClientLoop {
             if let lastWritten { session.wrote(lastWritten) }
             lastWritten = nil
         }
+        while !connector.link.isBlocked, let request = repeated.popFirst() {
+            request.write(to: connector.link, &transfers)
+            // A slice keeps its whole array, with the payloads.
+            if repeated.isEmpty { repeated = [] }
+        }
         while nextRequest < requests.count, !connector.link.isBlocked {
-            switch requests[nextRequest] {
-            case .release(let first): writeReleases(from: first)
-            case .defineFunction, .defineOptions, .submit, .cancel, .setup, .want, .blocked, .memory:
-                write(requests[nextRequest])
-                nextRequest += 1
+            let request = requests[nextRequest]
+            if case .release(let first) = request {
+                writeReleases(from: first)
+                continue
             }
+            if case .submit(let task) = request { lastWritten = task.sequence }
+            request.write(to: connector.link, &transfers)
+            log?.wrote(request)
+            nextRequest += 1
         }
         if nextRequest == requests.count {
             requests.removeAll(keepingCapacity: true)
             nextRequest = 0
         }
-    }
-
-    private func write(_ request: ClientRequest) {
-        let link = connector.link
-        switch request {
-        case .defineFunction(let number, let kind, let definition):
-            link.beginRecord(.defineFunction)
-            link.writer.functionHead(function: number, kind: kind, digest: blake2b128(definition))
-            link.appendPayload(.neutral, definition)
-        case .defineOptions(let number, let fields):
-            link.beginRecord(.defineOptions)
-            link.writer.uint32(number)
-            link.writer.uint32(UInt32(fields.count))
-            link.writer.fields(fields)
-        case .submit(let task):
-            let parentFlag = task.parent == nil ? 0 : Submission.hasParent
-            let flags = parentFlag | (task.isValue ? Submission.isValue : 0)
-            var upload: [UInt8]?
-            if case .bytes(let bytes) = task.arguments, bytes.count > transfers.uploadBytesMin {
-                upload = bytes
-            }
-            link.beginRecord(.submit, flags: upload == nil ? flags : flags | Submission.isUploaded)
-            link.writer.submissionHead(
-                sequence: task.sequence, function: task.function, options: task.options, kind: task.kind,
-                parent: task.parent, dependencies: task.dependencies)
-            if let upload {
-                transfers.upload(upload, of: task.sequence, over: link)
-            } else {
-                task.arguments.append(to: link)
-            }
-            lastWritten = task.sequence
-        case .setup(let function, let arguments):
-            link.beginRecord(.setup)
-            link.writer.uint32(function)
-            link.writer.uint32(0)
-            link.appendPayload(.neutral, arguments)
-        case .cancel(let sequence, let running):
-            link.beginRecord(.cancel, flags: running ? 1 : 0)
-            link.writer.uint64(sequence)
-        case .want(let sequence):
-            link.beginRecord(.want)
-            link.writer.uint64(sequence)
-        case .memory(let request):
-            link.beginRecord(.memory)
-            link.writer.uint64(request)
-        case .blocked(let attempt, let goesOn):
-            link.beginRecord(.blocked, flags: goesOn ? Record.goesOn : 0)
-            link.writer.uint32(1)
-            link.writer.uint32(0)
-            link.writer.attempt(attempt)
-        case .release: preconditionFailure("releases are written together")
-        }
-        link.endRecord()
     }
 
     /// Writes consecutive releases as one record of ranges: a loop over results releases them in order.
@@ -285,6 +296,7 @@ extension ClientLoop {
                 guard ranges.count < Limits.recordsPerFrameMax else { break }
                 ranges.append((sequence, 1))
             }
+            log?.wrote(.release(sequence))
             nextRequest += 1
         }
         let link = connector.link
@@ -327,7 +339,9 @@ extension ClientLoop {
                     session.fail(try OutcomeHead(decoding: &body), missing: missing)
                     continue
                 }
-                outcomes.append(try outcome(record, bytes, frame, transferred))
+                let outcome = try outcome(record, bytes, frame, transferred)
+                if outcome.head.status == .refused, outcome.head.attempt.number == 0 { noteRefusal(outcome) }
+                outcomes.append(outcome)
             }
             return outcomes
         }
@@ -342,6 +356,25 @@ extension ClientLoop {
         }
     }
 
+    private func noteRefusal(_ outcome: ReceivedOutcome) {
+        let task = outcome.head.attempt.task
+        log?.refused(task.sequence)
+        // Nobody may ever look at this task, and a batch does not keep it.
+        guard session.isDetached, !isRefusalTold, outcome.head.reason != .dependencyFailed else { return }
+        isRefusalTold = true
+        logger.warning(
+            "a task of a detached client was refused",
+            metadata: ["task": "\(task)", "why": "\(outcome.detail)"])
+    }
+
+    private func accepted(_ sequence: UInt64) {
+        if let stored = log?.stored, sequence < stored {
+            return lose("the store of the scheduler at \(address) has lost tasks that it had accepted")
+        }
+        log?.accept(upTo: sequence)
+        session.accepted(sequence)
+    }
+
     /// Handles a record that is not an outcome. Most say how far unfinished tasks have got: if the scheduler
     /// is lost, their errors report it.
     private func note(_ record: Record, _ bytes: RawSpan, _ frame: ReceivedFrame) throws(WireError) {
@@ -349,11 +382,19 @@ extension ClientLoop {
             try transfers.take(record, bytes, of: frame, answering: connector.link)
         }
         var body = ByteReader(body: record, of: bytes)
-        if record.type == .accepted { session.accepted(try body.uint64("accepted")) }
+        if record.type == .accepted { accepted(try body.uint64("accepted")) }
         if record.type == .backends {
             for backend in try body.backendNames() { backends[backend.number] = backend.name }
         }
-        if record.type == .memoryReport { try session.reported(&body, of: bytes) }
+        if record.type == .memoryReport || record.type == .batchReport {
+            let (number, payload) = (try body.uint64("request"), try body.payload())
+            let isAttached = payload.form == .attached && record.attachments == 1
+            let report =
+                isAttached
+                ? ReceivedBytes(frame.share(part: record.firstAttachment + 1)).whole.array
+                : bytes.copied(payload.inline)
+            session.answered(number, with: report)
+        }
         if record.type == .started { session.started(try body.attempts().map(\.task.sequence)) }
     }
 

@@ -7,8 +7,7 @@ import Wire
 /// the loop. The loop takes all requests at once, and completes the tasks whose outcomes arrive.
 ///
 /// The outbox needs no limit of its own: every submission in it has taken credit, which is bounded, and
-/// each task is wanted, cancelled and released at most once. A request for the state of the stores suspends
-/// its caller.
+/// each task is wanted, cancelled and released at most once. A question to the scheduler suspends its caller.
 final class ClientSession: Sendable {
     enum Phase {
         case opening
@@ -30,7 +29,10 @@ final class ClientSession: Sendable {
         var credit = Credit()
         var entries: [UInt64: Unfinished] = [:]
         var left = UnfetchedValues()
-        var memoryRequests = MemoryRequests()
+        var questions = Questions()
+        /// Callers of `flush`, with the last task that each waits for, in ascending order.
+        var flushes: [(sequence: UInt64, waiter: Waiter<Result<Void, IsthmusError>>)] = []
+        var durability = Client.Durability.memory
         var functions: [TaskFunction: UInt32] = [:]
         var options: [TaskOptions: UInt32] = [:]
         /// How many tasks of this session each attempt awaits, for the attempts that run in this process.
@@ -68,8 +70,11 @@ final class ClientSession: Sendable {
     private let forwarder: OutputForwarder?
     /// Whether the scheduler is on this machine, and can be given shared memory.
     private let isLocal: Bool
+    /// Whether the tasks outlive the client.
+    let isDetached: Bool
 
-    init(_ initializer: TaskInitializer?, _ forwarder: OutputForwarder?, isLocal: Bool) throws(IsthmusError) {
+    init(_ settings: ClientSettings, _ forwarder: OutputForwarder?, isLocal: Bool) throws(IsthmusError) {
+        isDetached = settings.purpose == .detached
         self.isLocal = isLocal
         self.forwarder = forwarder
         state = Mutex(State(id: SessionID(randomUInt64())))
@@ -78,7 +83,7 @@ final class ClientSession: Sendable {
         } catch {
             throw .connection("the client cannot start: \(error)")
         }
-        if let initializer {
+        if let initializer = settings.initializer {
             try state.withLock { state throws(IsthmusError) in try state.setUp(initializer) }
         }
     }
@@ -99,6 +104,15 @@ final class ClientSession: Sendable {
         let payload = OutgoingPayload(arguments, isLocal: isLocal)
         let entry = try post(
             function, options, definition, payload, counted: counted, dependencies, isValue: isValue)
+        return TaskHandle(entry: entry, session: self, lease: lease)
+    }
+
+    /// Submits a task that ends as a task of a batch does.
+    func attach(to original: TaskID, lease: SessionLease) async throws -> TaskHandle {
+        let counted = MemoryLayout<TaskID>.size
+        if try !takeCredit(counted) { try await waitForCredit(counted) }
+        let entry = try post(
+            .attached, TaskOptions(), nil, .original(original), counted: counted, [], isValue: false)
         return TaskHandle(entry: entry, session: self, lease: lease)
     }
 
@@ -139,8 +153,10 @@ final class ClientSession: Sendable {
     }
 
     /// Numbers the task and appends it to the outbox. The caller must have taken credit for it.
+    /// - Parameter definition: nil for an attached task, which has no function and no options.
     private func post(
-        _ function: TaskFunction, _ options: TaskOptions, _ definition: [UInt8], _ arguments: OutgoingPayload,
+        _ function: TaskFunction, _ options: TaskOptions, _ definition: [UInt8]?,
+        _ arguments: OutgoingPayload,
         counted: Int, _ dependencies: [TaskID], isValue: Bool
     ) throws(IsthmusError) -> TaskEntry {
         let (entry, mustWake) = try state.withLock { state throws(IsthmusError) -> (TaskEntry, Bool) in
@@ -149,13 +165,17 @@ final class ClientSession: Sendable {
                 guard dependencies.allSatisfy({ $0.session == state.id }) else {
                     throw IsthmusError.foreignDependency
                 }
-                let functionNumber = try state.number(of: function, definition)
-                let optionsNumber = try state.number(of: options)
+                var (functionNumber, optionsNumber) = (UInt32(0), UInt32(0))
+                if let definition {
+                    functionNumber = try state.number(of: function, definition)
+                    optionsNumber = try state.number(of: options)
+                }
                 for dependency in dependencies { state.isArgument(dependency.sequence) }
                 let sequence = state.next
                 state.next += 1
                 let entry = TaskEntry(
-                    id: TaskID(session: state.id, sequence: sequence), function: function, options: options)
+                    id: TaskID(session: state.id, sequence: sequence), function: function, options: options,
+                    isAttached: definition == nil)
                 state.entries[sequence] = Unfinished(entry: entry, bytes: counted)
                 state.outbox.append(
                     .submit(
@@ -231,7 +251,10 @@ final class ClientSession: Sendable {
     }
 
     func requestClose() {
-        state.withLock { $0.closeRequested = true }
+        state.withLock { state in
+            state.closeRequested = true
+            state.isClosing = true
+        }
         wake.signal()
     }
 }
@@ -318,8 +341,9 @@ extension ClientSession {
         }
     }
 
-    func welcomed(tasks: Int, bytes: Int) {
+    func welcomed(tasks: Int, bytes: Int, durability: Client.Durability) {
         state.withLock { state in
+            state.durability = durability
             state.credit.grant(tasks: tasks, bytes: bytes)
             if case .opening = state.phase { state.phase = .open }
             state.credit.serve()
@@ -331,8 +355,6 @@ extension ClientSession {
     var lastSubmitted: UInt64 { state.withLock { $0.next - 1 } }
 
     func wrote(_ sequence: UInt64) { state.withLock { $0.written = sequence } }
-
-    func accepted(_ sequence: UInt64) { state.withLock { $0.accepted = max($0.accepted, sequence) } }
 
     func started(_ sequences: [UInt64]) {
         state.withLock { state in
@@ -391,7 +413,9 @@ extension ClientSession {
             state.phase = .over(error)
             state.outbox = []
             state.credit.fail(error)
-            state.memoryRequests.fail(error)
+            state.questions.fail(error)
+            for flush in state.flushes { flush.waiter.give(.failure(error)) }
+            state.flushes = []
             return (state.takeEntries(of), state.takeLeft("\(error)"), state.takeDrained())
         }
         for (entry, error) in lost { entry.finish(.failed(error)) }

@@ -40,8 +40,14 @@ final class MapRun {
     ) {
         self.lease = lease
         self.rows = rows
-        problem = [("chunkSize", chunkSize), ("bufferSize", bufferSize)].first { $1.map { $0 < 1 } ?? false }
-            .map { "\($0.0) must be >= 1" }
+        if lease.session.isDetached {
+            problem =
+                "a detached client has no map, because a map only runs while it is iterated: call submit for "
+                + "each element"
+        } else {
+            problem = [("chunkSize", chunkSize), ("bufferSize", bufferSize)]
+                .first { $1.map { $0 < 1 } ?? false }.map { "\($0.0) must be >= 1" }
+        }
         // The other options apply to single calls, so each call must be a task of its own.
         isChunked =
             options.isIdempotent && options.retries.count == 0 && options.result == .neutral

@@ -38,7 +38,8 @@ private actor ClientOfTasks {
                 "a client of \(address) needs a key: start the worker with ISTHMUS_CLIENT_KEY=FILE, the "
                     + "client.key that `isthmus keys` made, so that its tasks may submit others")
         }
-        return try await Client(connecting: address, keys: keys, name: "task")
+        return try await Client(
+            ClientSettings(address: address, keys: keys, name: "task", purpose: .tasks), cluster: nil)
     }
 }
 

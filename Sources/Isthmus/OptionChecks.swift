@@ -59,7 +59,7 @@ extension Client {
 
     /// Throws `IsthmusError.invalidOptions` if a client cannot have these times.
     static func check(reconnectTimeout: Duration?, lease: Duration?) throws(IsthmusError) {
-        if let reconnectTimeout, reconnectTimeout <= .zero {
+        if let reconnectTimeout, reconnectTimeout <= .zero, reconnectTimeout != unsetTimeout {
             throw .invalidOptions("reconnectTimeout must be greater than 0, or nil to wait for ever")
         }
         if let lease, !leases.contains(lease) {

@@ -12,6 +12,11 @@ enum ClientRequest: Sendable {
     case want(UInt64)
     /// Asks for the state of all stores. The answer repeats the number.
     case memory(UInt64)
+    case batches(BatchRequest)
+    /// After a return: the task has no outcome here; the task was refused; these tasks were released.
+    case expect(UInt64)
+    case skip(UInt64)
+    case releaseRange(Range<UInt64>)
     case setup(function: UInt32, arguments: [UInt8])
     /// The task that uses this client starts to wait for other tasks, or continues.
     case blocked(AttemptID, goesOn: Bool)

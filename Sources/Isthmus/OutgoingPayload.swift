@@ -8,6 +8,8 @@ import ZeroMQ
 enum OutgoingPayload: Sendable {
     case bytes([UInt8])
     case segment(Segment)
+    /// The task of a batch to which a task is attached.
+    case original(TaskID)
 
     /// A large value is written to a segment if its receiver is on this machine, unless the system refuses.
     init(_ encoding: NeutralEncoding, isLocal: Bool) {
@@ -24,6 +26,10 @@ enum OutgoingPayload: Sendable {
         case .segment(let segment):
             link.writer.payloadHeader(.neutral, .attached, count: 0)
             link.attach(MessagePart(segment))
+        case .original(let task):
+            link.writer.payloadHeader(.raw, .inline, count: 16)
+            link.writer.uint64(task.session.rawValue)
+            link.writer.uint64(task.sequence)
         }
     }
 }

@@ -23,6 +23,8 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     public var value: Value {
         get async throws {
             switch await handle.value() {
+            case .outcome(let outcome) where handle.entry.isAttached && pickledBytes != nil:
+                try await converted(outcome)
             case .outcome(let outcome): try outcome.value(as: Value.self, of: handle.entry)
             case .failed(let error): throw error
             case .interrupted: throw CancellationError()

@@ -31,22 +31,18 @@ final class SessionLease: Sendable {
         }
     }
 
-    init(
-        _ configuration: ConnectorConfiguration, initializer: TaskInitializer?, cluster: EmbeddedCluster?,
-        reconnectTimeout: Interval?, forwardOutput: Bool
-    ) throws(IsthmusError) {
-        let forwarder = forwardOutput ? OutputForwarder() : nil
+    init(_ settings: ClientSettings, cluster: EmbeddedCluster?) throws(IsthmusError) {
+        let configuration = try settings.configuration()
+        let forwarder = settings.forwardOutput ? OutputForwarder() : nil
         let isLocal = if case .ipc = configuration.addresses[0] { true } else { false }
-        let session = try ClientSession(initializer, forwarder, isLocal: isLocal)
+        let session = try ClientSession(settings, forwarder, isLocal: isLocal)
         let finished = finished
         self.session = session
         do {
             thread = try Mutex(
                 OSThread(name: "isthmus-client") {
                     do throws(IsthmusError) {
-                        try ClientLoop(
-                            session, configuration, cluster: cluster, reconnectTimeout: reconnectTimeout
-                        ).run()
+                        try ClientLoop(session, configuration, settings, cluster: cluster).run()
                     } catch {
                         session.end(error)
                     }

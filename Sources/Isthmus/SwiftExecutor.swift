@@ -223,6 +223,7 @@ extension SwiftExecutor {
                 case .bytes(let bytes):
                     return .outcome(.init(.value, parts: [.init(.value, .neutral, bytes)]))
                 case .segment(let segment): return .shared(segment)
+                case .original: preconditionFailure("an encoding is no task")
                 }
             } catch {
                 return failure("ResultTooLarge", .notSerializable, "the result cannot be sent: \(error)")

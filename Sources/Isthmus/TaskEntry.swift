@@ -28,9 +28,12 @@ final class TaskEntry: Sendable {
     let id: TaskID
     let function: TaskFunction
     let options: TaskOptions
+    /// Whether it ends as a task of a batch does, instead of calling a function.
+    let isAttached: Bool
     private let state = Mutex(State())
 
-    init(id: TaskID, function: TaskFunction, options: TaskOptions) {
+    init(id: TaskID, function: TaskFunction, options: TaskOptions, isAttached: Bool) {
+        self.isAttached = isAttached
         self.id = id
         self.function = function
         self.options = options
@@ -102,7 +105,7 @@ final class TaskHandle: Sendable {
     let entry: TaskEntry
     let session: ClientSession
     /// Keeps the session alive while the task may still be awaited.
-    private let lease: SessionLease
+    let lease: SessionLease
 
     init(entry: TaskEntry, session: ClientSession, lease: SessionLease) {
         self.entry = entry

@@ -138,7 +138,8 @@ struct ReceivedOutcome: Sendable {
         error(
             head.status, head.reason,
             failure(of: entry, detail: detail.isEmpty ? describe(of: entry) : detail),
-            isSwift: entry.function.kind == .swift)
+            // Python always sends a traceback, Swift never does.
+            isSwift: entry.isAttached ? text(.traceback).isEmpty : entry.function.kind == .swift)
     }
 
     private func error(

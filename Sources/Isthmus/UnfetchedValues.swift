@@ -38,6 +38,11 @@ struct UnfetchedValues: ~Copyable {
     /// The tasks whose values no other task used: the results of the program.
     var results: [UInt64] { values.filter { !$0.value.isArgument }.map(\.key).sorted() }
 
+    /// All tasks whose values were left out, in order.
+    var all: [(sequence: UInt64, isAsked: Bool)] {
+        values.map { ($0.key, $0.value.isAsked) }.sorted { $0.0 < $1.0 }
+    }
+
     /// Marks the value as requested. Returns whether a request must be sent.
     mutating func ask(_ sequence: UInt64) -> Bool {
         guard values[sequence]?.isAsked == false else { return false }

@@ -1,0 +1,98 @@
+// A durable session outlives its link. The next scheduler knows what the store has: the submissions that
+// were accepted, and perhaps more. The client keeps the rest of what it has written, and repeats it over the
+// new link. See "Returning clients" in docs/wire-protocol.md.
+
+import Synchronization
+import TaskModel
+
+/// What the client of a durable session may have to repeat. It belongs to the client's loop.
+struct ReturnLog {
+    /// Identifies the session. A scheduler that has restored it names the same one.
+    let incarnation: UInt64?
+    /// The last task that was written.
+    private(set) var written: UInt64 = 0
+    /// The last task that the store must have. The accepted ones after it were refused, which is not stored.
+    private(set) var stored: UInt64 = 0
+    private var accepted: UInt64 = 0
+    /// Functions, options and the initializer. Their numbers are never used again, so all stay valid.
+    private var definitions: [ClientRequest] = []
+    /// The tasks after `accepted`, from `firstUnaccepted` on; nil for one that was refused.
+    private var unaccepted: [Submitted?] = []
+    private var firstUnaccepted = 0
+    /// The tasks that were written and not released.
+    private var held: Set<UInt64> = []
+
+    init(incarnation: UInt64?) { self.incarnation = incarnation }
+
+    /// Notes a request that is written for the first time.
+    mutating func wrote(_ request: ClientRequest) {
+        switch request {
+        case .defineFunction, .defineOptions, .setup: definitions.append(request)
+        case .submit(let task):
+            written = task.sequence
+            unaccepted.append(task)
+            held.insert(task.sequence)
+        case .release(let sequence): held.remove(sequence)
+        // The session knows which of these still matter.
+        case .cancel, .want, .memory, .batches, .blocked, .expect, .skip, .releaseRange: break
+        }
+    }
+
+    /// The scheduler has refused a task. It says so before it accepts the task's number.
+    mutating func refused(_ sequence: UInt64) {
+        guard sequence > accepted, sequence <= written else { return }
+        unaccepted[firstUnaccepted + Int(sequence - accepted) - 1] = nil
+    }
+
+    mutating func accept(upTo sequence: UInt64) {
+        while accepted < min(sequence, written) {
+            accepted += 1
+            if unaccepted[firstUnaccepted].take() != nil { stored = accepted }
+            firstUnaccepted += 1
+        }
+        if firstUnaccepted * 2 >= unaccepted.count {
+            unaccepted.removeFirst(firstUnaccepted)
+            firstUnaccepted = 0
+        }
+    }
+
+    /// Everything to repeat, in order.
+    /// - Parameter open: the requests whose answers the session still waits for.
+    func repeated(with open: [ClientRequest]) -> [ClientRequest] {
+        var requests = definitions
+        requests += (stored..<accepted).map { .skip($0 + 1) }
+        for (offset, task) in unaccepted[firstUnaccepted...].enumerated() {
+            requests.append(task.map { .submit($0) } ?? .skip(accepted + UInt64(offset) + 1))
+        }
+        requests += open
+        // Nothing confirms a release, so all are repeated.
+        var first: UInt64 = 1
+        for end in held.sorted() + [written + 1] {
+            if end > first { requests.append(.releaseRange(first..<end)) }
+            first = end + 1
+        }
+        return requests
+    }
+}
+
+extension ClientSession {
+    /// The requests that a new scheduler has to get again, for the tasks up to `written`.
+    func openRequests(upTo written: UInt64) -> [ClientRequest] {
+        state.withLock { state in
+            var requests: [ClientRequest] = []
+            for (sequence, task) in state.entries.sorted(by: { $0.key < $1.key }) where sequence <= written {
+                if task.isWanted { requests.append(.want(sequence)) }
+                requests.append(.expect(sequence))
+                guard task.cancellation != .none else { continue }
+                requests.append(.cancel(sequence, running: task.cancellation == .evenIfRunning))
+            }
+            // The new scheduler does not know that it has left these values out, until it does so itself.
+            for (sequence, isAsked) in state.left.all {
+                if isAsked { requests.append(.want(sequence)) }
+                requests.append(.expect(sequence))
+            }
+            requests += state.waits.keys.map { .blocked($0, goesOn: false) }
+            return requests + state.questions.open
+        }
+    }
+}
