@@ -152,6 +152,7 @@ let package = Package(
             dependencies: [
                 "SchedulerServer", "WorkerServer", "ControlServer", "ControlAPI", "SessionTransport",
                 "ObjectStore", "StateStore", "RedisStore", "Simulation", "TaskModel", "ZeroMQ", "Posix",
+                "Isthmus", "Wire",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "CoreMetrics", package: "swift-metrics"),

@@ -41,7 +41,7 @@ package enum Address: Hashable, Sendable {
         }
         guard addresses.count <= Limits.schedulersMax else {
             throw TransportError(
-                "\(addresses.count) addresses of schedulers are too many: give at most \(Limits.schedulersMax)"
+                "\(addresses.count) addresses are too many: give at most \(Limits.schedulersMax)"
             )
         }
         guard Set(addresses.map { $0.description.prefix { $0 != ":" } }).count == 1 else {

@@ -47,6 +47,16 @@ struct ControlOptions: ParsableArguments {
         }
     }
 
+    /// The address for clients of a cluster on this machine. Its socket is beside the control socket.
+    func schedulerAddress() throws -> String {
+        guard case .unix(let path) = try address(), let slash = path.lastIndex(of: "/") else {
+            throw CommandFailure(
+                "this command asks the scheduler as a client, which an https address does not allow: give "
+                    + "--scheduler tcp://HOST:PORT and --keys FILE", code: .usage)
+        }
+        return ClusterPlaces.schedulerAddress(in: String(path[..<slash]))
+    }
+
     private func address() throws -> ControlAddress {
         if let given = control ?? ClusterPlaces.environment("ISTHMUS_CONTROL") { return try parse(given) }
         let live = ClusterPlaces.liveControlSockets()

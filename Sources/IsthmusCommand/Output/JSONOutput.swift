@@ -3,15 +3,19 @@ internal import FoundationEssentials
 /// The output of `--json`. Names are in snake_case as in the control API, times are in microseconds, and all
 /// fields are included.
 enum JSONOutput {
-    static func show(_ value: some Encodable) throws {
-        try Screen.show(text(value, on: .many) + "\n")
+    /// - Parameter keepsKeys: whether the value contains data of users, whose keys must not be changed.
+    static func show(_ value: some Encodable, keepsKeys: Bool = false) throws {
+        try Screen.show(text(value, on: .many, keepsKeys: keepsKeys) + "\n")
     }
 
     enum Lines { case one, many }
 
-    static func text(_ value: some Encodable, on lines: Lines) throws -> String {
+    static func text(_ value: some Encodable, on lines: Lines, keepsKeys: Bool = false) throws -> String {
         let encoder = JSONEncoder()
-        encoder.keyEncodingStrategy = .convertToSnakeCase
+        if !keepsKeys { encoder.keyEncodingStrategy = .convertToSnakeCase }
+        encoder.dateEncodingStrategy = .iso8601
+        encoder.nonConformingFloatEncodingStrategy = .convertToString(
+            positiveInfinity: "Infinity", negativeInfinity: "-Infinity", nan: "NaN")
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         if lines == .many { encoder.outputFormatting.insert(.prettyPrinted) }
         return String(decoding: try encoder.encode(value), as: UTF8.self)

@@ -28,7 +28,9 @@ struct Tasks: AsyncParsableCommand {
     @Option(help: "Only tasks in this state; may be repeated.") var state: [State] = []
     @Option(help: "Only tasks of this client (an id from `isthmus nodes`).") var client: String?
     @Option(help: "Only tasks whose latest attempt is on this worker (an id).") var worker: String?
+    @Flag(help: "Only tasks of the batches and clients of this user on this machine.") var mine = false
     @Option(parsing: .unconditional, help: "At most this many.") var limit = 50
+    @OptionGroup(title: "For --mine") var connection: ClientOptions
 
     /// More than a scheduler can store.
     private static let limitMax = 100_000_000
@@ -36,6 +38,10 @@ struct Tasks: AsyncParsableCommand {
     func validate() throws {
         guard (1...Self.limitMax).contains(limit) else {
             throw ValidationError("--limit \(limit): it must be at least 1 and at most \(Self.limitMax)")
+        }
+        if mine, client != nil { throw ValidationError("--mine and --client exclude each other: give one") }
+        if !mine, connection.scheduler != nil {
+            throw ValidationError("--scheduler is for --mine; choose the cluster with --control")
         }
         try OptionChecks.text(client, "--client", "the id of a client, as `isthmus nodes` prints it")
         try OptionChecks.text(worker, "--worker", "the id of a worker, as `isthmus nodes` prints it")
@@ -46,11 +52,20 @@ struct Tasks: AsyncParsableCommand {
     private func list() async throws {
         var request = Isthmus_Control_V1_ListTasksRequest()
         request.filter.states = state.map(\.message)
-        request.filter.client = client ?? ""
         request.filter.worker = worker ?? ""
         let limit = limit
-        let (tasks, more) = try await cluster.withCluster { [request] in
-            try await Self.pages(request, limit: limit, of: $0)
+        let clients = mine ? try await OwnSessions.ids(cluster, connection) : [client ?? ""]
+        let (tasks, more) = try await cluster.withCluster { [request] calls in
+            var request = request
+            var (all, more) = ([Isthmus_Control_V1_TaskSummary](), false)
+            for client in clients {
+                request.filter.client = client
+                let found = try await Self.pages(request, limit: limit, of: calls)
+                all += found.tasks
+                more = more || found.more
+            }
+            let ordered = all.filter { $0.state != .ended } + all.filter { $0.state == .ended }
+            return (Array(ordered.prefix(limit)), more || all.count > limit)
         }
         if json { return try JSONOutput.show(TasksReport(tasks: tasks.map(TaskReport.init), more: more)) }
         try show(tasks)

@@ -1,0 +1,119 @@
+internal import ArgumentParser
+internal import FoundationEssentials
+internal import Isthmus
+internal import Wire
+
+/// `isthmus results`
+struct Results: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "List the batches, or the results of one.",
+        discussion: """
+            A batch has the tasks of detached clients, and of durable clients with a name. Looking at \
+            results counts as fetching them: the scheduler drops them after its --results-retention. A \
+            pickled value is converted by a Python worker. If none does so in time, only its size is shown.
+            """)
+
+    @Argument(help: "The batch whose tasks to list.") var name: String?
+    @Flag(help: "Wait until all tasks of the batch have ended.") var wait = false
+    @Flag(help: "Cancel the tasks of the batch, and drop its results.") var forget = false
+    @Flag(help: "Print JSON, with whole values.") var json = false
+    @OptionGroup var cluster: ControlOptions
+    @OptionGroup var connection: ClientOptions
+
+    /// The number of characters of a value in the table.
+    private static let valueWidth = 100
+
+    func validate() throws {
+        try OptionChecks.text(name, "NAME", "the name of a batch, as `isthmus results` prints it")
+        if name == nil, wait || forget {
+            throw ValidationError("\(wait ? "--wait" : "--forget") needs the name of a batch")
+        }
+        if wait, forget { throw ValidationError("--wait and --forget exclude each other: give one") }
+    }
+
+    func run() async throws {
+        try await connection.withClient(of: cluster) { client in
+            guard let name else { return try show(try await client.batches()) }
+            let sessions = try await client.sessions(.describe, name)
+            guard let batch = Batch.all(of: sessions).first else {
+                throw CommandFailure(
+                    "the scheduler keeps no batch \(OptionChecks.quoted(name)); `isthmus results` lists "
+                        + "those that it keeps")
+            }
+            if forget {
+                _ = try await client.sessions(.forget, name)
+                return try show(forgotten: batch)
+            }
+            let reader = ResultReader(client: client, waits: wait, fetchesLargeValues: json)
+            try show(try await reader.results(of: sessions, finished: batch.finished), of: name)
+        }
+    }
+
+    private func show(_ batches: [Batch]) throws {
+        if json { return try JSONOutput.show(["batches": batches.map(BatchReport.init)]) }
+        if batches.isEmpty { return try Screen.show("the scheduler keeps no batch\n") }
+        var table = Table([
+            .text("BATCH"), .text("USER"), .text("HOST"), .number("AGE"), .text("CLIENT"),
+            .number("UNFINISHED"), .number("FINISHED"), .number("UNFETCHED"), .number("SIZE"),
+        ])
+        for batch in batches {
+            let age = UInt64(max(0, Date().timeIntervalSince(batch.opened)) * 1e6)
+            table.add([
+                batch.name, batch.user, batch.host, Pretty.duration(microseconds: age),
+                batch.isConnected ? "connected" : "gone", "\(batch.unfinished)", "\(batch.finished)",
+                "\(batch.unfetched)", Pretty.bytes(UInt64(clamping: batch.bytes)),
+            ])
+        }
+        try table.show()
+    }
+
+    private func show(forgotten batch: Batch) throws {
+        if json { return try JSONOutput.show(["forgotten": BatchReport(batch)]) }
+        try Screen.show(
+            "forgot \(Pretty.harmless(batch.name)): \(Pretty.count(batch.unfinished, "unfinished task")), "
+                + "\(Pretty.count(batch.finished, "result"))\n")
+    }
+
+    private func show(_ results: [ResultReport], of name: String) throws {
+        if json { return try JSONOutput.show(ResultsReport(name: name, tasks: results), keepsKeys: true) }
+        var table = Table([.text("TASK"), .text("STATUS"), .text("RESULT")])
+        for result in results {
+            let line = result.summary.split(separator: "\n").joined(separator: " ")
+            let isCut = line.count > Self.valueWidth
+            table.add([result.task, result.status, isCut ? line.prefix(Self.valueWidth - 1) + "…" : line])
+        }
+        try table.show()
+    }
+}
+
+/// A batch in the output of `--json`.
+private struct BatchReport: Encodable {
+    let name: String
+    let user: String
+    let host: String
+    let openedUs: Int64
+    let sessions: Int
+    let connected: Bool
+    let unfinished: Int
+    let finished: Int
+    let unfetched: Int
+    let resultBytes: Int
+
+    init(_ batch: Batch) {
+        name = batch.name
+        user = batch.user
+        host = batch.host
+        openedUs = Int64((batch.opened.timeIntervalSince1970 * 1e6).rounded())
+        sessions = batch.sessions
+        connected = batch.isConnected
+        unfinished = batch.unfinished
+        finished = batch.finished
+        unfetched = batch.unfetched
+        resultBytes = batch.bytes
+    }
+}
+
+private struct ResultsReport: Encodable {
+    let name: String
+    let tasks: [ResultReport]
+}
