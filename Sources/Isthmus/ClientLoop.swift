@@ -368,9 +368,6 @@ extension ClientLoop {
     }
 
     private func accepted(_ sequence: UInt64) {
-        if let stored = log?.stored, sequence < stored {
-            return lose("the store of the scheduler at \(address) has lost tasks that it had accepted")
-        }
         log?.accept(upTo: sequence)
         session.accepted(sequence)
     }

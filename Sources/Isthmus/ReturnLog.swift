@@ -12,7 +12,7 @@ struct ReturnLog {
     /// The last task that was written.
     private(set) var written: UInt64 = 0
     /// The last task that the store must have. The accepted ones after it were refused, which is not stored.
-    private(set) var stored: UInt64 = 0
+    private var stored: UInt64 = 0
     private var accepted: UInt64 = 0
     /// Functions, options and the initializer. Their numbers are never used again, so all stay valid.
     private var definitions: [ClientRequest] = []

@@ -1,6 +1,5 @@
 import Foundation
 import Isthmus
-import TestSupport
 import Testing
 
 /// `isthmus up --state`, which a test can kill and start again.

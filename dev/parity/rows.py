@@ -50,7 +50,7 @@ ROWS: dict[str, list[Row]] = {
         Row(
             "what tasks survive",
             "Client.durability",
-            "Client.durability",
+            "Client.durability; Client.makeEmbedded(durability); Client.Durability*",
         ),
         Row("waiting until tasks are accepted", "Client.flush; Client.flush(timeout)", "Client.flush"),
         Row(
