@@ -138,8 +138,8 @@ struct ReceivedOutcome: Sendable {
         error(
             head.status, head.reason,
             failure(of: entry, detail: detail.isEmpty ? describe(of: entry) : detail),
-            // Python always sends a traceback, Swift never does.
-            isSwift: entry.isAttached ? text(.traceback).isEmpty : entry.function.kind == .swift)
+            // Only Python names the base classes of an exception.
+            isSwift: entry.isAttached ? summary?["bases"] == nil : entry.function.kind == .swift)
     }
 
     private func error(

@@ -61,13 +61,13 @@ def test_mine_leaves_out_the_batches_of_other_users(
     cluster.worker()
     client = cluster.client()
     connected = client.submit(abs, -1)
+    assert connected.result() == 1
     with client.detached("own") as detached:
         own = detached.submit(abs, -2)
     with monkeypatch.context() as patch:
         patch.setenv("LOGNAME", "somebody-else")
         with client.detached("other") as detached:
             other = detached.submit(abs, -3)
-    eventually(lambda: len(cluster.listing("nodes")["clients"]) == 1, "the detached clients have left")
 
     def listed(*arguments: str) -> set[str]:
         return {task["task"] for task in cluster.listing("tasks", *arguments)["tasks"]}

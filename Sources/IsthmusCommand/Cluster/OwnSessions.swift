@@ -11,11 +11,15 @@ enum OwnSessions {
     static func ids(_ cluster: ControlOptions, _ options: ClientOptions) async throws -> [String] {
         let host = hostName()
         let batches = try await options.withClient(of: cluster) { try await $0.sessions(.list, "") }
-            .filter { $0.user == Client.user && $0.host == host }
         let clients = try await cluster.withCluster {
             try await $0.calls.listNodes(.init(), metadata: $0.metadata, options: $0.options).nodes
         }.filter { $0.kind == .client && $0.host == host && isOwn(process: $0.pid) }
-        return Set(batches.map { SessionID($0.session).description } + clients.map(\.id)).sorted()
+        var isMine = Dictionary(clients.map { ($0.id, true) }) { first, _ in first }
+        // A batch names its user, and the id of its process may have been used again.
+        for batch in batches {
+            isMine[SessionID(batch.session).description] = batch.user == Client.user && batch.host == host
+        }
+        return isMine.filter(\.value).keys.sorted()
     }
 
     /// The control API does not name the user of a client, but its process is on this machine.
