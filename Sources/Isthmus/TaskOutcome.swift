@@ -138,7 +138,8 @@ struct ReceivedOutcome: Sendable {
         error(
             head.status, head.reason,
             failure(of: entry, detail: detail.isEmpty ? describe(of: entry) : detail),
-            isSwift: entry.function.kind == .swift)
+            // Only Python names the base classes of an exception.
+            isSwift: entry.isAttached ? summary?["bases"] == nil : entry.function.kind == .swift)
     }
 
     private func error(
