@@ -10,7 +10,7 @@ package import TaskModel
 
 /// Keeps the state of a cluster in Redis, and elects its leader with a lease. If it is released without
 /// `close`, it stops as if its process had died.
-package final class RedisStateStore: StateStore {
+package final class RedisStateStore: CommitStore {
     /// A thread of its own, so that no other traffic delays a renewal. It lasts as long as the process.
     private static let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 

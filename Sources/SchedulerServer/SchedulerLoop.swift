@@ -88,7 +88,7 @@ package struct SchedulerLoop: ~Copyable {
 
     init(
         configuration: SchedulerConfiguration, acceptor: Acceptor, mailbox: Mailbox<ControlRequest>,
-        signal: StopSignal, logger: Logger, store: any StateStore, now: Instant
+        signal: StopSignal, logger: Logger, store: any CommitStore, now: Instant
     ) {
         state = StateLog(store, CommitWriter(configuration))
         var settings = configuration.core
@@ -147,6 +147,7 @@ package struct SchedulerLoop: ~Copyable {
         self.now = now
         counters.turns &+= 1
         takeStateEvents()
+        guard leadership.offered == nil else { return }
         while let event = acceptor.next(now: now) { take(event) }
         guard leadership.role == .leader else { return endTurnOfStandby() }
         deliverDeferred()
@@ -234,7 +235,7 @@ package struct SchedulerLoop: ~Copyable {
 extension SchedulerLoop {
     /// A scheduler without a thread, operators or a log. The caller runs its turns.
     package init(
-        _ configuration: SchedulerConfiguration, acceptor: Acceptor, store: any StateStore, now: Instant
+        _ configuration: SchedulerConfiguration, acceptor: Acceptor, store: any CommitStore, now: Instant
     ) throws(TransportError) {
         self.init(
             configuration: configuration, acceptor: acceptor, mailbox: try Mailbox(capacity: 1),

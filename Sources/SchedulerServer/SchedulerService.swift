@@ -15,7 +15,7 @@ package final class SchedulerService: Service {
     package let control: SchedulerControl
 
     private let configuration: SchedulerConfiguration
-    private let openStore: @Sendable () throws -> any StateStore
+    private let openStore: @Sendable () throws -> any CommitStore
     private let context: Context
     private let logger: Logger
     private let mailbox: Mailbox<ControlRequest>
@@ -27,7 +27,7 @@ package final class SchedulerService: Service {
     ///   - openStore: makes the store of the state, on the thread of the loop.
     package init(
         configuration: SchedulerConfiguration, context: Context, logger: Logger,
-        openStore: @escaping @Sendable () throws -> any StateStore = { MemoryStore() }
+        openStore: @escaping @Sendable () throws -> any CommitStore = { MemoryStore() }
     ) {
         self.openStore = openStore
         self.configuration = configuration

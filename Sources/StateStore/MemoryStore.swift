@@ -1,7 +1,7 @@
 package import TaskModel
 
 /// The store of a scheduler without durability. It leads at once, and confirms commits without keeping them.
-package final class MemoryStore: StateStore {
+package final class MemoryStore: CommitStore {
     package let durability = Durability.none
     package let lease: Interval? = nil
     package let pollDescriptor: Int32? = nil

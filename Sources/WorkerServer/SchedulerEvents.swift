@@ -43,8 +43,11 @@ extension WorkerLoop {
     /// Logs why there is no connection (a wrong key, no scheduler), whenever the reason changes.
     func noteTrouble() {
         guard let connector, connector.trouble != loggedTrouble else { return }
+        // The search for a leader changes the reason many times a second.
+        if connector.link.retainsFrames, connector.trouble != nil, now < troubleLogAt { return }
         loggedTrouble = connector.trouble
         guard let why = loggedTrouble else { return }
+        troubleLogAt = now + Limits.admissionLogInterval
         logger.warning("no connection to the scheduler; retrying", metadata: ["why": "\(why)"])
     }
 

@@ -97,6 +97,7 @@ final class WorkerLoop {
     var awaitsAdoption = false
     /// The last reason for a missing connection that was logged.
     var loggedTrouble: String?
+    var troubleLogAt = Instant.origin
     var drainDeadline = Instant.distantFuture
     var restartAt = Instant.distantFuture
     var giveUpAt = Instant.distantFuture

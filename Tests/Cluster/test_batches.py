@@ -123,3 +123,12 @@ def test_only_fetched_results_are_dropped_after_the_retention(cluster: Cluster) 
             batch.submit(tasks.double, 1).result(DEADLINE_SECONDS)
     assert client.attach("fetched")[0].result(DEADLINE_SECONDS) == 2
     eventually(lambda: names(client) == ["unfetched"], "the fetched result is dropped")
+
+
+def test_reading_a_batch_under_its_own_name_adds_nothing_to_it(cluster: Cluster) -> None:
+    up(cluster)
+    with cluster.client(name="night") as client:
+        client.submit(tasks.double, 1)
+    for _ in range(3):
+        with cluster.client(name="night") as client:
+            assert [future.result(DEADLINE_SECONDS) for future in client.attach("night")] == [2]

@@ -6,7 +6,7 @@ import TestSupport
 
 /// One state, on which a test can open any number of stores.
 protocol StoreFixture: AnyObject {
-    func open() throws -> any StateStore
+    func open() throws -> any CommitStore
 }
 
 /// The stores that the contract is tested with.
@@ -28,7 +28,7 @@ enum StoreKind: CaseIterable, Sendable {
 }
 
 final class MemoryFixture: StoreFixture {
-    func open() -> any StateStore { MemoryStore() }
+    func open() -> any CommitStore { MemoryStore() }
 }
 
 final class JournalFixture: StoreFixture {
@@ -39,12 +39,12 @@ final class JournalFixture: StoreFixture {
 
     deinit { try? FileManager.default.removeItem(atPath: directory) }
 
-    func open() throws -> any StateStore { try JournalStore(directory: directory, options: options) }
+    func open() throws -> any CommitStore { try JournalStore(directory: directory, options: options) }
 }
 
 /// Follows a store as a scheduler does: it waits only on the store's descriptor.
 final class Follower {
-    let store: any StateStore
+    let store: any CommitStore
     private(set) var state: [[UInt8]] = []
     private(set) var epoch: Epoch?
     private(set) var written: UInt64 = 0

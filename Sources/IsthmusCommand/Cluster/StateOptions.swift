@@ -64,7 +64,7 @@ struct StateOptions: ParsableArguments {
     }
 
     /// Makes the store, when it is called on the scheduler's thread.
-    func opener() throws -> @Sendable () throws -> any StateStore {
+    func opener() throws -> @Sendable () throws -> any CommitStore {
         guard let state else { return { MemoryStore() } }
         guard isURL else {
             let (directory, repairs) = (ClusterPlaces.absolute(state), stateRepair)

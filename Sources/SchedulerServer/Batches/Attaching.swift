@@ -21,6 +21,7 @@ extension SchedulerLoop {
         case .admitted(let task):
             core.awaitOriginal(task)
             addEntry(task, record, bytes: 0, function: function, options: 0, of: client)
+            tasks[task].result.insert(.attached)
             attach(task)
         case .duplicate: return
         case .refused(let refusal):

@@ -26,7 +26,9 @@ extension SchedulerLoop {
     }
 
     private func describe(_ client: ClientPeer, withTasks: Bool) -> NeutralValue {
-        let kept = core.tasks(of: client.handle).filter { !core.isReleased($0) }
+        let kept = core.tasks(of: client.handle).filter {
+            !core.isReleased($0) && !tasks[$0].result.contains(.attached)
+        }
         let ended = kept.filter { tasks[$0].result.contains(.counted) }
         let opened = (client.about.connectedAt + configuration.clockOrigin).nanoseconds / 1_000
         var pairs: [(String, NeutralValue)] = [

@@ -42,6 +42,8 @@ struct ResultFlags: OptionSet {
     static let fetched = ResultFlags(rawValue: 1 << 1)
     static let releasedByClient = ResultFlags(rawValue: 1 << 2)
     static let retained = ResultFlags(rawValue: 1 << 3)
+    /// The task only reads another one. It is no part of its own session's batch.
+    static let attached = ResultFlags(rawValue: 1 << 4)
 }
 
 struct RetainedResult {
@@ -81,9 +83,14 @@ extension SchedulerLoop {
         if state.sessions.contains(session) { state.writer.write(.clientLeft, session) }
         awaitReturn(of: client)
         let hasRead = departure == .closed && client.batch?.kind == .named
-        for task in core.tasks(of: client.handle) where tasks[task].result.contains(.counted) {
-            if hasRead { tasks[task].result.insert(.fetched) }
-            retainIfDone(task, of: client)
+        for task in core.tasks(of: client.handle) {
+            let entry = tasks[task]
+            if entry.result.contains(.attached), departure == .closed {
+                absorb(.released(client.handle, first: entry.id.sequence, count: 1))
+            } else if entry.result.contains(.counted) {
+                if hasRead { tasks[task].result.insert(.fetched) }
+                retainIfDone(task, of: client)
+            }
         }
         var details = metadata(client.about)
         details["batch"] = "\(client.batch?.name ?? "")"
@@ -117,6 +124,10 @@ extension SchedulerLoop {
         guard first <= last else { return }
         for sequence in first..<first + min(count, last - first + 1) {
             guard let task = core.task(client.handle, sequence: sequence) else { continue }
+            if tasks[task].result.contains(.attached) {
+                absorb(.released(client.handle, first: sequence, count: 1))
+                continue
+            }
             tasks[task].result.insert(.releasedByClient)
             guard tasks[task].result.contains(.counted) else { continue }
             if client.batch?.kind == .named { tasks[task].result.insert(.fetched) }
@@ -157,7 +168,8 @@ extension SchedulerLoop {
 
     mutating func retainIfDone(_ task: TaskHandle, of client: ClientPeer) {
         let flags = tasks[task].result
-        guard !flags.contains(.retained), flags.contains(.fetched) || client.batch?.kind == .abandoned,
+        guard !flags.contains(.retained),
+            !flags.isDisjoint(with: [.fetched, .attached]) || client.batch?.kind == .abandoned,
             flags.contains(.releasedByClient) || client.hasLeft
         else { return }
         retain(task, from: now)

@@ -20,7 +20,8 @@ enum EntryKind: UInt8 {
     case defined = 3
     /// Time, the `submit` record.
     case submitted = 4
-    /// u64 sequence, time, u32 options: a task whose arguments are gone. Its `ended` is in the same commit.
+    /// u64 sequence, time, u32 options, u8 attached: a task whose arguments are gone. Its `ended` follows in
+    /// the same commit.
     case submittedAndEnded = 5
     /// u64 sequence, u32 attempt.
     case dispatched = 6

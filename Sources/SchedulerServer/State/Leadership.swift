@@ -24,6 +24,8 @@ struct Leadership {
     /// Why the store does not work at present, and why it never will.
     var trouble: String?
     var failure: String?
+    /// The lead that the store has given it, until the turn in which it is taken.
+    var offered: Epoch?
     /// Whether the store may have further events.
     var hasNews = true
 }
@@ -36,6 +38,7 @@ extension SchedulerLoop {
     package var failure: String? { leadership.failure }
 
     mutating func takeStateEvents() {
+        if let epoch = leadership.offered.take() { lead(epoch) }
         var bytesRead = 0
         // A standby answers peers and operators between large parts of the state.
         while !isVoid, bytesRead < Limits.commitBytesPerTurnMax {
@@ -44,6 +47,11 @@ extension SchedulerLoop {
                 return
             }
             if case .read(let commit) = event { bytesRead += commit.count }
+            if case .leads(let epoch) = event, bytesRead > 0 {
+                // Reading took time, and the time that peers have to return counts from `now`.
+                leadership.offered = epoch
+                break
+            }
             take(event)
         }
         leadership.hasNews = true

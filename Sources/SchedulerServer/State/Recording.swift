@@ -73,6 +73,7 @@ extension SchedulerLoop {
             writer.bytes.uint64(entry.id.sequence)
             writer.time(time)
             writer.bytes.uint32(client.options.number(at: entry.options))
+            writer.bytes.uint8(entry.result.contains(.attached) ? 1 : 0)
         }
     }
 

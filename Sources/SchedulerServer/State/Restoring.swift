@@ -44,6 +44,7 @@ extension SchedulerLoop {
         case .sessionOpened: try restoreOpening(of: session, &entry)
         case .sessionClosed:
             let client = try owner(session)
+            client.isClosed = true
             replay(.sessionClosed(session))
             // Before the client, whose functions they use.
             forgetReplayed()
@@ -144,6 +145,9 @@ extension SchedulerLoop {
         let id = TaskID(session: client.about.session, sequence: try entry.number())
         let (time, options) = (try time(&entry), try options(entry.content.uint32("options"), of: client))
         try restoreWithoutFunction(id, at: time, options: options, submission: nil, of: client)
+        if try entry.content.uint8("attached") != 0, let task = core.task(id) {
+            tasks[task].result.insert(.attached)
+        }
     }
 
     /// Restores a task that no worker runs. It waits for the outcome that it gets from elsewhere.
@@ -156,6 +160,7 @@ extension SchedulerLoop {
         let task = try replay(fact, dependencies: [], of: client)
         core.awaitOriginal(task)
         addEntry(task, submission, bytes: 0, function: function, options: options, of: client)
+        if submission != nil { tasks[task].result.insert(.attached) }
     }
 
     private func options(_ number: UInt32, of client: ClientPeer) throws(WireError) -> UInt32 {

@@ -4,7 +4,7 @@ extension Limits {
     /// A commit ends with the entry that brings it to this size. A restored task keeps its commit in memory.
     package static let commitBytes = 256 << 10
     /// How much of the state a standby reads before it answers peers and operators again.
-    static let commitBytesPerTurnMax = 4 << 20
+    static let commitBytesPerTurnMax = 256 << 10
     /// How often a worker is told which of its outcomes are stored. It keeps them until then.
     static let recordedInterval = Interval.milliseconds(50)
     /// Frames that a returning worker may send before its `holding`. They wait in memory.

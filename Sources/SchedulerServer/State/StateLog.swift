@@ -6,7 +6,7 @@ import StateStore
 import TaskModel
 
 final class StateLog {
-    let store: any StateStore
+    let store: any CommitStore
     let isDurable: Bool
     let writer: CommitWriter
     /// The sessions whose facts are written.
@@ -17,13 +17,13 @@ final class StateLog {
 
     private var committedUpTo: UInt64 = 0
     private var commits: UInt64 = 0
-    /// For the commits that are not confirmed: their count since the start, and the last fact that they cover.
+    /// For the commits that are not confirmed: their count since the start, and their last fact.
     private var unconfirmed: [(commits: UInt64, upTo: UInt64)] = []
 
     /// Stands for the facts of a turn if the store keeps nothing.
     private let placeholder: [UInt8] = [0]
 
-    init(_ store: any StateStore, _ writer: CommitWriter) {
+    init(_ store: any CommitStore, _ writer: CommitWriter) {
         self.store = store
         self.writer = writer
         isDurable = store.durability != .none

@@ -4,7 +4,7 @@ import TaskModel
 
 /// A store that may take its time. If it is durable, it keeps what it has when its scheduler crashes. The
 /// auditor is told when a record is stored.
-final class SimulatedStore: StateStore {
+final class SimulatedStore: CommitStore {
     private unowned let world: World
     let isDurable: Bool
     private(set) var recordedUpTo: UInt64 = 0

@@ -2,7 +2,7 @@ internal import Posix
 package import TaskModel
 
 /// Keeps the state in a directory. A thread of its own waits for the lock, reads and writes.
-package final class JournalStore: StateStore {
+package final class JournalStore: CommitStore {
     package let durability = Durability.journal
     package let lease: Interval? = nil
 

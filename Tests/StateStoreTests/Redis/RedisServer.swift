@@ -50,7 +50,7 @@ final class RedisServer: StoreFixture {
         try? FileManager.default.removeItem(atPath: folder)
     }
 
-    func open() throws -> any StateStore {
+    func open() throws -> any CommitStore {
         var settings = try RedisSettings(
             url: location.replacing("PORT", with: "\(port)"), password: password, lease: lease, holder: "test"
         )

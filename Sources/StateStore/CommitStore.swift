@@ -32,7 +32,7 @@ package enum StateEvent: Equatable, Sendable {
 
 /// Keeps the state of a cluster. No method but `close` waits for a disk or a network. All are called on the
 /// thread of the scheduler's loop.
-package protocol StateStore: AnyObject {
+package protocol CommitStore: AnyObject {
     var durability: Durability { get }
 
     /// How long a silent leader keeps the lead; nil if it keeps it until its process ends.
