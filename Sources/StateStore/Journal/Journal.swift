@@ -54,7 +54,7 @@ package final class Journal {
 
     package var leads: Bool { writer != nil }
 
-    /// See `StateStore.wantsSnapshot`.
+    /// See `CommitStore.wantsSnapshot`.
     package var wantsSnapshot: Bool { writer?.wantsSnapshot ?? false }
 
     /// Whether `settle` has nothing to do.
@@ -67,7 +67,7 @@ package final class Journal {
         appended += 1
     }
 
-    /// Queues a snapshot. See `StateStore.replace`.
+    /// Queues a snapshot. See `CommitStore.replace`.
     package func replace(with snapshot: [[UInt8]]) { writer?.replace(with: snapshot) }
 
     /// The events since the last call.
