@@ -1,4 +1,4 @@
-"""`python -m benchmarks.soak --seconds 600`: look for leaks in a cluster whose clients come and go.
+"""`python -m benchmarks.leaks --seconds 600`: look for leaks in a cluster whose clients come and go.
 
 Prints the memory, threads and file descriptors of the scheduler, of each worker, and of all executors of each
 worker together, at the beginning, in the middle and at the end. Also prints how much the scheduler keeps.
@@ -164,7 +164,7 @@ def troubles(directory: Path, kept: Path | None) -> list[str]:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.soak", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.leaks", description=__doc__)
     parser.add_argument("--seconds", type=float, default=60)
     parser.add_argument("--clients", type=int, default=2, help="number of concurrent clients")
     parser.add_argument("--up", action="store_true", help="one `isthmus up` instead of three processes")
@@ -174,7 +174,7 @@ def main() -> None:
     options = parser.parse_args()
     begun = time.monotonic()
     until = begun + options.seconds
-    with tempfile.TemporaryDirectory(prefix="isthmus-soak-") as directory:
+    with tempfile.TemporaryDirectory(prefix="isthmus-leaks-") as directory:
         address = f"ipc://{directory}/scheduler.ipc"
         processes = start(options.binary, directory, options.up)
         try:
