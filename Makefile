@@ -1,6 +1,6 @@
 # The commands for working with this repository. `make` without arguments lists them.
 .DEFAULT_GOAL := help
-.PHONY: help setup build demo test check fuzz bench wheel proto clean
+.PHONY: help setup build demo test check fuzz bench soak wheel proto clean
 
 help: ## list the commands
 	@grep -E '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z]+):.*## (.*)/  make \1\t\2/' | expand -t 18
@@ -26,6 +26,9 @@ fuzz: setup ## fuzz each decoder for one minute
 
 bench: build ## compare the performance with ProcessPoolExecutor, Ray, Dask and Celery
 	@dev/bench.sh
+
+soak: build ## run 100,000 tasks under random faults and check them (as root; SECONDS=300 TASKS=... SEED=...)
+	@.venv/bin/python -m benchmarks.soak $(SECONDS:%=--seconds %) $(TASKS:%=--tasks %) $(SEED:%=--seed %)
 
 wheel: build ## build a wheel for other machines in dist/, which includes the libraries that it needs
 	@dev/wheel.sh

@@ -17,6 +17,7 @@ _server = f"redis+socket://{os.environ[SOCKET]}"
 app = Celery("benchmarks", broker=f"{_server}?virtual_host=0", backend=f"{_server}?virtual_host=1")
 # JSON, the default, cannot represent arrays.
 app.conf.update(task_serializer="pickle", result_serializer="pickle", accept_content=["pickle"])
+app.conf.task_acks_late = "ISTHMUS_BENCHMARK_ACKS_LATE" in os.environ
 
 #: Celery calls functions that its workers have registered.
 TASKS: dict[Callable[..., Any], Any] = {

@@ -16,5 +16,6 @@ cp --no-dereference --remove-destination .venv/bin/redis-server .venv-bench/bin
 if [ $# = 0 ]; then
     set -- --report docs/performance.md
     .venv-bench/bin/python -m benchmarks.transfers "$@"
+    .venv-bench/bin/python -m benchmarks.durability "$@"
 fi
 exec .venv-bench/bin/python -m benchmarks "$@"

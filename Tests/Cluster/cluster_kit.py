@@ -81,10 +81,12 @@ class Cluster:
     def address(self) -> str:
         return f"ipc://{self.directory / 'scheduler.ipc'}"
 
-    def start(self, name: str, *arguments: str, prefix: tuple[str, ...] = ()) -> subprocess.Popen[bytes]:
+    def start(
+        self, name: str, *arguments: str, prefix: tuple[str, ...] = (), binary: Path = BINARY
+    ) -> subprocess.Popen[bytes]:
         log = (self.directory / f"{name}.log").open("ab")
         process = subprocess.Popen(
-            [*prefix, str(BINARY), *arguments],
+            [*prefix, str(binary), *arguments],
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,

@@ -24,9 +24,11 @@ class CeleryEngine:
     #: Its workers run only the functions that they have registered.
     runs_own_functions = False
 
-    def __init__(self, slots: int) -> None:
+    def __init__(self, slots: int, durable_in: Path | None = None) -> None:
+        """With a folder, Redis writes every change to it, and tasks are acknowledged when they end."""
         self.slots = slots
-        self.folder = tempfile.TemporaryDirectory(prefix="isthmus-celery-")
+        self.is_durable = durable_in is not None
+        self.folder = tempfile.TemporaryDirectory(prefix="isthmus-celery-", dir=durable_in)
         self.processes: list[subprocess.Popen[bytes]] = []
         self.tasks: dict[Callable[..., Any], Any] = {}
 
@@ -35,7 +37,11 @@ class CeleryEngine:
         # Celery refuses to run as root with pickle. Only this user can reach the socket.
         os.environ |= {"ISTHMUS_BENCHMARK_REDIS": socket, "C_FORCE_ROOT": "1"}
         redis = Path(sys.executable).with_name("redis-server")
-        self.run(str(redis), "--port", "0", "--unixsocket", socket, "--save", "", "--appendonly", "no")
+        persistence = ["--appendonly", "no"]
+        if self.is_durable:
+            persistence = ["--appendonly", "yes", "--appendfsync", "always", "--dir", self.folder.name]
+            os.environ["ISTHMUS_BENCHMARK_ACKS_LATE"] = "1"
+        self.run(str(redis), "--port", "0", "--unixsocket", socket, "--save", "", *persistence)
         worker = ("worker", "--concurrency", str(self.slots), "-I", "isthmus_bridge.backends.celery_task")
         self.run(sys.executable, "-m", "celery", "--app", "benchmarks.celery_app", *worker)
         # Import it after its environment variable was set.

@@ -1,0 +1,73 @@
+"""A scheduler goes on from the journal of an earlier release.
+
+`ISTHMUS_NEXT_BINARY` names the `isthmus` that takes over. By default, it is the same build.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+from pathlib import Path
+
+import cluster_tasks as tasks
+import pytest
+from cluster_kit import BINARY, DEADLINE_SECONDS, RELEASE, Cluster, eventually
+from state_kit import lines, up
+from write_journal import JOURNALS
+
+import isthmus
+
+BUILDS = {"old": BINARY, "new": Path(os.environ.get("ISTHMUS_NEXT_BINARY", BINARY))}
+
+
+def test_the_next_build_takes_over_while_tasks_run(cluster: Cluster) -> None:
+    folder = cluster.directory
+    gate, log, trace = folder / "gate", folder / "log", folder / "trace"
+    addresses = ",".join(f"ipc://{folder / name}/scheduler.ipc" for name in BUILDS)
+    for name, sign in (("old", "scheduler leads"), ("new", "{")):
+        arguments = ("--directory", str(folder / name), "--state", str(folder / "state"))
+        cluster.start(name, "scheduler", *arguments, binary=BUILDS[name])
+        eventually(lambda: sign in cluster.log(name), f"{name} is ready")  # noqa: B023 - called at once
+    for name, binary in BUILDS.items():
+        cluster.start(
+            f"{name}-worker", "worker", "--connect", addresses, "--slots", "2", "--python", sys.executable,
+            "--label", f"build={name}", binary=binary,
+        )  # fmt: skip
+    client = isthmus.Client(addresses, durability="journal")
+    cluster.clients.append(client)
+    workers = [client.options(affinity={"build": name}) for name in BUILDS]
+    running = [worker.submit(tasks.append_and_wait, str(log), str(gate)) for worker in workers]
+    waiting = [client.submit(len, each) for each in running]
+    eventually(lambda: len(lines(log)) == 2, "a task runs on each worker")
+    stream = [client.submit(tasks.slow_append, str(trace), str(n), 0.005) for n in range(300)]
+    stream[20].result(DEADLINE_SECONDS)
+
+    assert "scheduler leads" not in cluster.log("new")
+    cluster.expected_dead.add("old")
+    cluster.processes["old"].terminate()
+    assert cluster.processes["old"].wait(DEADLINE_SECONDS) == 0
+    assert [worker.submit(tasks.double, 2).result(DEADLINE_SECONDS) for worker in workers] == [4, 4]
+    gate.touch()
+    assert [each.result(DEADLINE_SECONDS) for each in waiting] == [4, 4]
+    assert [each.result(DEADLINE_SECONDS) for each in stream] == [str(n) for n in range(300)]
+    assert lines(log) == ["run", "run"]
+    client.shutdown()
+
+
+@pytest.mark.parametrize("release", sorted(path.name for path in JOURNALS.iterdir()))
+def test_the_journal_of_each_release_is_read(cluster: Cluster, release: str) -> None:
+    shutil.copytree(JOURNALS / release, cluster.directory / "state").chmod(0o700)
+    up(cluster, "--swift", str(RELEASE / "TestFunctions"))
+    client = cluster.client()
+    assert [batch.name for batch in client.batches()] == ["finished", "waiting"]
+    power, dependant, raised, large = client.attach("finished")
+    assert [each.result(DEADLINE_SECONDS) for each in (power, dependant, large)] == [
+        1024,
+        1025,
+        bytes(20_000),
+    ]
+    assert isinstance(raised.exception(DEADLINE_SECONDS), ZeroDivisionError)
+    first, second, cancelled = client.attach("waiting")
+    assert [first.result(DEADLINE_SECONDS), second.result(DEADLINE_SECONDS)] == [2, 3]
+    eventually(cancelled.cancelled, "the cancelled task stays so")

@@ -1,0 +1,68 @@
+"""`python Tests/Cluster/write_journal.py`: write the journal of this release to `journals/VERSION`.
+
+test_upgrade.py knows its content. The waiting tasks are Swift functions, because a pickle would need a worker
+with the Python version that wrote it.
+"""
+
+from __future__ import annotations
+
+import operator
+import os
+import platform
+import tempfile
+from pathlib import Path
+from unittest import mock
+
+from cluster_kit import Cluster, eventually
+
+import isthmus
+
+JOURNALS = Path(__file__).with_name("journals")
+
+
+def fill(cluster: Cluster, state: Path) -> None:
+    arguments = ("--state", str(state), "--unservable-grace", "never")
+    cluster.scheduler(*arguments)
+    cluster.worker()
+    client = cluster.client()
+    with client.detached("finished") as batch:
+        first = batch.submit(pow, 2, 10)
+        batch.submit(operator.add, first, 1)
+        batch.submit(divmod, 1, 0)
+        batch.options(idempotent=False, priority=1).submit(bytes, 20_000)
+    with client.detached("dropped") as batch:
+        batch.submit(abs, -1)
+    eventually(lambda: not any(each.unfinished for each in client.batches()), "the tasks have ended")
+    client.forget("dropped")
+    # The journal has two epochs.
+    cluster.kill("scheduler")
+    cluster.scheduler(*arguments)
+    with client.detached("waiting") as batch:
+        add = isthmus.swift("add1")
+        batch.options(retries=1).submit(add, batch.submit(add, 1))
+        batch.submit(add, 5).cancel()
+    client.shutdown()
+    # A reader of the journal would wait for this worker's return.
+    eventually(cluster.nodes, "the worker is back")
+    cluster.processes["worker"].terminate()
+    eventually(lambda: not cluster.nodes(), "the worker has left")
+
+
+def main() -> None:
+    state = JOURNALS / isthmus.__version__
+    state.mkdir(parents=True, mode=0o700)
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        mock.patch.object(platform, "node", lambda: "host"),
+        mock.patch.dict(os.environ, LOGNAME="user"),
+    ):
+        cluster = Cluster(Path(folder))
+        try:
+            fill(cluster, state)
+        finally:
+            cluster.stop_everything()
+    (state / "pid").unlink()
+
+
+if __name__ == "__main__":
+    main()
