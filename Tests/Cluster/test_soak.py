@@ -11,7 +11,6 @@ from typing import Any
 
 import pytest
 from benchmarks.soak import checker, faults, records
-from benchmarks.soak.records import Record
 from cluster_kit import BINARY, ROOT
 
 
@@ -25,23 +24,23 @@ def test_a_short_soak_keeps_the_promises() -> None:
     assert checker.LEADER_KILL in done.stdout
 
 
-def record(event: str, key: str = "c/0", **fields: Any) -> Record:
+def record(event: str, key: str = "c/0", **fields: Any) -> records.Record:
     return {"event": event, "key": key, "at": 0, "since": 0, **fields}
 
 
-def submitted(key: str = "c/0", *inputs: str, once: bool = False) -> Record:
+def submitted(key: str = "c/0", *inputs: str, once: bool = False) -> records.Record:
     return record("submitted", key, once=once, inputs=inputs)
 
 
-def executed(token: str, key: str = "c/0", *inputs: str) -> Record:
+def executed(token: str, key: str = "c/0", *inputs: str) -> records.Record:
     return record("executed", key, token=token, inputs=inputs)
 
 
-def ended(token: str, key: str = "c/0") -> list[Record]:
+def ended(token: str, key: str = "c/0") -> list[records.Record]:
     return [record(event, key, token=token) for event in ("told", "stored")]
 
 
-def failed(error: str, key: str = "c/0", attempt: int = 1) -> list[Record]:
+def failed(error: str, key: str = "c/0", attempt: int = 1) -> list[records.Record]:
     return [record(event, key, error=error, attempt=attempt, message="") for event in ("told", "stored")]
 
 

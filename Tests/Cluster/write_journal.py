@@ -53,7 +53,7 @@ def main() -> None:
     state.mkdir(parents=True, mode=0o700)
     with (
         tempfile.TemporaryDirectory() as folder,
-        mock.patch.object(platform, "node", lambda: "host"),
+        mock.patch.object(platform, "node", return_value="host"),
         mock.patch.dict(os.environ, LOGNAME="user"),
     ):
         cluster = Cluster(Path(folder))

@@ -25,6 +25,8 @@ TICK_SECONDS = 0.01
 #: How often a client submits a long task. Nearly every fault then hits one, and most slots stay free.
 LONG_EVERY_SECONDS = 2.0
 LONG_SECONDS_MAX = 4.0
+#: The sizes of a long task's argument. They make commits of several parts, and a snapshot every 20 s or so.
+BALLAST_BYTES = [1_000, 300_000, 2_000_000]
 #: The clients stop when this file exists.
 STOP = "stop"
 
@@ -63,7 +65,7 @@ def outcome_of(future: isthmus.Future[str]) -> Record:
         return {"token": future.result()}
     if isinstance(error, Planned):
         return {"token": error.args[0]}
-    attempt = 0 if isinstance(error, isthmus.SessionLost) else future.outcome.attempt
+    attempt = future.outcome.attempt if future.outcome else 0
     return {"error": type(error).__name__, "attempt": attempt, "message": str(error)}
 
 
@@ -81,14 +83,20 @@ class Submitter:
         self.has_stopped = threading.Event()
 
     def submit(
-        self, *inputs: tuple[str, Any], seconds: float = 0, once: bool = False, raises: bool = False
+        self,
+        *inputs: tuple[str, Any],
+        seconds: float = 0,
+        once: bool = False,
+        raises: bool = False,
+        ballast: int = 0,
     ) -> tuple[str, Any]:
         """Submit one task, and return its key and its future."""
         self.room.acquire()
         key, since = f"{self.plan.name}/{self.count}", time.monotonic()
         self.log.write("submitted", key=key, at=since, once=once, inputs=[key for key, _ in inputs])
         view: Any = self.once if once else self.client
-        future = view.submit(execute, self.plan.folder, key, seconds, raises, *[each for _, each in inputs])
+        values = [each for _, each in inputs]
+        future = view.submit(execute, self.plan.folder, key, seconds, raises, bytes(ballast), *values)
         self.count += 1
 
         def told(done: isthmus.Future[str]) -> None:
@@ -102,7 +110,8 @@ class Submitter:
         draw = self.chance.random()
         if time.monotonic() > self.long_due:
             self.long_due = time.monotonic() + LONG_EVERY_SECONDS
-            self.submit(self.submit(seconds=self.chance.uniform(0.5, LONG_SECONDS_MAX), once=draw < 0.3))
+            seconds, ballast = self.chance.uniform(0.5, LONG_SECONDS_MAX), self.chance.choice(BALLAST_BYTES)
+            self.submit(self.submit(seconds=seconds, once=draw < 0.3, ballast=ballast))
         elif draw < 0.1:
             top = self.submit(once=draw < 0.02)
             self.submit(self.submit(top), self.submit(top, seconds=0.002), once=draw > 0.08)

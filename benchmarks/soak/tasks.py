@@ -22,7 +22,7 @@ def _log(folder: str) -> Log:
     return Log(Path(folder), f"executor-{os.getpid()}-{secrets.token_hex(2)}")
 
 
-def execute(folder: str, key: str, seconds: float, raises: bool, *inputs: str) -> str:
+def execute(folder: str, key: str, seconds: float, raises: bool, _ballast: bytes, *inputs: str) -> str:
     """Log this execution with the tokens that it got from other tasks, and take some time."""
     token = secrets.token_hex(8)
     _log(folder).write(
