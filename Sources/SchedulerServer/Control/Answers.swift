@@ -13,7 +13,8 @@ extension SchedulerLoop {
         return ClusterStatus(
             name: configuration.name, version: ProductVersion.text, epoch: leadership.epoch,
             processID: Posix.processID(), uptime: now - startedAt,
-            addresses: acceptor.addresses.map(\.description), clients: peers.clientCount,
+            addresses: acceptor.addresses.map(\.description),
+            clients: peers.allClients().count { !$0.hasLeft },
             workers: peers.workerCount, slots: status.slots, tasks: taskCounts(),
             payloadBytes: argumentBytes + tasks.outcomeBytes,
             stopping: stop != .serving, counters: totals(), resources: allResources(),
@@ -36,7 +37,7 @@ extension SchedulerLoop {
     // MARK: Nodes
 
     func nodes() -> [NodeStatus] {
-        peers.allWorkers().map { node($0) } + peers.allClients().map { node($0) }
+        peers.allWorkers().map { node($0) } + peers.allClients().filter { !$0.hasLeft }.map { node($0) }
     }
 
     private func node(_ worker: WorkerPeer) -> NodeStatus {
