@@ -170,7 +170,7 @@ extension TaskFunction {
 extension RemoteTask {
     /// The size of the value if it has arrived and is pickled; otherwise nil.
     package var pickledBytes: Int? {
-        guard case .outcome(let outcome)? = handle.entry.value,
+        guard case .outcome(let outcome)? = handle.entry.value, outcome.head.status == .value,
             let part = outcome.parts.first(where: { $0.kind == .value }), part.codec == .pickle
         else { return nil }
         return part.bytes.count
