@@ -16,7 +16,7 @@ struct StateOptions: ParsableArguments {
             valueName: "dir|url"))
     var state: String?
 
-    @Flag(help: "Go on from the intact part of a damaged journal. The damaged files are kept.")
+    @Flag(help: "Go on from the intact part of a damaged state. Damaged files of a journal are kept.")
     var stateRepair = false
 
     @Option(
@@ -53,12 +53,13 @@ struct StateOptions: ParsableArguments {
         if leaderLease != nil, !isURL {
             throw ValidationError("--leader-lease is for --state redis://HOST:PORT; a journal has a lock")
         }
-        if stateRepair, state == nil || isURL {
-            throw ValidationError("--state-repair is for a journal: give --state DIR")
+        if stateRepair, state == nil {
+            throw ValidationError("--state-repair needs --state")
         }
     }
 
     func apply(to configuration: inout SchedulerConfiguration) {
+        configuration.repairsState = stateRepair
         if let resultsRetention { configuration.resultsRetention = resultsRetention }
         if let resultsMax { configuration.resultsBytesMax = Int(clamping: resultsMax.bytes) }
     }

@@ -51,7 +51,8 @@ extension SchedulerLoop {
             functions[known].isForgotten = false
             return
         }
-        guard client.functions.count < Limits.functionsPerSessionMax else {
+        // A snapshot defines the forgotten functions too, and forgets them after their tasks.
+        guard client.functions.count < Limits.functionsPerSessionMax || leadership.role == .standby else {
             throw WireError(
                 "more than \(Limits.functionsPerSessionMax) functions at once; forget some of them")
         }

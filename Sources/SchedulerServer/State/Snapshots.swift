@@ -13,11 +13,19 @@ extension SchedulerLoop {
     /// Call it when no actions are pending. It takes about as long as copying the state once, and the store
     /// asks for it only after as many bytes were appended.
     mutating func storeSnapshotIfWanted() {
-        guard state.store.wantsSnapshot else { return }
+        // The pause must not delay the peers that look for this leader.
+        guard state.store.wantsSnapshot || leadership.hasSkipped, returning.awaitedWorkers.isEmpty else {
+            return
+        }
+        leadership.hasSkipped = false
+        // The old commits must mean the same as the snapshot: standbys go on from them, and so does the next
+        // leader if the snapshot is never completed.
+        for client in peers.allClients() {
+            for (definition, _) in client.unstored { state.writer.write(definition, of: client) }
+            client.unstored.removeAll()
+        }
         state.commit()
         let commits = snapshot()
-        // The snapshot has the definitions that are in use, and the next submissions need no others.
-        for client in peers.allClients() { client.unstored.removeAll() }
         state.store.replace(with: commits)
         logger.info("snapshot taken", metadata: ["bytes": "\(commits.reduce(0) { $0 + $1.count })"])
     }
