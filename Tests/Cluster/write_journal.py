@@ -1,7 +1,7 @@
 """`python Tests/Cluster/write_journal.py`: write the journal of this release to `journals/VERSION`.
 
-test_upgrade.py knows its content. The waiting tasks are Swift functions, because a pickle would need a worker
-with the Python version that wrote it.
+test_upgrade.py knows its content. It begins with a snapshot. The waiting tasks are Swift functions, because a
+pickle would need a worker with the Python version that wrote it.
 """
 
 from __future__ import annotations
@@ -30,10 +30,12 @@ def fill(cluster: Cluster, state: Path) -> None:
         batch.submit(operator.add, first, 1)
         batch.submit(divmod, 1, 0)
         batch.options(idempotent=False, priority=1).submit(bytes, 20_000)
+    eventually(lambda: not client.batches()[0].unfinished, "the tasks have ended")
+    while "snapshot taken" not in cluster.log("scheduler"):
+        client.submit(len, bytes(10_000)).result()
     with client.detached("dropped") as batch:
-        batch.submit(abs, -1)
-    eventually(lambda: not any(each.unfinished for each in client.batches()), "the tasks have ended")
-    client.forget("dropped")
+        batch.submit(abs, -1).result()
+    eventually(lambda: not any(each.connected for each in client.batches()), "its client has left")
     # The journal has two epochs.
     cluster.kill("scheduler")
     cluster.scheduler(*arguments)
@@ -41,6 +43,7 @@ def fill(cluster: Cluster, state: Path) -> None:
         add = isthmus.swift("add1")
         batch.options(retries=1).submit(add, batch.submit(add, 1))
         batch.submit(add, 5).cancel()
+    client.forget("dropped")
     client.shutdown()
     # A reader of the journal would wait for this worker's return.
     eventually(cluster.nodes, "the worker is back")
