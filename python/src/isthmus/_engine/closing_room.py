@@ -54,16 +54,19 @@ class ClosingRoom:
         """Whether the last answer names a store in trouble. Asks again if it does not."""
         from isthmus_bridge import neutral
 
-        link, reports = self._link, self._link.ledger.memory_reports
+        link, reports = self._link, self._link.ledger.reports
         if self._request:
             report = reports[self._request]
             if report is None:
                 return False
             del reports[self._request]
+            link.ledger.questions.pop(self._request, None)
             if any(store.get("trouble") for store in neutral.unpack(report)):
                 return True
-        self._request = next(link.ledger.memory_requests)
+        self._request = next(link.ledger.requests)
         reports[self._request] = None
+        # A new scheduler is asked again.
+        link.ledger.questions[self._request] = question = wire.memory(self._request)
         with link.outbox.lock:
-            link.outbox.add(wire.memory(self._request))
+            link.outbox.add(question)
         return False
