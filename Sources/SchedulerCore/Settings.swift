@@ -9,6 +9,8 @@ package struct SchedulerSettings: Sendable {
     /// How long a ready task may wait if no connected or expected worker can run it. After that it is
     /// refused. Zero: it is refused when it is submitted. Nil: it waits forever.
     package var unservableGrace: Interval? = Limits.unservableGrace
+    /// How much longer that is for tasks of an earlier scheduler: enough to start all machines again.
+    package var restoredGrace = Interval.seconds(3_600)
     /// How many edges and tasks of closed sessions are dropped per turn.
     package var dropsPerTurnMax = Limits.dropsPerTurnMax
     /// How many bytes of values can be sent to one worker and kept there. Its other half is for the values

@@ -90,6 +90,7 @@ final class ClientPeer {
     var batch: Batch?
     /// Whether it has left its session to the batch.
     var hasLeft = false
+    var hasEverLeft = false
     /// Objects are lost with their stores, so a session that outlives its client or scheduler has none.
     var usesObjects: Bool { !isDurable && batch == nil }
     /// The definitions that are not in the store yet, each with the last submission before it. They are
@@ -110,10 +111,7 @@ final class ClientPeer {
         isDurable: Bool, now: Instant
     ) {
         self.isDurable = isDurable
-        let isDetached = hello.fields["detached"]?.flag == true
-        if let name = hello.fields["batch"]?.string, isDurable || isDetached {
-            batch = Batch(name: name, kind: isDetached ? .detached : .named)
-        }
+        batch = Batch(hello, isDurable: isDurable)
         self.hello = hello
         self.handle = handle
         self.transport = transport

@@ -38,7 +38,7 @@ package struct SchedulerConfiguration: Sendable {
     package var resultsRetention = Limits.resultsRetention
     /// The size of the results of all batches, from which on fetched ones are dropped early.
     package var resultsBytesMax = Limits.resultsBytesMax
-    /// Whether commits that cannot be read are skipped.
+    /// Whether entries of the state that cannot be read are skipped.
     package var repairsState = false
     package var commitBytes = Limits.commitBytes
     /// The time since 1970 at which the monotonic clock was 0. It is set by the service.

@@ -169,6 +169,7 @@ package struct SchedulerLoop: ~Copyable {
             if actions.isEmpty { storeSnapshotIfWanted() }
             if now >= returning.confirmationDue { confirmOutcomes() }
         }
+        if !batches.answers.isEmpty { sendDelayedAnswers() }
         sendLists()
         proceedWithStop()
         acceptor.flush(now: now)

@@ -209,3 +209,36 @@ def test_a_standby_takes_over(redis: str, cluster: Cluster, fault: signal.Signal
     assert lines(log) == ["run"]
     client.shutdown()
     cluster.kill("a")
+
+
+def test_a_standby_knows_what_was_defined_before_a_snapshot(redis: str, cluster: Cluster) -> None:
+    folder = cluster.directory
+    addresses = [f"ipc://{folder / name}/scheduler.ipc" for name in "ab"]
+    for name, sign in (("a", "scheduler leads"), ("b", "scheduler listens")):
+        cluster.start(name, "scheduler", "--directory", str(folder / name), "--state", redis)
+        eventually(lambda: sign in cluster.log(name), f"{name} is ready")  # noqa: B023 - called at once
+    cluster.start("worker", "worker", "--connect", ",".join(addresses), "--python", sys.executable)
+    with isthmus.Client(addresses) as client, isthmus.Client(addresses) as other:
+        view = client.options(retries=2)
+        client.memory()
+        eventually(
+            lambda: other.submit(len, bytes(LARGE)).result() and "snapshot taken" in cluster.log("a"),
+            "a snapshot is taken",
+        )
+        assert view.submit(abs, -2).result(DEADLINE_SECONDS) == 2
+        cluster.kill("a")
+        assert view.submit(abs, -3).result(DEADLINE_SECONDS) == 3
+
+
+def test_a_restored_task_waits_for_its_kind_of_worker(cluster: Cluster) -> None:
+    up(cluster, "--unservable-grace", "never")
+    client = cluster.client()
+    future = client.options(affinity={"zone": "late"}).submit(abs, -2)
+    client.flush(DEADLINE_SECONDS)
+    cluster.kill("up")
+    up(cluster, "--unservable-grace", "0")
+    assert client.submit(abs, -1).result(DEADLINE_SECONDS) == 1
+    cluster.start(
+        "late", "worker", "--connect", cluster.address, "--label", "zone=late", "--python", sys.executable
+    )
+    assert future.result(DEADLINE_SECONDS) == 2

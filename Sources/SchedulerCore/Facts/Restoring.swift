@@ -40,6 +40,8 @@ extension Scheduler {
         self.awaitsWorkers = awaitsWorkers
         beginNextLife()
         let waiting = waitingTasks().filter { pause(of: $0) == nil }
+        unserved.restored = Set(waiting.map { tasks[$0].requirement })
+        unserved.restoredUntil = now + settings.restoredGrace
         for task in waiting { countMissing(task, now: now) }
         for task in waiting where tasks[task].phase.name == .waiting {
             goOn(task, now: now, into: &actions)

@@ -23,6 +23,14 @@ struct UnservedRequirements: ~Copyable {
 
     var entries: [Entry] = []
     private var isListed: [Bool] = []
+    /// The requirements of the tasks that an earlier scheduler had accepted. Their grace period does not
+    /// begin before `restoredUntil`, because their workers may be starting again too.
+    var restored: Set<RequirementID> = []
+    var restoredUntil = Instant.origin
+
+    func startOfGrace(_ requirement: RequirementID, now: Instant) -> Instant {
+        now < restoredUntil && restored.contains(requirement) ? restoredUntil : now
+    }
 
     mutating func insert(_ requirement: RequirementID) {
         while isListed.count <= Int(requirement) { isListed.append(false) }
@@ -82,7 +90,7 @@ extension Scheduler {
     func isRefusedAtOnce(_ requirement: RequirementID, now: Instant) -> Bool {
         if backends.isInUse, let isRefused = isRefusedByAbsence(requirement, now: now) { return isRefused }
         guard settings.unservableGrace == .zero, !placement.isServed(requirement),
-            awaySince(requirement) == nil
+            awaySince(requirement) == nil, unserved.startOfGrace(requirement, now: now) == now
         else { return false }
         return isClusterKnown && !isExpected(requirement)
     }
@@ -113,7 +121,7 @@ extension Scheduler {
             if awaySince(entry.requirement) != nil {
                 entry.since = .distantFuture  // See `fallBack`.
             } else if let grace = settings.unservableGrace, isTiming, !isExpected(entry.requirement) {
-                entry.since = min(entry.since, now)
+                entry.since = min(entry.since, unserved.startOfGrace(entry.requirement, now: now))
                 if !placement.isServed(entry.requirement), now >= entry.since + grace {
                     budget -= refuse(entry.requirement, atMost: budget, now: now, into: &actions)
                 }

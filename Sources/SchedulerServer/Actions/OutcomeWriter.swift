@@ -10,7 +10,7 @@ import Wire
 extension SchedulerLoop {
     mutating func deliver(_ task: TaskHandle) {
         guard tasks.holds(task), let client = peers.client(tasks[task].client) else { return }
-        if client.batch != nil { keepResult(of: task, client) }
+        if client.batch != nil || batches.isInUse { keepResult(of: task, client) }
         guard tasks[task].isAwaited else { return }
         if objectsInUse?.unsettledPuts.contains(task) == true { return }
         if client.link.isBlocked {

@@ -5,6 +5,15 @@ import SessionTransport
 import TaskModel
 import Wire
 
+/// The answer to `forget`. It waits until no later scheduler can bring the batch back.
+struct DelayedAnswer {
+    let client: ClientPeer
+    let request: UInt64
+    let value: NeutralValue
+    /// The number of the last fact of its turn; nil during that turn.
+    var fact: UInt64?
+}
+
 extension SchedulerLoop {
     mutating func answer(_ request: BatchRequest, of client: ClientPeer) {
         let members = peers.allClients()
@@ -20,9 +29,23 @@ extension SchedulerLoop {
                 answer = [("sessions", .array([])), ("error", .string(text))]
             } else {
                 for member in members { close(member, .closed) }
+                let delayed = DelayedAnswer(client: client, request: request.number, value: Self.map(answer))
+                return batches.answers.append(delayed)
             }
         }
         Self.write(.batchReport, request.number, Self.map(answer), over: client.link)
+    }
+
+    /// Call it when all actions of the turn have been performed.
+    mutating func sendDelayedAnswers() {
+        for index in batches.answers.indices where batches.answers[index].fact == nil {
+            batches.answers[index].fact = state.lastNumber
+        }
+        while let answer = batches.answers.first, answer.fact ?? .max <= recordedUpTo {
+            batches.answers.removeFirst()
+            guard answer.client.transport != nil else { continue }
+            Self.write(.batchReport, answer.request, answer.value, over: answer.client.link)
+        }
     }
 
     private func describe(_ client: ClientPeer, withTasks: Bool) -> NeutralValue {

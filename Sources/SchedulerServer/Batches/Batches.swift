@@ -33,6 +33,15 @@ struct Batch {
     let kind: Kind
 }
 
+extension Batch {
+    /// The batch that a client asks for; nil if it gets none.
+    init?(_ hello: Hello, isDurable: Bool) {
+        let isDetached = hello.fields["detached"]?.flag == true
+        guard let name = hello.fields["batch"]?.string, isDurable || isDetached else { return nil }
+        self.init(name: name, kind: isDetached ? .detached : .named)
+    }
+}
+
 /// What has happened to the result of a task in a batch.
 struct ResultFlags: OptionSet {
     let rawValue: UInt8
@@ -60,6 +69,7 @@ struct BatchTable {
     var attached: [TaskHandle: [TaskHandle]] = [:]
     /// Sessions without a client that may have lost their last task.
     var shrunk: [ClientPeer] = []
+    var answers: [DelayedAnswer] = []
 
     /// Whether there has ever been anything of the above.
     var isInUse = false
@@ -99,7 +109,7 @@ extension SchedulerLoop {
     }
 
     mutating func leaveToBatch(_ client: ClientPeer) {
-        client.hasLeft = true
+        (client.hasLeft, client.hasEverLeft) = (true, true)
         batches.isInUse = true
         batches.shrunk.append(client)
         guard client.batch == nil else { return }
@@ -112,7 +122,7 @@ extension SchedulerLoop {
     mutating func takeFromBatch(_ client: ClientPeer) {
         client.hasLeft = false
         for task in core.tasks(of: client.handle) {
-            tasks[task].result.remove(.retained)
+            if client.batch?.kind != .detached { tasks[task].result.remove(.retained) }
             if client.batch?.kind == .abandoned { uncount(task) }
         }
         if client.batch?.kind == .abandoned { client.batch = nil }
@@ -146,11 +156,30 @@ extension SchedulerLoop {
                 + "them, drop some with `isthmus results NAME --forget`, or raise --results-max")
     }
 
+    /// Batches must not take the sessions that are needed to fetch or drop them. Those whose results are all
+    /// fetched make room. Returns whether there is room for another one.
+    mutating func makeRoomForBatch() -> Bool {
+        let limit = Limits.sessionsMax - Limits.sessionsBesideBatches
+        guard peers.clientCount >= limit else { return true }
+        var clients = peers.allClients()
+        clients.sort { $0.about.connectedAt < $1.about.connectedAt }
+        var excess = clients.count - limit + 1
+        for client in clients where excess > 0 && client.hasLeft {
+            guard core.tasks(of: client.handle).allSatisfy({ tasks[$0].result.contains(.retained) }) else {
+                continue
+            }
+            close(client, .closed)
+            excess -= 1
+        }
+        return excess <= 0
+    }
+
     // MARK: Results
 
-    /// The outcome of a task in a batch has been recorded.
+    /// The outcome of a task has been recorded. It may have attached tasks even if its client has returned, so
+    /// that its session is no batch any more.
     mutating func keepResult(of task: TaskHandle, _ client: ClientPeer) {
-        count(task)
+        if client.batch != nil { count(task) }
         for attached in batches.attached.removeValue(forKey: task) ?? [] { finish(attached, as: task) }
         retainIfDone(task, of: client)
     }
@@ -168,9 +197,9 @@ extension SchedulerLoop {
 
     mutating func retainIfDone(_ task: TaskHandle, of client: ClientPeer) {
         let flags = tasks[task].result
-        guard !flags.contains(.retained),
+        guard flags.contains(.counted), !flags.contains(.retained),
             !flags.isDisjoint(with: [.fetched, .attached]) || client.batch?.kind == .abandoned,
-            flags.contains(.releasedByClient) || client.hasLeft
+            flags.contains(.releasedByClient) || client.hasLeft || client.batch?.kind == .detached
         else { return }
         retain(task, from: now)
         if client.isDurable { writeFetch(RetainedResult(task: task, since: now), state.writer) }

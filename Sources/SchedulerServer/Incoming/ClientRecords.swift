@@ -102,10 +102,18 @@ extension SchedulerLoop {
         guard frame.missingBytes(of: record) == 0 else {
             throw WireError("a definition for which the scheduler has no memory or descriptor")
         }
-        let (type, frame) = (RecordType.OfClient(record.type), frame.keepingOnly(record))
+        let frame = frame.keepingOnly(record)
+        try define(record, bytes, of: frame, from: client)
+        // Only now, because the next scheduler must be able to read all that is stored.
         if client.isDurable {
             client.unstored.append((StoredRecord(record, of: frame), client.lastSubmission))
         }
+    }
+
+    private mutating func define(
+        _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame, from client: ClientPeer
+    ) throws(WireError) {
+        let type = RecordType.OfClient(record.type)
         var body = Self.body(record, bytes)
         if type == .defineFunction {
             let definition = try FunctionDefinition(decoding: &body)

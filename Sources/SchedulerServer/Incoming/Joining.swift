@@ -66,15 +66,10 @@ extension SchedulerLoop {
             return takeBack(client, transport)
         }
         try checkUnknown(hello)
-        guard peers.clientCount < Limits.sessionsMax else {
-            throw HelloRefusal(
-                code: .limit, field: "",
-                message: "there are \(Limits.sessionsMax) sessions, which is the limit; close some clients, "
-                    + "or drop batches with `isthmus results NAME --forget`")
-        }
+        let isDurable = try isDurable(hello)
+        try checkRoom(forBatch: Batch(hello, isDurable: isDurable) != nil)
         let about = PeerDescription(hello, now: now)
         try checkPython(about)
-        let isDurable = try isDurable(hello)
         guard let link = acceptor.link(transport) else { return }
         let handle = core.openSession(
             hello.session, tasksMax: UInt32(configuration.sessionTasks),
@@ -98,6 +93,21 @@ extension SchedulerLoop {
             ] + (client.takesChunks ? [Field("upload_bytes", .unsigned(UInt64(objectBytesMin)))] : [])
                 + stateFields(isDurable: client.isDurable),
             now: now)
+    }
+
+    private mutating func checkRoom(forBatch isBatch: Bool) throws(HelloRefusal) {
+        guard makeRoomForBatch() || !isBatch else {
+            throw HelloRefusal(
+                code: .limit, field: "batch",
+                message: "there are \(peers.clientCount) sessions, so no further batch is kept; submit many "
+                    + "tasks through one client, fetch results, or use `isthmus results NAME --forget`")
+        }
+        guard peers.clientCount < Limits.sessionsMax else {
+            throw HelloRefusal(
+                code: .limit, field: "",
+                message: "\(Limits.sessionsMax) clients are connected, which is the limit; close some of them"
+            )
+        }
     }
 
     /// Whether the store keeps the session. Refuses a client that asks for more than the store gives.

@@ -332,7 +332,7 @@ extension StoredRecord {
 
     /// A copy that does not keep the other records of the frame in memory.
     /// - Parameter number: replaces the first four bytes of the body.
-    fileprivate func detached(withFirstField number: UInt32? = nil) -> StoredRecord {
+    func detached(withFirstField number: UInt32? = nil) -> StoredRecord {
         var writer = ByteWriter()
         frame.withBytes(of: 0) { writer.raw($0.extracting(whole)) }
         if let number { writer.patch(number, at: Record.headerBytes) }

@@ -1,7 +1,7 @@
 // The format of commits. A commit is a sequence of *entries*, each of which changes the state in one way:
 //
 //     commit      u32 version, u32 end of the entries, entries, attachments (u64 size, bytes each)
-//     entry       u8 kind, u32 size of the rest, u64 session, the content of its kind
+//     entry       u8 kind, u16 attachments, u32 size of the rest, u64 session, the content of its kind
 //
 // Definitions, submissions and outcomes are stored as the records of the protocol, so a new scheduler reads
 // them with the same code as a frame. Times are nanoseconds since 1970, because the next scheduler has
@@ -75,10 +75,12 @@ final class CommitWriter {
             bytes.uint32(0)
         }
         bytes.uint8(kind.rawValue)
+        bytes.uint16(0)
         bytes.uint32(0)
-        let start = bytes.count
+        let (start, attachmentsBefore) = (bytes.count, attachments.count)
         bytes.uint64(session.rawValue)
         content()
+        bytes.patch(UInt16(attachments.count - attachmentsBefore), at: start - 6)
         bytes.patch(UInt32(bytes.count - start), at: start - 4)
         if bytes.count + attachedBytes >= bytesMax, kind != .submittedAndEnded { closeCommit() }
     }
@@ -134,8 +136,7 @@ final class CommitWriter {
 extension ReceivedFrame {
     /// A commit as a frame: its entries are part 0, and begin at `CommitWriter.headerBytes`.
     static func commit(_ commit: [UInt8]) throws(WireError) -> ReceivedFrame {
-        let whole = MessagePart(Message(sharing: commit))
-        return try whole.message.withBytes { (bytes: RawSpan) throws(WireError) in
+        try Message(sharing: commit).withBytes { (bytes: RawSpan) throws(WireError) in
             var reader = ByteReader(bytes)
             let version = try reader.uint32("version")
             guard version == CommitWriter.version else {
@@ -147,7 +148,9 @@ extension ReceivedFrame {
             var attachments: [MessagePart] = []
             while reader.remaining > 0 {
                 let size = Int(clamping: try reader.uint64("size of an attachment"))
-                attachments.append(MessagePart(Message(sharing: try reader.range(size, "bytes"), of: whole)))
+                // A copy, so that what is kept for long does not keep the others in memory.
+                attachments.append(
+                    MessagePart(Message(sharing: bytes.copied(try reader.range(size, "bytes")))))
             }
             return ReceivedFrame(
                 header: .ofNoPeer, frame: Message(copying: bytes.copied(0..<end)), attachments: attachments)

@@ -24,7 +24,7 @@ struct Leadership {
     /// Why the store does not work at present, and why it never will.
     var trouble: String?
     var failure: String?
-    /// Whether the store has commits that cannot be read, which a snapshot has to replace.
+    /// Whether the store has entries that cannot be read, which a snapshot has to replace.
     var hasSkipped = false
     /// The lead that the store has given it, until the turn in which it is taken.
     var offered: Epoch?
@@ -66,7 +66,7 @@ extension SchedulerLoop {
             do throws(WireError) {
                 try restore(commit)
             } catch {
-                skipUnreadable(error)
+                take(.failed("the stored state cannot be read: \(error)"))
             }
         case .leads(let epoch): lead(epoch)
         case .troubled(let trouble):
@@ -81,15 +81,6 @@ extension SchedulerLoop {
             leadership.failure = failure
             becomeVoid()
         }
-    }
-
-    private mutating func skipUnreadable(_ error: WireError) {
-        guard configuration.repairsState else {
-            let advice = "--state-repair goes on without the commits that cannot be read"
-            return take(.failed("a commit of the stored state cannot be read: \(error). \(advice)"))
-        }
-        logger.error("the rest of a commit is skipped", metadata: ["why": "\(error)"])
-        leadership.hasSkipped = true
     }
 
     private mutating func lead(_ epoch: Epoch) {

@@ -2,6 +2,7 @@
 // tables of the server are filled again: clients repeat nothing that is stored, so their definitions and
 // submissions are read from the store in the same way as from a frame.
 
+import Logging
 import SchedulerCore
 import SessionTransport
 import TaskModel
@@ -16,17 +17,30 @@ extension SchedulerLoop {
             var attachments = 0
             while reader.remaining > 0 {
                 let number = try reader.uint8("kind of an entry")
+                let first = attachments
+                attachments += Int(try reader.uint16("attachments of an entry"))
                 let range = try reader.range(Int(try reader.uint32("size of an entry")), "entry")
                 guard let kind = EntryKind(rawValue: number) else {
                     if number >= EntryKind.firstOptional { continue }
                     throw WireError("it has an entry of the unknown kind \(number); use a newer release")
                 }
-                var entry = EntryReader(bytes, range, of: frame, attachmentsBefore: attachments)
-                try restore(kind, &entry)
-                attachments = entry.attachmentsBefore
+                var entry = EntryReader(bytes, range, of: frame, attachmentsBefore: first)
+                do throws(WireError) {
+                    try restore(kind, &entry)
+                } catch {
+                    try skipUnreadable(error)
+                }
                 forgetReplayed()
             }
         }
+    }
+
+    private mutating func skipUnreadable(_ error: WireError) throws(WireError) {
+        guard configuration.repairsState else {
+            throw WireError("\(error). --state-repair goes on without such entries")
+        }
+        logger.error("an entry of the stored state is skipped", metadata: ["why": "\(error)"])
+        leadership.hasSkipped = true
     }
 
     /// Removes the tasks that the replay of a fact has dropped. The other actions were for the peers of the
@@ -190,7 +204,7 @@ extension SchedulerLoop {
         guard let task = core.task(head.attempt.task), tasks.holds(task), tasks[task].outcome == nil else {
             throw WireError("it has an outcome of \(head.attempt.task), which is unknown or has ended")
         }
-        let outcome = StoredRecord(record, of: entry.frame)
+        let outcome = StoredRecord(record, of: entry.frame).detached()
         releaseArguments(of: task)
         tasks.keep(outcome, for: task, waitedMicroseconds: head.waitedMicroseconds)
         tasks[task].choice = head.choice
@@ -209,7 +223,7 @@ private struct EntryReader: ~Escapable {
     let bytes: RawSpan
     let frame: ReceivedFrame
     var content: ByteReader
-    private(set) var attachmentsBefore: Int
+    private let attachmentsBefore: Int
 
     @_lifetime(copy bytes)
     init(_ bytes: RawSpan, _ range: Range<Int>, of frame: ReceivedFrame, attachmentsBefore: Int) {
@@ -231,8 +245,9 @@ private struct EntryReader: ~Escapable {
     @_lifetime(self: copy self)
     mutating func record() throws(WireError) -> Record {
         let record = try content.record(attachmentsBefore: attachmentsBefore)
-        attachmentsBefore += record.attachments
-        guard attachmentsBefore <= frame.attachmentCount else { throw WireError("attachments are missing") }
+        guard attachmentsBefore + record.attachments <= frame.attachmentCount else {
+            throw WireError("attachments are missing")
+        }
         return record
     }
 }

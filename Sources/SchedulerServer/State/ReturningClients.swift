@@ -80,10 +80,15 @@ extension SchedulerLoop {
         }
         // The client has not released the task, so it was never admitted. A later submission is answered.
         guard sequence <= client.restoredUpTo else { return }
+        guard client.batch == nil, !client.hasEverLeft else {
+            let id = TaskID(session: client.about.session, sequence: sequence)
+            let detail =
+                "task \(id) may have run, but its result is not kept any more: this client was away for "
+                + "longer than --results-retention, or other results needed the room of --results-max"
+            return sendLoss(id, .sessionClosed, detail, to: client)
+        }
         let refusal = SubmitRefusal(
-            reason: .limitExceeded,
-            message: "the scheduler had refused it before this client lost its connection, or it has kept "
-                + "the result for all of --results-retention since")
+            reason: .limitExceeded, message: "the scheduler had refused it before it was restarted")
         sendRefusal(sequence, refusal, named: "", to: client)
     }
 }

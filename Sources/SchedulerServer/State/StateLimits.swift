@@ -16,6 +16,8 @@ extension Limits {
     package static let resultsRetention = Interval.seconds(24 * 3_600)
     /// The default size of the results of all batches. They are in the scheduler's memory and in snapshots.
     package static let resultsBytesMax = 256 << 20
+    /// The sessions that only clients without a batch can get.
+    static let sessionsBesideBatches = 512
     /// What a kept result takes beside its outcome, in the tables of core and server.
     static let resultOverheadBytes = 256
 }

@@ -236,6 +236,7 @@ extension Setting {
         scheduler.workerLease = .zero
         scheduler.core.strategy = strategy
         scheduler.core.unservableGrace = unservableGrace
+        scheduler.core.restoredGrace = .zero
         scheduler.core.dropsPerTurnMax = dropsPerTurnMax
         scheduler.core.sentValueBytesMax = heldValuesBytesMax / 2
         scheduler.expected = expected.map { offer in
