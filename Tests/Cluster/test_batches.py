@@ -76,6 +76,10 @@ def test_a_cancellation_reaches_a_batch_and_an_interrupt_does_not(
         left.result()
     assert [batch.sessions for batch in client.batches()] == [2]
 
+    reader = cluster.client()
+    futures = reader.attach("night")
+    reader.shutdown(cancel_futures=True)
+    assert all(future.cancelled() for future in futures)
     with pytest.raises(KeyboardInterrupt), cluster.client() as other:  # noqa: PT012
         assert other.attach("night")[0].cancel(running=True)
         raise KeyboardInterrupt

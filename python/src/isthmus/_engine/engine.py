@@ -333,6 +333,7 @@ class Engine(Cancelling):
             self.wait_for(
                 Condition(lambda: ledger.accepted >= last or not self.table), limits.HAND_OVER_SECONDS
             )
+            self.let_go()
             self.link.ask_to_cancel()
         self._closing = True
         self.wake()
