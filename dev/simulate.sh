@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Runs the simulator with many seeds and few nodes at each fault level, then with some seeds and 1,000 nodes.
-# Then it runs the world of large values.
-# SEEDS=10000, LARGE=3 and OBJECTS=3000 set the numbers of seeds, and SEED=1 the first seed.
+# Then it runs the worlds of large values and of failovers.
+# SEEDS=10000, LARGE=3, OBJECTS=3000 and FAILOVERS=10000 set the numbers of seeds, and SEED=1 the first seed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 isthmus=.build/release/isthmus
 first=${SEED:-1} seeds=${SEEDS:-10000} large=${LARGE:-3} objects=${OBJECTS:-3000}
+failovers=${FAILOVERS:-10000}
 commit=$(git rev-parse --short HEAD 2>/dev/null || echo unknown)
 for faults in none light heavy; do
     echo "== $seeds seeds, up to 8 nodes, faults: $faults"
@@ -17,5 +18,10 @@ echo "== $large seeds, 1,000 nodes, faults: heavy"
 for faults in none light heavy; do
     echo "== $objects seeds of large values, up to 8 nodes, faults: $faults"
     "$isthmus" simulate --objects --seed "$first" --seeds "$objects" --nodes 8 --faults "$faults" \
+        --commit "$commit"
+done
+for faults in none light heavy; do
+    echo "== $failovers seeds of failovers, up to 8 nodes, faults: $faults"
+    "$isthmus" simulate --failover --seed "$first" --seeds "$failovers" --nodes 8 --faults "$faults" \
         --commit "$commit"
 done

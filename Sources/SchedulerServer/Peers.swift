@@ -157,6 +157,8 @@ final class WorkerPeer {
 
     /// The epoch of its `holding`, while the records before that are handled.
     var returnsFrom: Epoch?
+    /// Meanwhile, the attempts whose outcomes were repeated and not adopted.
+    var rejected: [AttemptID] = []
     /// The attempts of an earlier scheduler that it was told to drop.
     var disowned: Set<AttemptID> = []
     /// The number of its last frame, unless `unrecorded` or an earlier `recorded` covers it.

@@ -247,6 +247,9 @@ extension SchedulerLoop {
     /// The number of tasks whose payloads are kept.
     package var tasksKept: Int { tasks.count }
 
+    /// The size of the results of all batches.
+    package var resultBytes: Int { batches.bytes }
+
     /// The size of the arguments of all unfinished tasks.
     package var argumentBytes: Int { peers.allClients().reduce(0) { $0 + $1.payloadBytes } }
 }

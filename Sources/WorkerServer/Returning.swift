@@ -20,7 +20,12 @@ extension WorkerLoop {
     func noteDurability(of welcome: Welcome) {
         connector?.link.retainsFrames = welcome.fields["durability"] != nil
         epoch = welcome.epoch
-        if !awaitsAdoption { adoptedIn = welcome.epoch }
+        if !awaitsAdoption {
+            adoptedIn = welcome.epoch
+        } else if adoptedIn == welcome.epoch {
+            // This scheduler has given up the old session, and so no longer vouches for its attempts.
+            adoptedIn = Epoch(0)
+        }
     }
 
     /// Begins a new session with the attempts of the old one.
@@ -36,7 +41,8 @@ extension WorkerLoop {
             session: SessionID(randomUInt64()), fields: helloFields() + [Field("resumes", .flag(true))],
             now: now)
         let link = connector.link
-        for frame in link.takeUnrecorded() { Self.repeatOutcomes(of: frame, over: link) }
+        for frame in link.takeUnrecorded() { repeatOutcomes(of: frame, over: link) }
+        disowned = []
         let attempts = core.heldAttempts().map { HeldWork.Attempt($0.id, devices: $0.devices) }
         link.beginRecord(.holding)
         HeldWork(epoch: adoptedIn, attempts: attempts, sessions: definitions.openSessions)
@@ -45,11 +51,11 @@ extension WorkerLoop {
         awaitsAdoption = true
     }
 
-    private static func repeatOutcomes(of frame: ReceivedFrame, over link: OutgoingLink) {
+    private func repeatOutcomes(of frame: ReceivedFrame, over link: OutgoingLink) {
         guard let records = try? frame.records() else {
             preconditionFailure("a frame that was written here cannot be read")
         }
-        for record in records where record.type == .workerFinished {
+        for record in records where record.type == .workerFinished && !isDisowned(record, of: frame) {
             // Without its flag, because the values that were held are gone.
             link.beginRecord(.workerFinished)
             frame.withBytes(of: 0) { link.writer.raw($0.extracting(record.body)) }
@@ -60,9 +66,18 @@ extension WorkerLoop {
         }
     }
 
+    private func isDisowned(_ outcome: Record, of frame: ReceivedFrame) -> Bool {
+        if disowned.isEmpty { return false }
+        let head = try? frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
+            var body = ByteReader(body: outcome, of: bytes)
+            return try OutcomeHead(decoding: &body)
+        }
+        return head.map { disowned.contains($0.attempt) } ?? false
+    }
+
     /// The scheduler has adopted all attempts but these.
     func disown(_ attempts: [AttemptID]) {
-        (awaitsAdoption, adoptedIn) = (false, epoch)
+        (awaitsAdoption, adoptedIn, disowned) = (false, epoch, Set(attempts))
         for attempt in attempts {
             guard let handle = core.find(attempt) else { continue }
             core.absorb(.attemptDisowned(handle), now: now, into: &actions)

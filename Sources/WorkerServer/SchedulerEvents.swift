@@ -67,7 +67,7 @@ extension WorkerLoop {
     /// them to other workers.
     private func beginAnew(after delay: Interval) {
         giveUpAt = .distantFuture
-        awaitsAdoption = false
+        (awaitsAdoption, disowned) = (false, [])
         connector?.link.retainsFrames = false
         _ = connector?.link.takeUnrecorded()
         let before = actions.count

@@ -95,6 +95,8 @@ final class WorkerLoop {
     var adoptedIn = Epoch(0)
     /// Whether the scheduler has not yet answered which attempts of an earlier one it adopts.
     var awaitsAdoption = false
+    /// The attempts that it has not adopted. Their outcomes are not repeated for the next one.
+    var disowned: Set<AttemptID> = []
     /// The last reason for a missing connection that was logged.
     var loggedTrouble: String?
     var drainDeadline = Instant.distantFuture

@@ -14,7 +14,13 @@ from schemata import combine
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / ".build/mutants"
 #: The test targets that look for what the simulator does not find.
-TESTS = ["SessionCoreTests", "WorkerCoreTests", "SchedulerCoreTests", "SchedulerServerTests"]
+TESTS = [
+    "SessionCoreTests",
+    "WorkerCoreTests",
+    "SchedulerCoreTests",
+    "SchedulerServerTests",
+    "StateStoreTests",
+]
 #: Added to the manifest of this repository. Everything that the simulator and these tests do not need is
 #: left out.
 MANIFEST = """

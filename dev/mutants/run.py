@@ -3,8 +3,8 @@
 All mutants are built into one program. The simulator runs more and more seeds with those that are left, until
 each has led to a broken guarantee, a trap or an endless loop, or the time is up. What it does not find is
 left to the unit tests. A row for each mutant is written to docs/testing.md. The program fails if a bug is not
-found at all, or if the simulator finds too few of them. Mutants of large values run in the second simulated
-world, because the first has no object stores.
+found at all, or if the simulator finds too few of them. Each mutant runs in the simulated worlds that have
+its code; see `WORLDS`.
 """
 
 from __future__ import annotations
@@ -35,10 +35,16 @@ TESTS_CPU_SECONDS_MAX = 300
 BYTES_MAX = 4 << 30
 SIMULATOR_SHARE = 0.85
 NOBODY = "**nobody**"
-#: The files that only `isthmus simulate --objects` runs.
-OBJECT_SOURCES = re.compile(
-    r"Sources/(ObjectCore|ObjectStore|\w+/Objects)/|.*/(Lineage|Recomputation)\.swift"
-)
+#: The world of `isthmus simulate` without a flag.
+FIRST_WORLD = ""
+#: The worlds that run a file, by the first pattern that matches its path.
+WORLDS = {
+    r"Sources/(ObjectCore|ObjectStore|\w+/Objects)/|.*/(Lineage|Recomputation)\.swift": ["objects"],
+    r"Sources/StateStore/Journal/": ["journal"],
+    r"Sources/(StateStore|SchedulerServer/Batches)/|.*/(Adoption|AttachedTasks)\.swift": ["failover"],
+    r"Sources/(SchedulerServer/State|SchedulerCore/Facts)/": ["failover", FIRST_WORLD],
+    r"": [FIRST_WORLD],
+}
 
 
 @dataclass
@@ -88,21 +94,23 @@ class Programs:
         return re.findall(r"^\+\+\+ b/(.*)$", self.patches[mutant].read_text(), re.MULTILINE)
 
     def simulate(self, seeds: Seeds, mutant: str) -> Found | None:
-        """Run the seeds in the world that has the changed code."""
-        return self.play(seeds, mutant, objects=any(map(OBJECT_SOURCES.match, self._files(mutant))))
+        """Run the seeds in the worlds that have the changed code."""
+        files = self._files(mutant)
+        worlds = next(some for path, some in WORLDS.items() if any(re.match(path, file) for file in files))
+        return next(filter(None, (self.play(seeds, mutant, world) for world in worlds)), None)
 
-    def play(self, seeds: Seeds, mutant: str, *, objects: bool) -> Found | None:
+    def play(self, seeds: Seeds, mutant: str, world: str) -> Found | None:
         numbers = [str(seeds.first), str(seeds.count), str(seeds.nodes)]
-        command = [str(self.simulator), *numbers, seeds.faults, "quiet", *(["--objects"] if objects else [])]
+        command = [str(self.simulator), *numbers, seeds.faults, "quiet", *([f"--{world}"] if world else [])]
         done = self._run(mutant, SEEDS_CPU_SECONDS_MAX, command)
         if done.returncode == 0:
             return None
         seed = re.findall(r"^seed (\d+)$", done.stdout, re.MULTILINE)[-1]
-        world = ", objects" if objects else ""
+        run = f"seed {seed}, {seeds.nodes} nodes, {seeds.faults}" + (f", {world}" if world else "")
         # A seed that fails anyway would seem to find every mutant.
-        if mutant and self.play(Seeds(int(seed), 1, seeds.nodes, seeds.faults), "", objects=objects):
-            sys.exit(f"seed {seed}, {seeds.nodes} nodes, {seeds.faults}{world} fails without any mutant")
-        return Found(f"seed {seed}, {seeds.nodes} nodes, {seeds.faults}{world}", what_was_seen(done))
+        if mutant and self.play(Seeds(int(seed), 1, seeds.nodes, seeds.faults), "", world):
+            sys.exit(f"{run} fails without any mutant")
+        return Found(run, what_was_seen(done))
 
     def test(self, mutant: str) -> Found | None:
         """Run the unit tests of the changed modules."""
@@ -168,8 +176,10 @@ def main() -> int:
     arguments = parser.parse_args()
     programs = Programs(sorted((ROOT / "Tests/Mutants").glob("*.patch")))
     error = (
-        programs.play(Seeds(1, 40, 5, "heavy"), "", objects=False)
-        or programs.play(Seeds(1, 200, 5, "heavy"), "", objects=True)
+        programs.play(Seeds(1, 40, 5, "heavy"), "", FIRST_WORLD)
+        or programs.play(Seeds(1, 200, 5, "heavy"), "", "objects")
+        or programs.play(Seeds(1, 200, 5, "heavy"), "", "failover")
+        or programs.play(Seeds(1, 200, 5, "heavy"), "", "journal")
         or programs.test("")
     )
     if error:

@@ -27,6 +27,8 @@ struct Simulate: ParsableCommand {
     @Option(help: ArgumentHelp("Write everything that happens in the (last) run here.", valueName: "file"))
     var trace: String?
     @Flag(help: "Simulate large values instead: stores, transfers, spilling and lineage.") var objects = false
+    @Flag(help: "Simulate failovers instead: several schedulers, one store, and peers that return.")
+    var failover = false
     @Option(help: "Printed with a failure: which build this is.") var commit = ProductVersion.text
 
     func validate() throws {
@@ -36,6 +38,9 @@ struct Simulate: ParsableCommand {
         guard seeds >= 1 else { throw ValidationError("--seeds \(seeds): it begins at 1") }
         if let steps, steps < 1 { throw ValidationError("--steps \(steps): it begins at 1") }
         if objects, steps != nil { throw ValidationError("--steps: a run with --objects has no such length") }
+        if failover, objects || steps != nil {
+            throw ValidationError("--failover: it goes with neither --objects nor --steps")
+        }
         try OptionChecks.text(trace, "--trace", "a file")
     }
 
@@ -44,7 +49,7 @@ struct Simulate: ParsableCommand {
         if let trace, !FileManager.default.createFile(atPath: trace, contents: nil) {
             throw CommandFailure("--trace \(trace): the file cannot be written")
         }
-        if objects { return try runObjects() }
+        if let world { return try run(world) }
         let begun = MonotonicClock.now
         var campaign = Campaign()
         for number in 0..<seeds {
@@ -62,9 +67,14 @@ struct Simulate: ParsableCommand {
         try report(campaign, took: MonotonicClock.now - begun)
     }
 
-    private func runObjects() throws {
+    private var world: (any WorldCampaign.Type)? {
+        if failover { return FailoverCampaign.self }
+        return objects ? ObjectCampaign.self : nil
+    }
+
+    private func run(_ world: any WorldCampaign.Type) throws {
         let begun = MonotonicClock.now
-        var campaign = ObjectCampaign()
+        var campaign = world.init()
         for number in 0..<seeds {
             let options = SimulationOptions(seed: seed &+ number, nodes: nodes, faults: faults)
             unsafe SeedOnTrap.current = options.seed
@@ -105,7 +115,7 @@ struct Simulate: ParsableCommand {
 
     private func writeTrace(_ options: SimulationOptions) throws {
         guard let trace else { return }
-        let story = objects ? ObjectCampaign.story(options) : Simulator.story(options, of: nil)
+        let story = world?.story(options) ?? Simulator.story(options, of: nil)
         let text = story.joined(separator: "\n") + "\n"
         guard FileManager.default.createFile(atPath: trace, contents: Data(text.utf8)) else {
             throw CommandFailure("the trace cannot be written to \(trace)")

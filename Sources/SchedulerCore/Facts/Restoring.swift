@@ -88,7 +88,8 @@ extension Scheduler {
         case .dispatched(let id, let attempt):
             guard let task = unended(id) else { return }
             tasks[task].attempt = attempt
-            tasks[task].flags.insert(.started)
+            // For other tasks, the fact only says which numbers are used up.
+            if !tasks[task].flags.contains(.idempotent) { tasks[task].flags.insert(.started) }
         case .cancelled(let id):
             guard let task = unended(id) else { return }
             tasks[task].flags.insert(.cancelled)

@@ -31,6 +31,8 @@ extension SchedulerLoop {
     /// itself.
     func hasRejoined(_ worker: WorkerPeer) -> Bool {
         guard let life = worker.life else { return false }
-        return peers.allWorkers().contains { $0 !== worker && $0.life == life }
+        return peers.allWorkers().contains {
+            $0 !== worker && $0.life == life && $0.about.connectedAt >= worker.about.connectedAt
+        }
     }
 }

@@ -42,10 +42,11 @@ extension SchedulerLoop {
 
     func client(_ id: SessionID) -> ClientPeer? { core.session(id).flatMap { peers.client($0) } }
 
+    /// Nil also if the session was closed in the turn that opened it. The store never hears of it.
     private func durableClient(of task: TaskHandle) -> ClientPeer? {
-        guard tasks.holds(task), let client = peers.client(tasks[task].client), client.isDurable else {
-            return nil
-        }
+        guard tasks.holds(task), let client = peers.client(tasks[task].client), client.isDurable,
+            !client.isClosed || state.sessions.contains(client.about.session)
+        else { return nil }
         return client
     }
 

@@ -44,6 +44,7 @@ extension SchedulerLoop {
         case .sessionOpened: try restoreOpening(of: session, &entry)
         case .sessionClosed:
             let client = try owner(session)
+            client.isClosed = true
             replay(.sessionClosed(session))
             // Before the client, whose functions they use.
             forgetReplayed()

@@ -106,7 +106,15 @@ extension SchedulerLoop {
         var body = Self.body(record, bytes)
         let head = try OutcomeHead(decoding: &body)
         // Only the previous scheduler knew why it had the attempt stopped.
-        if head.status != .cancelled { _ = adopt(head.attempt, devices: 0, of: worker) }
+        if head.status == .cancelled || adopt(head.attempt, devices: 0, of: worker) { return }
+        // It may come from values that were never stored, so it must not be offered to the next scheduler.
+        if mayRunAgain(head.attempt.task) { worker.rejected.append(head.attempt) }
+    }
+
+    private func mayRunAgain(_ id: TaskID) -> Bool {
+        if let task = core.task(id) { return core.snapshot(of: task)?.phase != .settled }
+        guard let session = core.session(id.session) else { return false }
+        return id.sequence > core.snapshot(of: session)?.watermark ?? .max
     }
 
     mutating func take(holding record: Record, of frame: ReceivedFrame, from worker: WorkerPeer)
@@ -126,8 +134,9 @@ extension SchedulerLoop {
             disowned.append(attempt.id)
         }
         worker.returnsFrom = nil
-        worker.disowned = Set(disowned)
-        Self.write(.disown, disowned, over: worker.link)
+        worker.disowned = Set(disowned + worker.rejected)
+        Self.write(.disown, disowned + worker.rejected, over: worker.link)
+        worker.rejected = []
         stopAwaiting(worker)
         var details = metadata(worker.about)
         details["adopted"] = "\(held.attempts.count - disowned.count)"
@@ -137,9 +146,11 @@ extension SchedulerLoop {
 
     private mutating func adopt(_ attempt: AttemptID, devices: UInt64, of worker: WorkerPeer) -> Bool {
         guard let epoch = worker.returnsFrom, let task = core.task(attempt.task) else { return false }
+        // A scheduler that had given up the worker may have computed the dependencies again.
+        let isAwaited = worker.life.map { returning.awaitedWorkers.contains($0) } ?? false
         let survivor = SurvivingAttempt(
             task: task, attempt: attempt.number, worker: worker.handle, devices: devices,
-            wasKnown: epoch >= leadership.previousEpoch)
+            wasKnown: isAwaited && epoch >= leadership.previousEpoch)
         guard core.adopt(survivor, now: now, into: &actions) else { return false }
         observer?.adopted(attempt, by: worker.about.session)
         tasks[task].attempt = attempt.number

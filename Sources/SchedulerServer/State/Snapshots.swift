@@ -14,10 +14,13 @@ extension SchedulerLoop {
     /// asks for it only after as many bytes were appended.
     mutating func storeSnapshotIfWanted() {
         guard state.store.wantsSnapshot else { return }
+        // The snapshot has all definitions. The commits need them too, because a standby goes on with those.
+        for client in peers.allClients() {
+            for (definition, _) in client.unstored { state.writer.write(definition, of: client) }
+            client.unstored.removeAll()
+        }
         state.commit()
         let commits = snapshot()
-        // The snapshot has the definitions that are in use, and the next submissions need no others.
-        for client in peers.allClients() { client.unstored.removeAll() }
         state.store.replace(with: commits)
         logger.info("snapshot taken", metadata: ["bytes": "\(commits.reduce(0) { $0 + $1.count })"])
     }

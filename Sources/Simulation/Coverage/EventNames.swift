@@ -6,7 +6,7 @@ import WorkerCore
 enum SchedulerEventName: UInt8, CaseIterable {
     case attemptStarted, attemptReturned, taskBlocked, taskResumed, cancelRequested, released, outcomeWanted
     case recorded, workerDraining, workerRejoined, sessionClosed, workerLeft, drainRequested
-    case functionForgotten
+    case functionForgotten, workersReturned
 
     /// Nil for events of object stores, which these workers do not have.
     init?(_ event: SchedulerCore.Event) {
@@ -25,7 +25,8 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .workerLeft: self = .workerLeft
         case .drainRequested: self = .drainRequested
         case .functionForgotten: self = .functionForgotten
-        case .value, .workersReturned: return nil
+        case .workersReturned: self = .workersReturned
+        case .value: return nil
         }
     }
 }
@@ -36,9 +37,10 @@ enum WorkerEventName: UInt8, CaseIterable {
         executorReady
     case executorDied, executorBroke, executorUnfit, memoryExceeded, attemptReturned, probed, initializerEnded
 
-    init(_ event: WorkerCore.Event) {
+    /// Nil for the event of a worker that returns with its attempts, which these workers do not.
+    init?(_ event: WorkerCore.Event) {
         switch event {
-        case .attemptDisowned: self = .sessionForgotten
+        case .attemptDisowned: return nil
         case .retractRequested: self = .retractRequested
         case .cancelRequested: self = .cancelRequested
         case .attemptBlocked: self = .attemptBlocked

@@ -11,7 +11,7 @@ enum ObjectSituation: UInt8, CaseIterable, BitwiseCopyable {
 }
 
 /// Runs the world of objects with one seed after the other. Equal options give equal runs.
-package struct ObjectCampaign {
+package struct ObjectCampaign: WorldCampaign {
     package private(set) var seeds = 0
     package private(set) var steps = 0
     package private(set) var tasks = 0
@@ -20,7 +20,6 @@ package struct ObjectCampaign {
 
     package init() {}
 
-    /// Runs one seed. Returns nil if every promise was kept, and otherwise a report with the story.
     package mutating func run(_ options: SimulationOptions, commit: String) -> String? {
         let world = ObjectWorld(options, isTraced: false)
         world.play()
@@ -44,7 +43,6 @@ package struct ObjectCampaign {
 
     private static let storyLinesMax = 100
 
-    /// Repeats a run, and describes everything that happened.
     package static func story(_ options: SimulationOptions) -> [String] {
         let world = ObjectWorld(options, isTraced: true)
         world.play()
@@ -53,10 +51,8 @@ package struct ObjectCampaign {
 
     package var traceHashText: String { hexadecimal(hash.value) }
 
-    /// How often each situation came up.
     package var table: [(name: String, count: UInt64)] { situations.table }
 
-    /// The situations that never came up although there were enough seeds.
     package func missing(_ faults: FaultLevel) -> [String] {
         guard seeds >= 300 else { return [] }
         let possible = faults == .heavy ? table : Array(table.prefix(Int(ObjectSituation.killed.rawValue)))

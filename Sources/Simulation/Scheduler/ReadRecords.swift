@@ -58,10 +58,12 @@ struct ReadRecords {
         case .runInside:
             let worker = SessionID(try body.uint64("worker"))
             records.append(.runInside(try assignment(&body, record, bytes), on: worker))
+        // These workers keep no outcomes for another scheduler.
+        case .recorded: return
         case .defineFunction, .forgetFunction, .defineOptions, .submit, .cancel, .release, .setup, .want,
             .blocked, .expect, .skip, .workerFinished, .workerStarted, .returned, .report, .greeting, .ready,
             .failed, .shutdown, .devices, .forgetSegment, .memory, .memoryReport, .store, .transfer,
-            .batches, .batchReport, .holding, .disown, .recorded:
+            .batches, .batchReport, .holding, .disown:
             throw WireError("a scheduler does not send records of type \(record.type)")
         }
     }

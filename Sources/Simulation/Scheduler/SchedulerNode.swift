@@ -68,8 +68,10 @@ final class SchedulerNode: Node {
     static func loop(
         _ setting: Setting, _ acceptor: Acceptor, _ store: SimulatedStore
     ) -> SchedulerLoop {
+        var configuration = setting.scheduler
+        if store.splitsCommits { configuration.commitBytes = 0 }
         do throws(TransportError) {
-            return try SchedulerLoop(setting.scheduler, acceptor: acceptor, store: store, now: .origin)
+            return try SchedulerLoop(configuration, acceptor: acceptor, store: store, now: .origin)
         } catch {
             preconditionFailure("the simulated scheduler cannot be made: \(error)")
         }
@@ -88,6 +90,7 @@ final class SchedulerNode: Node {
         workersToDrain.removeAll()
         framesBeforeCrash = world.setting.has(.durable) ? world.random.below(4) : 0
         loop.turn(at: now)
+        if let failure = loop.failure { world.complain(failure, nil) }
         takeSecondTurn(now)
         if store.isSchedulerDying { return restart() }
         planStore()

@@ -7,6 +7,9 @@ import TaskModel
 final class SimulatedStore: StateStore {
     private unowned let world: World
     let isDurable: Bool
+    /// Whether each entry is a commit, so that a crash can separate any two.
+    let splitsCommits: Bool
+    private let snapshotsPerMille: Int
     private(set) var recordedUpTo: UInt64 = 0
     private(set) var lastNumber: UInt64 = 0
     /// The records that are not stored yet.
@@ -20,9 +23,11 @@ final class SimulatedStore: StateStore {
     /// All facts of a durable store, and the commits with the number of the last fact in each.
     private(set) var facts: [Fact] = []
     private var commits: [(bytes: [UInt8], number: UInt64)] = []
-    /// How many commits the present scheduler has found, has read, and was told are written.
+    /// Each snapshot replaces a number of commits.
+    private var snapshots: [(commits: [[UInt8]], covers: Int)] = []
+    private var unread: ArraySlice<[UInt8]> = []
+    /// How many commits the present scheduler has found, and was told are written.
     private var found = 0
-    private var read = 0
     private var written = 0
     private var epoch: UInt64 = 0
     private var leads = false
@@ -32,18 +37,17 @@ final class SimulatedStore: StateStore {
     init(world: World, isDurable: Bool) {
         self.world = world
         self.isDurable = isDurable
+        splitsCommits = isDurable && world.options.seed % 2 == 0
+        snapshotsPerMille = isDurable ? [0, 10, 100][Int(world.options.seed % 3)] : 0
     }
 
     var durability: Durability { isDurable ? .journal : .none }
     let lease: Interval? = nil
     let pollDescriptor: Int32? = nil
-    let wantsSnapshot = false
+    var wantsSnapshot: Bool { world.random.happens(snapshotsPerMille) }
 
     func next(now: Instant) -> StateEvent? {
-        if read < found {
-            read += 1
-            return .read(commits[read - 1].bytes)
-        }
+        if let commit = unread.popFirst() { return .read(commit) }
         guard leads else {
             (leads, written) = (true, found)
             epoch += 1
@@ -54,17 +58,29 @@ final class SimulatedStore: StateStore {
         return written > before ? .written(UInt64(written - found)) : nil
     }
 
-    func append(_ commit: [UInt8]) { commits.append((commit, lastNumber)) }
-    func replace(with snapshot: [[UInt8]]) {}
+    func append(_ commit: [UInt8]) {
+        let before = commits.last?.number ?? 0
+        let number = splitsCommits ? lastFact(in: commit, after: before) : lastNumber
+        commits.append((commit, number))
+        if !world.faultOccurs(.slowStore), before <= recordedUpTo { store(upTo: number) }
+    }
+
+    func replace(with snapshot: [[UInt8]]) { snapshots.append((snapshot, commits.count)) }
     func close() {}
+
+    /// Some facts have no entry, and some entries are no facts.
+    private func lastFact(in commit: [UInt8], after before: UInt64) -> UInt64 {
+        guard let entry = StoredEntry.all(in: commit).first,
+            let index = facts[Int(before)...].firstIndex(where: entry.describes)
+        else { return before }
+        return UInt64(index + 1)
+    }
 
     func keep(_ fact: Fact) { facts.append(fact) }
 
     func record(_ kind: SchedulerActionName, _ task: TaskID?) {
         lastNumber += 1
-        let number = lastNumber
         pending.append((kind, task))
-        if !world.faultOccurs(.slowStore), pending.count == 1 { store(upTo: number) }
         // Engines need some time between two crashes to end tasks.
         let mayCrash = isDurable && (world.setting.theme != .engines || world.random.happens(300))
         if mayCrash, world.faultOccurs(.schedulerCrash) { isSchedulerDying = true }
@@ -105,7 +121,10 @@ final class SimulatedStore: StateStore {
         commits.removeAll { $0.number > limit }
         let last = max(commits.last?.number ?? 0, recordedUpTo)
         facts.removeLast(Int(lastNumber - last))
-        (found, read, leads) = (commits.count, 0, false)
+        snapshots.removeAll { $0.covers > commits.count }
+        let base = snapshots.last ?? ([], 0)
+        unread = (base.commits + commits[base.covers...].map(\.bytes))[...]
+        (found, leads) = (commits.count, false)
         (lastNumber, recordedUpTo, handedOver) = (last, last, last)
         pending.removeAll()
         voidRequests = requests

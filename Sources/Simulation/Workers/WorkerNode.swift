@@ -342,7 +342,7 @@ final class WorkerNode: Node {
     }
 
     private func absorb(_ event: Event, _ now: Instant) {
-        world.coverage.workerEvents.count(WorkerEventName(event))
+        if let name = WorkerEventName(event) { world.coverage.workerEvents.count(name) }
         core.absorb(event, now: now, into: &actions)
     }
 

@@ -1,26 +1,40 @@
 // Runs seeds until one violates a guarantee. `dev/mutants.sh` builds this program with each mutant. If a core
-// traps, the last line of the output names the seed. `--objects` chooses the world of large values.
+// traps, the last line of the output names the seed. `--objects`, `--failover` and `--journal` choose another
+// world than the first. The journal has neither nodes nor levels of faults.
 
 import Glibc
 import Simulation
 
-let hasObjects = CommandLine.arguments.contains("--objects")
-let arguments = CommandLine.arguments.filter { $0 != "--objects" }
+let world = CommandLine.arguments.first { $0.hasPrefix("--") }
+let arguments = CommandLine.arguments.filter { $0 != world }
 guard arguments.count >= 5, let first = UInt64(arguments[1]), let count = UInt64(arguments[2]),
     let nodes = Int(arguments[3]), let level = FaultLevel(rawValue: arguments[4])
 else {
-    print("usage: \(arguments[0]) SEED COUNT NODES none|light|heavy [quiet] [--objects]")
+    print("usage: \(arguments[0]) SEED COUNT NODES none|light|heavy [quiet] [--objects|--failover|--journal]")
     exit(2)
 }
-var (campaign, objectCampaign) = (Campaign(), ObjectCampaign())
+let smallWorlds: [String: any WorldCampaign] = [
+    "--objects": ObjectCampaign(), "--failover": FailoverCampaign(),
+]
+var (campaign, smallCampaign) = (Campaign(), smallWorlds[world ?? ""])
 for seed in first..<(first + count) {
     if arguments.count > 5 {
         print("seed \(seed)")
         fflush(nil)
     }
     let options = SimulationOptions(seed: seed, nodes: nodes, faults: level)
-    if hasObjects {
-        guard let report = objectCampaign.run(options, commit: "mutant") else { continue }
+    if world == "--journal" {
+        do {
+            try JournalSimulator.run(seed: seed)
+            continue
+        } catch {
+            // Without the seed and the place, which precede the promise.
+            print("broken promise:" + error.description.drop { $0 != ":" }.dropFirst())
+            exit(1)
+        }
+    }
+    if smallCampaign != nil {
+        guard let report = smallCampaign?.run(options, commit: "mutant") else { continue }
         print(report)
         exit(1)
     }
@@ -33,9 +47,10 @@ for seed in first..<(first + count) {
         exit(1)
     }
 }
-if hasObjects {
-    print("\(objectCampaign.seeds) seeds, \(objectCampaign.steps) steps, \(objectCampaign.tasks) tasks")
-    print("never came up: \(objectCampaign.missing(level))")
+if world == "--journal" { exit(0) }
+if let smallCampaign {
+    print("\(smallCampaign.seeds) seeds, \(smallCampaign.steps) steps, \(smallCampaign.tasks) tasks")
+    print("never came up: \(smallCampaign.missing(level))")
     exit(0)
 }
 print("\(campaign.seeds) seeds, \(campaign.steps) steps, \(campaign.tasks) tasks")

@@ -1,0 +1,178 @@
+// Checks the promises of docs/reliability.md. It knows what clients asked for, what workers ran, what the
+// store has, and what schedulers send. It does not know how they decide. `StorePromises.swift` has the promises
+// about what is stored.
+
+import SchedulerCore
+import SchedulerServer
+import SessionTransport
+import TaskModel
+import Wire
+
+final class FailoverAuditor {
+    /// What the store had when a lease was granted.
+    struct Term {
+        let since: Instant
+        let previousEpoch: UInt64
+        /// The workers that it knew, and that have not tried to return yet.
+        var workers: Set<UInt64>
+    }
+
+    unowned let world: FailoverWorld
+    var clients: [SessionID: DurableClient] = [:]
+    var forgottenBatches: Set<String> = []
+    private(set) var tasks: [TaskID: FailoverTask] = [:]
+    private var ordered: [FailoverTask] = []
+    /// By the value that they return.
+    private(set) var runs: [UInt64: (task: FailoverTask, inputs: [UInt64])] = [:]
+    var storedWorkers: Set<UInt64> = []
+    var storedEpoch: UInt64 = 0
+    private var terms: [UInt64: Term] = [:]
+    /// The sessions of workers that a new leader has to wait for, with the epoch of their `holding`.
+    private var awaited: [SessionID: UInt64] = [:]
+
+    init(world: FailoverWorld) { self.world = world }
+
+    /// A task that should have ended when all is quiet.
+    var openTask: FailoverTask? {
+        ordered.first { task in
+            let isAwaited = !task.client.hasLeft && !task.isReleased && task.told == nil
+            return isAwaited || task.client.isStored && task.submittedIn != nil && task.end == nil
+        }
+    }
+
+    func add(_ task: FailoverTask) {
+        world.note(
+            "client submits \(task.id), options \(task.options.number), inputs \(task.inputs.map(\.id))"
+                + (task.isPut ? ", a put" : task.original.map { ", attached to \($0.id)" } ?? ""))
+        tasks[task.id] = task
+        ordered.append(task)
+        task.original?.isFetched = true
+        if task.isPut {
+            world.count(.put)
+            runs[task.label] = (task, [])
+        }
+    }
+
+    func begins(_ epoch: UInt64) {
+        terms[epoch] = Term(since: world.now, previousEpoch: storedEpoch, workers: storedWorkers)
+    }
+
+    // MARK: Workers
+
+    /// Returns the value of this run; nil if it raises an exception.
+    func starts(_ head: Wire.Assignment, inputs: [UInt64]) -> UInt64? {
+        guard let task = tasks[head.attempt.task] else { return nil }
+        task.starts += 1
+        if task.starts > 1 { world.count(.startedAgain) }
+        if task.usesGPU { world.count(.gpuUsed) }
+        world.expect(task.starts == 1 || task.isIdempotent, "a task that must not start twice does", task.id)
+        world.expect(
+            head.function == task.function && (head.devices != 0) == task.usesGPU
+                && inputs.count == task.inputs.count,
+            "an attempt is not what was submitted", task.id)
+        if task.raises { return nil }
+        let value = world.newNumber()
+        runs[value] = (task, inputs)
+        return value
+    }
+
+    func returns(_ life: UInt64, as session: SessionID, from: UInt64, to epoch: UInt64) {
+        if terms[epoch]?.workers.remove(life) != nil { awaited[session] = from }
+    }
+
+    /// Complains if the attempt could have gone on.
+    private func disowned(_ attempt: AttemptID, of worker: SessionID, epoch: UInt64) {
+        world.note("\(attempt) is disowned in epoch \(epoch)")
+        world.count(.attemptDisowned)
+        guard let task = tasks[attempt.task], let term = terms[epoch], let from = awaited[worker],
+            world.now < term.since + FailoverSetting.workerLease.atLeast
+        else { return }
+        let client = task.client
+        let isOrphan =
+            task.submittedIn ?? .max < epoch && task.endedIn ?? .max >= epoch && !task.mayBeCancelled
+            && client.isStored && !client.saidGoodbye && !client.mayBeForgotten
+        let hasValues = task.inputs.allSatisfy { $0.endedIn ?? .max < epoch && $0.end?.value != nil }
+        let isKnown = from >= term.previousEpoch || task.inputs.isEmpty
+        world.expect(
+            !(isOrphan && hasValues && isKnown && task.assignments == 1),
+            "an attempt that could go on is disowned", task.id)
+    }
+
+    // MARK: What schedulers send
+
+    func sends(_ received: LineRecord, to session: SessionID, epoch: UInt64) throws {
+        switch received.record.type {
+        case .accepted:
+            guard let client = clients[session], client.isDurable else { return }
+            for task in client.tasks.prefix(Int(received.body.number(at: 0))) where task.submittedIn == nil {
+                world.expect(
+                    mayBeRefused(task), "a task is accepted, and the store does not have it", task.id)
+            }
+        case .outcome: sends(FailoverTask.End(received.body[...]))
+        case .assign:
+            let head = try received.read { body, _ in
+                try Wire.Assignment(decoding: &body, flags: received.record.flags)
+            }
+            guard let task = tasks[head.attempt.task] else { throw WireError("an unknown task is assigned") }
+            task.assignments += 1
+            world.expect(
+                task.isIdempotent || task.isDispatchStored || !task.client.isDurable,
+                "a task that must not start twice is sent before its dispatch is stored", task.id)
+            world.expect(
+                task.endedIn ?? .max >= epoch, "a task runs again although its outcome is stored", task.id)
+        case .disown:
+            for attempt in try received.read({ body, _ in try body.attempts() }) {
+                disowned(attempt, of: session, epoch: epoch)
+            }
+        case _: return
+        }
+    }
+
+    private func sends(_ end: FailoverTask.End) {
+        guard let task = tasks[end.task] else { return world.expect(false, "an unknown task ends", end.task) }
+        if end.status == .refused {
+            world.count(.refused)
+            task.isRefused = true
+            return world.expect(mayBeRefused(task), "a task is refused without a reason", task.id)
+        }
+        if !task.client.isDurable, task.end == nil { ended(task, end) }
+        world.expect(task.end != nil, "an outcome is sent before the store has it", task.id)
+        world.expect(task.end == end, "a client is told another outcome than the recorded one", task.id)
+    }
+
+    /// The results of a lost client may be dropped while it is away.
+    func mayBeRefused(_ task: FailoverTask) -> Bool {
+        let client = task.client
+        let isDetached = client.kind == .detached || client.kind == .detachedPassing
+        return task.isInvalid || client.wasLost || isDetached && world.setting.hasLittleRoom
+            || task.inputs.contains(where: mayBeRefused)
+    }
+}
+
+extension FailoverAuditor: SchedulerObserver {
+    func lost(_ session: SessionID, _ departure: Departure) {
+        if departure != .closed { clients[session]?.wasLost = true }
+    }
+
+    func expels(_ session: SessionID, _ reason: String) {
+        world.expect(false, "a scheduler takes a record as malformed: \(reason)")
+    }
+
+    func adopted(_ attempt: AttemptID, by worker: SessionID) {
+        world.note("\(attempt) is adopted")
+        world.count(.attemptAdopted)
+        guard let task = tasks[attempt.task] else { return }
+        if !task.inputs.isEmpty { world.count(.consumerAdopted) }
+        if task.usesGPU { world.count(.gpuAdopted) }
+        if !task.isIdempotent { world.count(.notIdempotentAdopted) }
+    }
+
+    func accepted(_ session: SessionID, _ link: OutgoingLink) {}
+    func closes(_ session: SessionID, _ departure: Departure) {}
+    func takes(record: Int, ofFrame number: UInt64, from session: SessionID) {}
+    func submitted(_ task: TaskID, _ admission: Admission) {}
+    func refused(_ task: TaskID) {}
+    func finished(_ attempt: AttemptID, _ status: OutcomeStatus, _ verdict: Verdict) {}
+    func absorbs(_ event: SchedulerCore.Event) {}
+    func performs(_ action: SchedulerCore.Action, on task: TaskID?) {}
+}

@@ -1,0 +1,65 @@
+import TaskModel
+import Wire
+
+/// What a client has asked for, and what the auditor has seen of it.
+final class FailoverTask {
+    /// An outcome, as the store or a client has it.
+    struct End: Equatable {
+        let task: TaskID
+        let status: OutcomeStatus
+        let reason: OutcomeReason
+        let value: UInt64?
+
+        init(_ body: ArraySlice<UInt8>) {
+            let body = Array(body)
+            task = TaskID(session: SessionID(body.number(at: 0)), sequence: body.number(at: 8))
+            status = OutcomeStatus(rawValue: body[20]) ?? .lost
+            reason = OutcomeReason(rawValue: body[21]) ?? .malformed
+            let part = OutcomeHead.bytes + Int(body.number(at: 40, bytes: 4))
+            value = status == .value ? body.number(at: part + 8 + PayloadView.headerBytes) : nil
+        }
+    }
+
+    let id: TaskID
+    unowned let client: DurableClient
+    /// Its argument, or its value if that is put.
+    let label: UInt64
+    let function: UInt32
+    let inputs: [FailoverTask]
+    /// The task to which it is attached.
+    var original: FailoverTask?
+    var (isPut, isIdempotent, usesGPU, isInvalid, raises) = (false, true, false, false, false)
+
+    var isReleased = false
+    var cancelFlags: UInt8?
+    var mayBeCancelled = false
+    var isFetched = false
+    /// The first outcome that its client has received.
+    var told: End?
+
+    /// The epochs in which the store got its submission and its outcome.
+    var submittedIn: UInt64?
+    var endedIn: UInt64?
+    /// The stored outcome. Without durability, the first one that was sent.
+    var end: End?
+    var (isDispatchStored, isReleaseStored, isRefused) = (false, false, false)
+    var retainedAt: Instant?
+    var (assignments, starts) = (0, 0)
+
+    init(_ id: TaskID, of client: DurableClient, label: UInt64, function: UInt32, inputs: [FailoverTask]) {
+        self.id = id
+        self.client = client
+        self.label = label
+        self.function = function
+        self.inputs = inputs
+    }
+
+    var options: (number: UInt32, fields: [Field]) {
+        let all = [
+            (!isIdempotent, Field("idempotent", .flag(false))),
+            (usesGPU, Field("resource.gpu", .unsigned(1_000))),
+            (isInvalid, Field("nonsense", .flag(true), matters: true)),
+        ]
+        return (all.reduce(UInt32(0)) { $0 * 2 + ($1.0 ? 1 : 0) }, all.filter(\.0).map(\.1))
+    }
+}

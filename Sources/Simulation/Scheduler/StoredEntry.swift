@@ -1,0 +1,50 @@
+import SchedulerCore
+import TaskModel
+
+/// An entry of a commit. It is read without the scheduler's code, so that a change of the format is noticed.
+struct StoredEntry: Hashable {
+    enum Kind: UInt8 {
+        case sessionOpened = 1
+        case sessionClosed, defined, submitted, submittedAndEnded, dispatched, cancelled, ended, released
+        case watermark, clientLeft, clientReturned, fetched, restarted, snapshot, workerJoined, workerLeft
+    }
+
+    let kind: Kind
+    let session: SessionID
+    let content: [UInt8]
+
+    static func all(in commit: [UInt8]) -> [StoredEntry] {
+        var (entries, start) = ([StoredEntry](), 8)
+        while start < commit.number(at: 4, bytes: 4) {
+            guard let kind = Kind(rawValue: commit[start]) else { preconditionFailure("an unknown entry") }
+            let end = start + 5 + Int(commit.number(at: start + 1, bytes: 4))
+            let session = SessionID(commit.number(at: start + 5))
+            entries.append(
+                StoredEntry(kind: kind, session: session, content: Array(commit[start + 13..<end])))
+            start = end
+        }
+        return entries
+    }
+
+    /// Whether the fact has the kind and the session of this entry.
+    func describes(_ fact: Fact) -> Bool {
+        switch fact {
+        case .sessionOpened(let id, _, _): kind == .sessionOpened && session == id
+        case .sessionClosed(let id): kind == .sessionClosed && session == id
+        case .submitted(let submission):
+            (kind == .submitted || kind == .submittedAndEnded) && session == submission.task.session
+        case .dispatched(let task, _): kind == .dispatched && session == task.session
+        case .cancelled(let task): kind == .cancelled && session == task.session
+        case .ended(let end): kind == .ended && session == end.task.session
+        case .released(let id, _, _): kind == .released && session == id
+        case .restarted: kind == .restarted
+        }
+    }
+}
+
+extension [UInt8] {
+    /// The little-endian number at this offset.
+    func number(at offset: Int, bytes: Int = 8) -> UInt64 {
+        self[offset..<offset + bytes].reversed().reduce(0) { $0 << 8 | UInt64($1) }
+    }
+}
