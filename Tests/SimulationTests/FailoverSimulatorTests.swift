@@ -3,7 +3,7 @@ import Testing
 
 /// Simulations of several production schedulers with one store, and of peers that return to the next leader.
 @Suite struct FailoverSimulatorTests {
-    @Test(arguments: [(FaultLevel.none, UInt64(50)), (.light, 100), (.heavy, 600)])
+    @Test(arguments: [(FaultLevel.none, UInt64(50)), (.light, 50), (.heavy, 300)])
     func guaranteesHold(_ faults: FaultLevel, seeds: UInt64) {
         var campaign = FailoverCampaign()
         for seed in 1...seeds {

@@ -100,6 +100,7 @@ final class LeasedStore: StateStore {
             world.tookOver()
         }
         if case .deposed? = event { epoch = nil }
+        if case .read? = event { world.expect(epoch == nil, "the simulated store lets a leader read") }
         return event
     }
 
@@ -140,6 +141,7 @@ final class LeasedStore: StateStore {
     }
 
     private func tend() {
+        planned = .distantFuture
         guard world.now >= pausedUntil else { return tend(at: pausedUntil) }
         let (askedAt, redis) = (localNow, world.redis)
         switch machine.step(now: askedAt) {

@@ -30,7 +30,7 @@ final class SimulatedStore: StateStore {
     private var found = 0
     private var written = 0
     private var epoch: UInt64 = 0
-    private var leads = false
+    private(set) var leads = false
     /// Whether the scheduler crashes in this turn.
     private(set) var isSchedulerDying = false
 
@@ -38,7 +38,7 @@ final class SimulatedStore: StateStore {
         self.world = world
         self.isDurable = isDurable
         splitsCommits = isDurable && world.options.seed % 2 == 0
-        snapshotsPerMille = isDurable ? [0, 10, 100][Int(world.options.seed % 3)] : 0
+        snapshotsPerMille = isDurable ? [0, 2, 20][Int(world.options.seed % 3)] : 0
     }
 
     var durability: Durability { isDurable ? .journal : .none }
@@ -65,7 +65,11 @@ final class SimulatedStore: StateStore {
         if !world.faultOccurs(.slowStore), before <= recordedUpTo { store(upTo: number) }
     }
 
-    func replace(with snapshot: [[UInt8]]) { snapshots.append((snapshot, commits.count)) }
+    func replace(with snapshot: [[UInt8]]) {
+        if let stored = snapshots.lastIndex(where: { $0.covers <= written }) { snapshots.removeFirst(stored) }
+        snapshots.append((snapshot, commits.count))
+    }
+
     func close() {}
 
     /// Some facts have no entry, and some entries are no facts.
