@@ -1,6 +1,6 @@
 // Checks the promises of docs/reliability.md. It knows what clients asked for, what workers ran, what the
-// store has, and what schedulers send. It does not know how they decide. `StorePromises.swift` has the promises
-// about what is stored.
+// store has, and what schedulers send. It does not know how they decide. `StorePromises.swift` has the
+// promises about what is stored.
 
 import SchedulerCore
 import SchedulerServer
@@ -46,7 +46,7 @@ final class FailoverAuditor {
                 + (task.isPut ? ", a put" : task.original.map { ", attached to \($0.id)" } ?? ""))
         tasks[task.id] = task
         ordered.append(task)
-        task.original?.isFetched = true
+        if let original = task.original { original.isFetched = true }
         if task.isPut {
             world.count(.put)
             runs[task.label] = (task, [])

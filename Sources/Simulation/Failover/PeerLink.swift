@@ -113,7 +113,7 @@ final class PeerLink {
     /// Writes before the welcome, as it seems to a scheduler whose turn takes long.
     func open(to leader: Candidate) {
         connect(to: leader)
-        connection?.epoch = Epoch(world.redis.epoch)
+        if let connection { connection.epoch = Epoch(world.redis.epoch) }
         isOpen = true
     }
 
@@ -144,7 +144,7 @@ final class PeerLink {
     }
 
     private func drop() {
-        connection?.link = nil
+        if let connection { connection.link = nil }
         (connection, isOpen, pending) = (nil, false, [])
         searches += 1
     }

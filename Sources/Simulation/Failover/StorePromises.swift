@@ -1,5 +1,6 @@
-// The promises about what is stored. A task is submitted and ended at most once. Its outcome has a reason, and
-// was computed from the stored values of its dependencies. A result is only dropped when nobody is owed it.
+// The promises about what is stored. A task is submitted and ended at most once. Its outcome has a reason,
+// and was computed from the stored values of its dependencies. A result is only dropped when nobody is owed
+// it.
 
 import TaskModel
 import Wire
@@ -17,7 +18,7 @@ extension FailoverAuditor {
         case .sessionClosed: closed(client)
         case .submitted: submitted(task(at: 8 + Wire.Record.headerBytes))
         case .submittedAndEnded: submitted(task(at: 0))
-        case .dispatched: task(at: 0)?.isDispatchStored = true
+        case .dispatched: if let task = task(at: 0) { task.isDispatchStored = true }
         case .ended:
             let start = 12 + Int(content.number(at: 8, bytes: 4)) + Wire.Record.headerBytes
             let end = FailoverTask.End(content[start...])
