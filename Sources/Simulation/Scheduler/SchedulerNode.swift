@@ -142,7 +142,11 @@ final class SchedulerNode: Node {
         {
             peers[frame.session]?.connection = connection
         }
-        if peers[frame.session]?.connection == connection { peers[frame.session]?.lastArrival = world.now }
+        // Nor does a frame for the previous scheduler.
+        if peers[frame.session]?.connection == connection, frame.header?.epoch.rawValue ?? .max >= store.epoch
+        {
+            peers[frame.session]?.lastArrival = world.now
+        }
         var bytes = ByteWriter()
         var attachments: [MessagePart] = []
         if case .hello(let epoch, let received, let begun, _) = frame.kind {

@@ -29,7 +29,7 @@ final class SimulatedStore: StateStore {
     /// How many commits the present scheduler has found, and was told are written.
     private var found = 0
     private var written = 0
-    private var epoch: UInt64 = 0
+    private(set) var epoch: UInt64 = 0
     private(set) var leads = false
     /// Whether the scheduler crashes in this turn.
     private(set) var isSchedulerDying = false
