@@ -10,18 +10,20 @@ check() { "$@" || failed+=("$*"); }
 
 # Not in parallel, because many tests drive the event loops of both peers and would block each other.
 swift_tests=(swift test -c release --skip-build --no-parallel)
+nice -n 19 dev/fuzz.sh --runs 200000 >.build/fuzz.log 2>&1 &
 check "${swift_tests[@]}" --skip SimulationTests
-
-# The fuzzer and the simulator use one core each and no real clock, so they run side by side.
-dev/fuzz.sh --runs 200000 >.build/fuzz.log 2>&1 &
-check "${swift_tests[@]}" --filter SimulationTests
 wait $! || failed+=(dev/fuzz.sh)
 cat .build/fuzz.log
+
+# The simulator has no real clock, so it uses the time that the other tests leave.
+nice -n 19 "${swift_tests[@]}" --filter SimulationTests >.build/simulator.log 2>&1 &
 
 for folder in Tests bridge/tests python/tests; do
     # Tests interrupt programs. A shell that runs this in the background ignores the signal for all of them.
     check env --default-signal=INT .venv/bin/python -m pytest -q "$folder" "$@"
 done
+wait $! || failed+=(SimulationTests)
+cat .build/simulator.log
 
 if [ ${#failed[@]} -gt 0 ]; then
     printf 'Failed: %s\n' "${failed[@]}"

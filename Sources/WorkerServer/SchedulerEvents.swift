@@ -70,7 +70,7 @@ extension WorkerLoop {
     /// them to other workers.
     private func beginAnew(after delay: Interval) {
         giveUpAt = .distantFuture
-        awaitsAdoption = false
+        (awaitsAdoption, disowned) = (false, [])
         if let link = connector?.link {
             link.retainsFrames = false
             _ = link.takeUnrecorded()

@@ -26,6 +26,8 @@ struct Leadership {
     var failure: String?
     /// Whether the store has entries that cannot be read, which a snapshot has to replace.
     var hasSkipped = false
+    /// No snapshot is taken before this time. Its pause would delay the peers that look for this leader.
+    var settlesAt = Instant.origin
     /// The lead that the store has given it, until the turn in which it is taken.
     var offered: Epoch?
     /// Whether the store may have further events.
@@ -87,6 +89,7 @@ extension SchedulerLoop {
         (leadership.role, leadership.epoch) = (.leader, epoch)
         acceptor.lead(epoch)
         guard state.isDurable else { return }
+        leadership.settlesAt = now + (state.store.lease ?? .zero)
         awaitWorkers()
         core.resume(awaitsWorkers: !returning.awaitedWorkers.isEmpty, now: now, into: &actions)
         // Tasks that end now need their outcomes before others are attached to them.

@@ -13,10 +13,7 @@ extension SchedulerLoop {
     /// Call it when no actions are pending. It takes about as long as copying the state once, and the store
     /// asks for it only after as many bytes were appended.
     mutating func storeSnapshotIfWanted() {
-        // The pause must not delay the peers that look for this leader.
-        guard state.store.wantsSnapshot || leadership.hasSkipped, returning.awaitedWorkers.isEmpty else {
-            return
-        }
+        guard state.store.wantsSnapshot || leadership.hasSkipped, now >= leadership.settlesAt else { return }
         leadership.hasSkipped = false
         // The old commits must mean the same as the snapshot: standbys go on from them, and so does the next
         // leader if the snapshot is never completed.
