@@ -35,8 +35,7 @@ struct AdmissionLog {
         case .handshakeFailed(let address):
             metadata["address"] = "\(address)"
             metadata["advice"] =
-                "its key file may be that of another scheduler, it speaks another protocol, or it gave up "
-                + "waiting and went to another scheduler"
+                "its key file may be that of another scheduler, or it speaks another protocol, or it gave up"
             logger.warning("a peer was refused: it does not know this scheduler's key", metadata: metadata)
         case .noDescriptors(let address):
             metadata["address"] = "\(address)"
