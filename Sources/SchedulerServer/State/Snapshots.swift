@@ -62,7 +62,8 @@ extension SchedulerLoop {
             writer.write(.forgetFunction, of: session) { writer.bytes.uint32(number) }
         }
         writer.write(.watermark, session, core.snapshot(of: client.handle)?.watermark ?? 0)
-        if client.hasLeft { writer.write(.clientLeft, session) }
+        if client.hasEverLeft { writer.write(.clientLeft, session) }
+        if client.hasEverLeft, !client.hasLeft { writer.write(.clientReturned, session) }
     }
 
     private func writeTasks(of client: ClientPeer, _ writer: CommitWriter) {

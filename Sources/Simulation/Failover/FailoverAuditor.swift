@@ -132,19 +132,24 @@ final class FailoverAuditor {
         guard let task = tasks[end.task] else { return world.expect(false, "an unknown task ends", end.task) }
         if end.status == .refused {
             world.count(.refused)
-            task.isRefused = true
+            world.expect(task.submittedIn == nil, "a task is stored, and told to be refused", task.id)
             return world.expect(mayBeRefused(task), "a task is refused without a reason", task.id)
+        }
+        if end.reason == .sessionClosed, task.client.isDurable, task.end != end {
+            return world.expect(mayBeRefused(task), "a result is not kept for its client", task.id)
         }
         if !task.client.isDurable, task.end == nil { ended(task, end) }
         world.expect(task.end != nil, "an outcome is sent before the store has it", task.id)
         world.expect(task.end == end, "a client is told another outcome than the recorded one", task.id)
     }
 
-    /// The results of a lost client may be dropped while it is away.
+    /// The results of a lost client may be dropped while it is away, and those of a detached one once they
+    /// are fetched.
     func mayBeRefused(_ task: FailoverTask) -> Bool {
         let client = task.client
         let isDetached = client.kind == .detached || client.kind == .detachedPassing
-        return task.isInvalid || client.wasLost || isDetached && world.setting.hasLittleRoom
+        return task.isInvalid || client.wasLost
+            || isDetached && (world.setting.hasLittleRoom || task.isFetched)
             || task.inputs.contains(where: mayBeRefused)
     }
 }

@@ -42,7 +42,7 @@ final class FailoverTask {
     var endedIn: UInt64?
     /// The stored outcome. Without durability, the first one that was sent.
     var end: End?
-    var (isDispatchStored, isReleaseStored, isRefused) = (false, false, false)
+    var (isDispatchStored, isReleaseStored) = (false, false)
     var retainedAt: Instant?
     var (assignments, starts) = (0, 0)
 

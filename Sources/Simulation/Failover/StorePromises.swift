@@ -63,6 +63,8 @@ extension FailoverAuditor {
         task.isReleaseStored = true
         let client = task.client
         if client.batch == nil, task.isReleased { return }
+        // An attached task is no part of its client's batch.
+        if task.original != nil, task.isReleased || client.saidGoodbye || client.wasLost { return }
         world.count(.retentionEnded)
         world.expect(
             task.retainedAt != nil && task.end != nil, "a result is dropped without retention", task.id)
@@ -120,6 +122,7 @@ extension FailoverAuditor {
         }
         let mayBeGone =
             original.isReleaseStored || owner.mayBeForgotten || original.submittedIn == nil
+            || original.original != nil && (original.isReleased || owner.hasLeft)
         world.expect(
             end.status == .lost && mayBeGone || !owner.isDurable && original.end == nil,
             "an attached task ends otherwise than its original", end.task)

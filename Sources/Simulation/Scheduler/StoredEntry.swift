@@ -17,10 +17,10 @@ struct StoredEntry: Hashable {
         var (entries, start) = ([StoredEntry](), 8)
         while start < commit.number(at: 4, bytes: 4) {
             guard let kind = Kind(rawValue: commit[start]) else { preconditionFailure("an unknown entry") }
-            let end = start + 5 + Int(commit.number(at: start + 1, bytes: 4))
-            let session = SessionID(commit.number(at: start + 5))
+            let end = start + 7 + Int(commit.number(at: start + 3, bytes: 4))
+            let session = SessionID(commit.number(at: start + 7))
             entries.append(
-                StoredEntry(kind: kind, session: session, content: Array(commit[start + 13..<end])))
+                StoredEntry(kind: kind, session: session, content: Array(commit[start + 15..<end])))
             start = end
         }
         return entries
