@@ -149,7 +149,7 @@ package struct SchedulerLoop: ~Copyable {
         takeStateEvents()
         guard leadership.offered == nil else { return }
         while let event = acceptor.next(now: now) { take(event) }
-        guard leadership.role == .leader else { return endTurnOfStandby() }
+        guard isLeader else { return endTurnOfStandby() }
         deliverDeferred()
         if mayHaveRequests { takeRequests() }
         dismissAbsentClients()
@@ -187,7 +187,7 @@ package struct SchedulerLoop: ~Copyable {
     /// When the next turn is due.
     package var wakeUp: Instant {
         if leadership.hasNews || isVoid { return .origin }
-        guard leadership.role == .leader else { return min(acceptor.wakeUp, stop.wakeUp) }
+        guard isLeader else { return min(acceptor.wakeUp, stop.wakeUp) }
         var wakeUp = min(acceptor.wakeUp, core.wakeUp ?? .distantFuture)
         wakeUp = min(wakeUp, stop.wakeUp, meters.wakeUp, min(acceptDue, returning.wakeUp))
         if batches.isInUse { wakeUp = min(wakeUp, batchesDue) }

@@ -197,10 +197,11 @@ extension SchedulerLoop {
 
     mutating func retainIfDone(_ task: TaskHandle, of client: ClientPeer) {
         let flags = tasks[task].result
-        guard flags.contains(.counted), !flags.contains(.retained),
-            !flags.isDisjoint(with: [.fetched, .attached]) || client.batch?.kind == .abandoned,
-            flags.contains(.releasedByClient) || client.hasLeft || client.batch?.kind == .detached
-        else { return }
+        guard flags.contains(.counted), !flags.contains(.retained) else { return }
+        let isOwed = flags.isDisjoint(with: [.fetched, .attached]) && client.batch?.kind != .abandoned
+        // A detached client may stay for ever, and its releases do not survive a failover.
+        let isForOthers = client.batch?.kind == .detached && !flags.contains(.attached)
+        guard !isOwed, flags.contains(.releasedByClient) || client.hasLeft || isForOthers else { return }
         retain(task, from: now)
         if client.isDurable { writeFetch(RetainedResult(task: task, since: now), state.writer) }
     }

@@ -65,7 +65,7 @@ package struct SchedulerControl: Sendable {
     private func ask<Answer: Sendable>(
         _ question: @escaping @Sendable (inout SchedulerLoop) -> Result<Answer, ControlError>
     ) async throws(ControlError) -> Answer {
-        try await askAnyRole { loop in loop.leadership.role == .leader ? question(&loop) : .failure(.standby)
+        try await askAnyRole { loop in loop.isLeader ? question(&loop) : .failure(.standby)
         }
     }
 

@@ -35,6 +35,8 @@ struct Leadership {
 }
 
 extension SchedulerLoop {
+    package var isLeader: Bool { leadership.role == .leader }
+
     /// Whether this scheduler has to be replaced by a new one.
     package var isVoid: Bool { leadership.role == .void }
 

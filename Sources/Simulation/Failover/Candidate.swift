@@ -124,7 +124,7 @@ final class Candidate {
         if loop.isVoid {
             loop = Self.loop(configuration, acceptor, store, localNow)
             loop.observer = world.auditor
-        } else if store.epoch != nil, world.random.happens(100) {
+        } else if loop.isLeader, world.random.happens(100) {
             checkInvariants()
             if world.random.happens(200) { compareWithReplay() }
         }

@@ -8,7 +8,7 @@ import TaskModel
 extension SchedulerNode {
     func check() {
         // A large state is read over several turns, and its tasks are not queued before the end.
-        guard store.leads else { return }
+        guard loop.isLeader else { return }
         for (session, count) in unfinished where count > world.sessionTasksMax {
             world.complain(
                 "session \(session) has \(count) unfinished tasks, and may have \(world.sessionTasksMax)", nil

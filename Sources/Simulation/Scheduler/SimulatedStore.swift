@@ -30,7 +30,7 @@ final class SimulatedStore: CommitStore {
     private var found = 0
     private var written = 0
     private(set) var epoch: UInt64 = 0
-    private(set) var leads = false
+    private var leads = false
     /// Whether the scheduler crashes in this turn.
     private(set) var isSchedulerDying = false
 
