@@ -15,8 +15,8 @@ check "${swift_tests[@]}" --skip SimulationTests
 wait $! || failed+=(dev/fuzz.sh)
 cat .build/fuzz.log
 
-# The simulator has no real clock, so it uses the time that the other tests leave.
-nice -n 19 "${swift_tests[@]}" --filter SimulationTests >.build/simulator.log 2>&1 &
+# The simulator uses one core and no real clock, and the first tests in Python mostly wait.
+"${swift_tests[@]}" --filter SimulationTests >.build/simulator.log 2>&1 &
 
 for folder in Tests bridge/tests python/tests; do
     # Tests interrupt programs. A shell that runs this in the background ignores the signal for all of them.
