@@ -66,9 +66,10 @@ def write_package(patches: list[Path]) -> None:
             path.unlink()
     for path, text in (sources | changed).items():
         write(PACKAGE / path, text)
-    # A test compares a page with the code.
-    if not (PACKAGE / "docs").exists():
-        (PACKAGE / "docs").symlink_to(ROOT / "docs")
+    # A test compares a page with the code, and others start Redis.
+    for name in ("docs", ".venv"):
+        if not (PACKAGE / name).is_symlink():
+            (PACKAGE / name).symlink_to(ROOT / name)
     if (ROOT / "Package.resolved").exists():
         shutil.copy(ROOT / "Package.resolved", PACKAGE)
     manifest = (ROOT / "Package.swift").read_text().replace(".treatAllWarnings(as: .error),", "")
