@@ -2,13 +2,12 @@
 enum Repetition {
     /// Options that may be repeated according to their help text.
     private static let repeatable: Set = [
-        "--listen", "--expect", "--label", "--resource", "--state", "--stream",
-        "--backend",
+        "--listen", "--expect", "--label", "--resource", "--stream", "--backend",
     ]
     /// Options without a value, for which a repetition makes no difference.
     private static let flags: Set = [
         "--json", "--watch", "--metrics", "--embedded", "--no-python", "--help", "--version", "--wait",
-        "--forget", "--mine",
+        "--forget", "--mine", "--state-repair",
     ]
 
     static func check(_ arguments: [String]) throws {
@@ -21,6 +20,8 @@ enum Repetition {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             let option = String(parts[0])
             guard !repeatable.contains(option), !flags.contains(option) else { continue }
+            // There it selects tasks. Elsewhere it names the store.
+            if option == "--state", arguments.first == "tasks" { continue }
             let next = index < arguments.count ? arguments[index] : ""
             let value = parts.count == 2 ? String(parts[1]) : next
             guard let before = given.updateValue(value, forKey: option) else { continue }
