@@ -176,8 +176,8 @@ extension SchedulerLoop {
 
     // MARK: Results
 
-    /// The outcome of a task has been recorded. It may have attached tasks even if its client has returned, so
-    /// that its session is no batch any more.
+    /// The outcome of a task has been recorded. It may have attached tasks even if its client has returned,
+    /// so that its session is no batch any more.
     mutating func keepResult(of task: TaskHandle, _ client: ClientPeer) {
         if client.batch != nil { count(task) }
         for attached in batches.attached.removeValue(forKey: task) ?? [] { finish(attached, as: task) }
