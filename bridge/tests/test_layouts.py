@@ -123,6 +123,24 @@ def test_changes_to_one_frame_do_not_reach_the_next(labels: Any) -> None:
         frame.iloc[0, 1] = -1
 
 
+def test_changes_to_text_labels_do_not_reach_the_next_frame() -> None:
+    original = VALUES["frame"](np.arange(ROWS))
+    for _ in range(USES):
+        frame = layouts.loads(*sent(original))
+        pd.testing.assert_frame_equal(frame, original)
+        frame.columns._values[0] = "changed"
+
+
+def test_frames_are_unpickled_if_the_internals_of_pandas_differ(monkeypatch: pytest.MonkeyPatch) -> None:
+    original = pd.DataFrame({"other internals": np.arange(ROWS)})
+    pickles = [sent(original) for _ in range(USES)]
+    with monkeypatch.context() as patch:
+        patch.setattr(pd.DataFrame, "_from_mgr", lambda: None)
+        frames = [layouts.loads(data, buffers) for data, buffers in pickles]
+    for frame in frames:
+        pd.testing.assert_frame_equal(frame, original)
+
+
 def test_only_so_many_pickles_are_remembered() -> None:
     for extra in range(2 * LAYOUTS_MAX):
         layouts.loads(*sent(np.zeros(ROWS + extra)))

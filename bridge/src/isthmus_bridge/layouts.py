@@ -72,22 +72,24 @@ class _Parts:
         return lambda buffers: ndarray(shape, dtype, buffers[place], 0, strides)
 
     def frame(self, frame: Any) -> Builder | None:
-        from pandas.api.internals import create_dataframe_from_blocks
-
+        """Makes blocks as `DataFrame.copy` does, because the public constructors take much longer."""
         # The blocks are rebuilt one by one, which would duplicate objects that several of them contain.
         has_objects = any(block.is_object for block in frame._mgr.blocks)
         if has_objects or frame.attrs or not frame.flags.allows_duplicate_labels:
             return None
         blocks = [
-            (self.array(block.values) or self._pickled(block.values), block.mgr_locs.as_array.copy())
+            (type(block), self.array(block.values) or self._pickled(block.values), block.mgr_locs)
             for block in frame._mgr.blocks
         ]
         index, columns = self._axis(frame.index), self._axis(frame.columns)
-        return lambda buffers: create_dataframe_from_blocks(
-            [(values(buffers), positions.copy()) for values, positions in blocks],
-            index(buffers),
-            columns(buffers),
-        )
+        manager, from_manager = type(frame._mgr), type(frame)._from_mgr
+
+        def build(buffers: Sequence[Any]) -> Any:
+            axes = [columns(buffers), index(buffers)]
+            made = [kind(values(buffers), placement=places, ndim=2) for kind, values, places in blocks]
+            return from_manager(manager(made, axes, verify_integrity=False), axes)
+
+        return build
 
     def _axis(self, axis: Any) -> Builder:
         pandas, before = sys.modules["pandas"], len(self.unused)
@@ -98,8 +100,9 @@ class _Parts:
         template = builder(())
         if type(axis) is pandas.RangeIndex:
             return lambda _: template[:]
+        labels, name = template._values, template.name
         # A task can change the labels through `numpy.asarray`.
-        return lambda _: template.copy(deep=True)
+        return lambda _: template._simple_new(labels.copy(), name=name)
 
     def _pickled(self, part: Any) -> Builder:
         used: list[int] = []
@@ -122,8 +125,10 @@ def _builder_of(value: Any, buffers: Sequence[Any]) -> Builder | None:
     parts = _Parts(buffers)
     try:
         builder = parts.frame(value) if is_frame else parts.array(value)
-    except (ImportError, AttributeError):
-        # This version of pandas has no such interface.
+        if builder is not None:
+            builder(buffers)
+    except (AttributeError, TypeError):
+        # The internals of this version of pandas are different, so it has to unpickle each frame.
         return None
     # The data of an unused buffer was copied into the builder, and may be different the next time.
     return None if parts.unused else builder
