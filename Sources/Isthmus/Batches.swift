@@ -93,9 +93,10 @@ extension Client {
 
     /// Returns a task for each task that is kept in a batch, in the order of their submission.
     ///
-    /// They are ordinary tasks of this client: they end as the originals do, and can be arguments. Cancelling
-    /// one cancels its original. A result counts as fetched once it has been copied. A value that Python
-    /// has pickled is converted when it is awaited, which needs a Python worker.
+    /// They are ordinary tasks of this client: they end as the originals do, and can be arguments. `cancel`
+    /// reaches the original, but the cancellation of a Swift task that awaits one does not. A result counts
+    /// as fetched once its value has been sent. A value that Python has pickled is converted when it is
+    /// awaited, which needs a Python worker.
     ///
     /// - Throws: `IsthmusError.invalidOptions` if there is no such batch; what `submit` throws.
     public func attach<Value: Decodable & Sendable>(
@@ -123,9 +124,10 @@ extension Client {
     }
 
     /// Returns when the scheduler has accepted all tasks that were submitted so far. From then on, they
-    /// survive what `durability` says. A task that was refused does not fail this call; its value throws.
+    /// survive what `durability` says. If a task was refused, its value throws.
     ///
-    /// - Throws: the same errors as `memory`.
+    /// - Throws: the same errors as `memory`. A detached client also throws the first refusal since the last
+    ///   call, because its batch lacks that task.
     public func flush() async throws { try await lease.session.flush() }
 
     package func sessions(_ verb: BatchRequest.Verb, _ name: String) async throws -> [BatchSession] {

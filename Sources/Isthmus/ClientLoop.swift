@@ -35,7 +35,6 @@ final class ClientLoop {
     private var returnAt = Instant.distantFuture
     /// What has to be written to the new link before any other request.
     private var repeated: ArraySlice<ClientRequest> = []
-    private var isRefusalTold = false
     private var lostSince: Instant?
     private var isOutageTold = false
     /// The names of the backends by their numbers in outcomes.
@@ -360,8 +359,7 @@ extension ClientLoop {
         let task = outcome.head.attempt.task
         log?.refused(task.sequence)
         // Nobody may ever look at this task, and a batch does not keep it.
-        guard session.isDetached, !isRefusalTold, outcome.head.reason != .dependencyFailed else { return }
-        isRefusalTold = true
+        guard session.isDetached, session.keepForFlush(refusal: outcome) else { return }
         logger.warning(
             "a task of a detached client was refused",
             metadata: ["task": "\(task)", "why": "\(outcome.detail)"])

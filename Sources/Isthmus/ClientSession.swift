@@ -32,6 +32,8 @@ final class ClientSession: Sendable {
         var questions = Questions()
         /// Callers of `flush`, with the last task that each waits for, in ascending order.
         var flushes: [(sequence: UInt64, waiter: Waiter<Result<Void, IsthmusError>>)] = []
+        /// The first refusal of a detached task that no `flush` has thrown yet.
+        var refusal: IsthmusError?
         var durability = Client.Durability.memory
         var functions: [TaskFunction: UInt32] = [:]
         var options: [TaskOptions: UInt32] = [:]

@@ -72,6 +72,18 @@ extension ClientSession {
             }
         }
         try await waiter.valueUnlessCancelled()
+        if let refusal = state.withLock({ $0.refusal.take() }) { throw refusal }
+    }
+
+    /// - Returns: whether it is the first refusal since the last `flush`.
+    func keepForFlush(refusal outcome: ReceivedOutcome) -> Bool {
+        state.withLock { state in
+            guard state.refusal == nil, let task = state.entries[outcome.head.attempt.task.sequence] else {
+                return false
+            }
+            state.refusal = outcome.error(of: task.entry)
+            return true
+        }
     }
 
     /// The scheduler has accepted all tasks up to this one.

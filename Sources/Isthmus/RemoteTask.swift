@@ -19,7 +19,8 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     /// A value of more than 1 MiB stays in the cluster until it is awaited here or another task needs it.
     ///
     /// - Throws: `IsthmusError` if the task has no value. `CancellationError`, at once, if the awaiting
-    ///   Swift task is cancelled; this task is cancelled then too, even if it is running.
+    ///   Swift task is cancelled; this task is cancelled then too, even if it is running, unless it is
+    ///   detached or attached.
     public var value: Value {
         get async throws {
             switch await handle.value() {
@@ -33,7 +34,7 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     }
 
     /// How the task ended: attempt, worker, timings, output and error. Suspends until the task has ended.
-    /// If the awaiting Swift task is cancelled, this task is cancelled too.
+    /// If the awaiting Swift task is cancelled, this task is cancelled too, as with `value`.
     ///
     /// - Throws: `IsthmusError` if there is no outcome because the connection was lost or the client was
     ///   closed; `CancellationError` if the awaiting Swift task is cancelled. An exception of the function

@@ -133,8 +133,7 @@ final class TaskHandle: Sendable {
 
     deinit { session.abandon(entry.id) }
 
-    /// Suspends until the task has ended. If the awaiting Swift task is cancelled, the task is cancelled
-    /// too.
+    /// Suspends until the task has ended.
     func end() async -> TaskEnd {
         if let end = entry.end { return end }
         let waiter = Waiter<TaskEnd>()
@@ -142,14 +141,11 @@ final class TaskHandle: Sendable {
             entry.wait(waiter)
             return await session.lendingSlot { await waiter.value }
         } onCancel: {
-            // Before the cancel request is sent, so that the cluster's answer cannot arrive first.
-            waiter.give(.interrupted)
-            session.cancel(entry.id, running: true)
+            interrupt(waiter)
         }
     }
 
-    /// Suspends until the task has ended and its value has arrived. Requests the value if it is large. If
-    /// the awaiting Swift task is cancelled, the task is cancelled too.
+    /// Suspends until the task has ended and its value has arrived. Requests the value if it is large.
     func value() async -> TaskEnd {
         if entry.isValueLost { session.expectAgain(entry) }
         if let value = entry.value { return value }
@@ -161,9 +157,15 @@ final class TaskHandle: Sendable {
             session.want(entry.id)
             return await session.lendingSlot { await waiter.value }
         } onCancel: {
-            // Before the cancel request is sent, so that the cluster's answer cannot arrive first.
-            waiter.give(.interrupted)
-            session.cancel(entry.id, running: true)
+            interrupt(waiter)
         }
+    }
+
+    /// The awaiting Swift task was cancelled, so the task is cancelled too. A task of a batch goes on,
+    /// because it is meant to outlive those who wait for it.
+    private func interrupt(_ waiter: Waiter<TaskEnd>) {
+        // Before the cancel request is sent, so that the cluster's answer cannot arrive first.
+        waiter.give(.interrupted)
+        if !entry.isAttached, !session.isDetached { session.cancel(entry.id, running: true) }
     }
 }

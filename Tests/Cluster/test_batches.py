@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import getpass
 import os
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -23,6 +24,14 @@ first = batch.submit(cluster_tasks.wait_for_file, sys.argv[2], 10)
 batch.map(lambda a, b: a + b, [first] * 3, range(3))
 batch.submit(int, "seven")
 print(batch.name)
+"""
+#: Waits for one task, and is soon taken for lost if it pauses.
+WAITING_PROGRAM = """
+import sys, isthmus, cluster_tasks
+future = (client := isthmus.Client(sys.argv[1], lease=1)).submit(cluster_tasks.wait_for_file, sys.argv[2], 10)
+client.flush()
+print("accepted", flush=True)
+print(future.result())
 """
 
 
@@ -136,3 +145,62 @@ def test_reading_a_batch_under_its_own_name_adds_nothing_to_it(cluster: Cluster)
     for _ in range(3):
         with cluster.client(name="night") as client:
             assert [future.result(DEADLINE_SECONDS) for future in client.attach("night")] == [2]
+
+
+def test_a_large_result_counts_as_fetched_only_when_it_was_sent(cluster: Cluster) -> None:
+    cluster.scheduler("--results-max", "8M")
+    cluster.worker()
+    client = cluster.client()
+    gate = cluster.directory / "gate"
+    with client.detached("night") as batch:
+        batch.submit(tasks.wait_for_file, str(gate), 0)
+        for letter in "abcd":
+            batch.submit(tasks.repeated, letter, 3)
+    gate.touch()
+    eventually(lambda: client.batches()[0].finished == 5, "the batch ends")
+    assert cluster.verb("results", "night").stdout.count("a large value") == 4
+    assert client.batches()[0].unfetched == 4
+
+    with pytest.raises(isthmus.TaskRefused, match=r"'late' lacks a task.*--results-max"):  # noqa: SIM117
+        with client.detached("late") as batch:
+            batch.submit(tasks.double, 1)
+    values = [future.result(DEADLINE_SECONDS) for future in client.attach("night")[-4:]]
+    assert values == [tasks.repeated(letter, 3) for letter in "abcd"]
+    assert client.batches()[0].unfetched == 0
+
+
+def test_what_a_connected_client_uses_takes_no_room_from_batches(cluster: Cluster) -> None:
+    cluster.scheduler("--state", str(cluster.directory / "state"), "--results-max", "2M")
+    cluster.worker()
+    client = cluster.client(name="service")
+    held = client.submit(tasks.repeated, "a", 3)
+    assert held.exception(DEADLINE_SECONDS) is None
+    with client.detached("night") as batch:
+        batch.submit(tasks.double, 1)
+    assert client.attach("night")[0].result(DEADLINE_SECONDS) == 2
+    assert "night" in names(client)
+    assert len(held.result(DEADLINE_SECONDS)) == 3 << 20
+
+
+def test_a_reader_of_a_lost_client_gets_the_outcome_after_that_client_has_returned(cluster: Cluster) -> None:
+    cluster.scheduler("--state", str(cluster.directory / "state"))
+    cluster.worker()
+    gate, reader = cluster.directory / "gate", cluster.client()
+    with subprocess.Popen(
+        [sys.executable, "-c", WAITING_PROGRAM, cluster.address, str(gate)],
+        env=os.environ | {"PYTHONPATH": str(Path(__file__).parent)}, stdout=subprocess.PIPE, text=True,
+    ) as program:  # fmt: skip
+        try:
+            assert program.stdout is not None
+            assert program.stdout.readline() == "accepted\n"
+            program.send_signal(signal.SIGSTOP)
+            eventually(lambda: names(reader), "the client is lost")
+            (future,) = reader.attach(names(reader)[0])
+            reader.flush()
+            program.send_signal(signal.SIGCONT)
+            eventually(lambda: not names(reader), "the client is back")
+        finally:
+            program.send_signal(signal.SIGCONT)
+            gate.touch()
+        assert future.result(DEADLINE_SECONDS) == 10
+        assert program.stdout.read() == "10\n"

@@ -169,6 +169,34 @@ private final class DurableCluster {
         try await client.forget(detached.name)
     }
 
+    @Test func `A task of a batch goes on when those who await it give up`() async throws {
+        let (client, gate) = (try await SharedCluster.client, Marker())
+        let detached = try await client.detached()
+        let original = try await detached.submit(Self.gated, gate.path, 1, as: Int.self)
+        try await detached.flush()
+        let attached = try #require(try await client.attach(detached.name, as: Int.self).first)
+        for task in [original, attached] {
+            let waiting = Task { try await task.value }
+            waiting.cancel()
+            await #expect(throws: (any Error).self) { try await waiting.value }
+        }
+        // Each answer follows whatever its client has sent before.
+        _ = try await [detached.batches(), client.batches()]
+        try open(gate)
+        #expect(try await attached.value == 1)
+        await detached.close()
+        try await client.forget(detached.name)
+    }
+
+    @Test func `The flush of a detached client throws once if a task was refused`() async throws {
+        let detached = try await SharedCluster.client.detached()
+        _ = try await detached.submit(.swift("unknown"), as: Int.self)
+        let error = await #expect(throws: IsthmusError.self) { try await detached.flush() }
+        #expect("\(try #require(error))".contains("refused"))
+        try await detached.flush()
+        await detached.close()
+    }
+
     @Test func `More durability than the cluster has is an error`() async throws {
         let embedded = await #expect(throws: IsthmusError.self) {
             _ = try await Client.makeEmbedded(durability: .journal)

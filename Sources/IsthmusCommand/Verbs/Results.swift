@@ -8,8 +8,8 @@ struct Results: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "List the batches, or the results of one.",
         discussion: """
-            A batch has the tasks of detached clients, and of durable clients with a name. Looking at \
-            results counts as fetching them: the scheduler drops them after its --results-retention. A \
+            A batch has the tasks of detached clients, and of durable clients with a name. A result that is \
+            shown counts as fetched: the scheduler drops it after its --results-retention. A \
             pickled value is converted by a Python worker. If none does so in time, only its size is shown.
             """)
 

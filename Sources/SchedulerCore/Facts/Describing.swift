@@ -15,11 +15,14 @@ package struct TaskFacts: Sendable, BitwiseCopyable {
 }
 
 extension Scheduler {
-    /// The tasks of a session that its client has submitted, in their order. O(their number).
-    package func tasks(of session: SessionHandle) -> [TaskHandle] {
+    /// The tasks of a session that its client has submitted, in their order, from a range of sequence
+    /// numbers. O(their number).
+    package func tasks(of session: SessionHandle, first: UInt64 = 1, count: UInt64 = .max) -> [TaskHandle] {
         guard sessions.isCurrent(session) else { return [] }
-        var (found, sequence) = ([TaskHandle](), UInt64(1))
-        while let candidate = sequences.firstInUse(from: sequence, in: sessions[session.row].directory) {
+        var (found, sequence) = ([TaskHandle](), first)
+        while let candidate = sequences.firstInUse(from: sequence, in: sessions[session.row].directory),
+            candidate - first < count
+        {
             let task = sequences.row(candidate, in: sessions[session.row].directory)
             if task != .none { found.append(tasks.handle(task)) }
             sequence = candidate + 1

@@ -1,5 +1,6 @@
 // A client reads a result of a batch through a task of its own that is *attached* to the original, and gets
-// a copy of its outcome. From then on the result counts as fetched. The copy shares the large parts.
+// a copy of its outcome, which shares the large parts. The result counts as fetched when the copy has been
+// sent with its value. A large value is only sent on request.
 
 import SchedulerCore
 import SessionTransport
@@ -35,7 +36,7 @@ extension SchedulerLoop {
         if client.hasLeft { batches.shrunk.append(client) }
         for task in core.tasks(of: client.handle) {
             if core.awaitsOriginal(task) { attach(task) }
-            if tasks[task].result.contains(.counted) { retainIfDone(task, of: client) }
+            if tasks[task].result.contains(.ended) { retainIfDone(task, of: client) }
         }
     }
 
@@ -64,15 +65,16 @@ extension SchedulerLoop {
             return finishWithoutOriginal(task, originalID(of: task) ?? tasks[task].id)
         }
         guard core.snapshot(of: original)?.phase == .settled else {
-            return batches.attached[original, default: []].append(task)
+            // Clients that look at a batch again and again have left their earlier tasks here.
+            let others = batches.attached[original]?.filter { core.awaitsOriginal($0) } ?? []
+            batches.attached[original] = others + [task]
+            return
         }
         finish(task, as: original)
     }
 
     mutating func finish(_ task: TaskHandle, as original: TaskHandle) {
-        guard core.awaitsOriginal(task), let outcome = wholeOutcome(of: original),
-            let owner = peers.client(tasks[original].client)
-        else { return }
+        guard core.awaitsOriginal(task), let outcome = wholeOutcome(of: original) else { return }
         var head = outcome.head()
         head.attempt = AttemptID(task: tasks[task].id, number: head.attempt.number)
         var writer = ByteWriter()
@@ -88,6 +90,14 @@ extension SchedulerLoop {
         let entry = tasks[original]
         (tasks[task].choice, tasks[task].estimatedMicroseconds) = (entry.choice, entry.estimatedMicroseconds)
         finish(task, with: StoredRecord((writer.take(), parts), .ofNoPeer), waited: entry.waitedMicroseconds)
+        batches.unsentCopies[task] = original
+    }
+
+    /// The outcome of an attached task is being sent with its value.
+    mutating func noteFetch(by task: TaskHandle) {
+        guard let original = batches.unsentCopies.removeValue(forKey: task), core.isCurrent(original),
+            let owner = peers.client(tasks[original].client)
+        else { return }
         tasks[original].result.insert(.fetched)
         retainIfDone(original, of: owner)
     }

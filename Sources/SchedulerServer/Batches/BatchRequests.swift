@@ -52,7 +52,7 @@ extension SchedulerLoop {
         let kept = core.tasks(of: client.handle).filter {
             !core.isReleased($0) && !tasks[$0].result.contains(.attached)
         }
-        let ended = kept.filter { tasks[$0].result.contains(.counted) }
+        let ended = kept.filter { tasks[$0].result.contains(.ended) }
         let opened = (client.about.connectedAt + configuration.clockOrigin).nanoseconds / 1_000
         var pairs: [(String, NeutralValue)] = [
             ("name", .string(client.batch?.name ?? "")),

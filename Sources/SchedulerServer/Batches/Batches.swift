@@ -46,13 +46,15 @@ extension Batch {
 struct ResultFlags: OptionSet {
     let rawValue: UInt8
 
-    /// The task has ended, and its size is part of `BatchTable.bytes`.
-    static let counted = ResultFlags(rawValue: 1 << 0)
+    /// The task has ended in a session that is a batch.
+    static let ended = ResultFlags(rawValue: 1 << 0)
     static let fetched = ResultFlags(rawValue: 1 << 1)
     static let releasedByClient = ResultFlags(rawValue: 1 << 2)
     static let retained = ResultFlags(rawValue: 1 << 3)
     /// The task only reads another one. It is no part of its own session's batch.
     static let attached = ResultFlags(rawValue: 1 << 4)
+    /// Its size is part of `BatchTable.bytes`.
+    static let counted = ResultFlags(rawValue: 1 << 5)
 }
 
 struct RetainedResult {
@@ -63,10 +65,12 @@ struct RetainedResult {
 struct BatchTable {
     /// Oldest first. A result that has gone in another way stays until it is the first.
     var retained: ArraySlice<RetainedResult> = []
-    /// The size of the results of all batches.
+    /// The size of the results, without those that a client still uses and would keep without a batch too.
     var bytes = 0
     /// The tasks that are attached to each original that has not ended.
     var attached: [TaskHandle: [TaskHandle]] = [:]
+    /// The original of each attached task that has ended, until its value is sent.
+    var unsentCopies: [TaskHandle: TaskHandle] = [:]
     /// Sessions without a client that may have lost their last task.
     var shrunk: [ClientPeer] = []
     var answers: [DelayedAnswer] = []
@@ -97,7 +101,7 @@ extension SchedulerLoop {
             let entry = tasks[task]
             if entry.result.contains(.attached), departure == .closed {
                 absorb(.released(client.handle, first: entry.id.sequence, count: 1))
-            } else if entry.result.contains(.counted) {
+            } else if entry.result.contains(.ended) {
                 if hasRead { tasks[task].result.insert(.fetched) }
                 retainIfDone(task, of: client)
             }
@@ -115,7 +119,7 @@ extension SchedulerLoop {
         guard client.batch == nil else { return }
         client.batch = Batch(name: "\(client.about.session)", kind: .abandoned)
         for task in core.tasks(of: client.handle) where core.snapshot(of: task)?.phase == .settled {
-            count(task)
+            addResult(of: task, client)
         }
     }
 
@@ -123,23 +127,22 @@ extension SchedulerLoop {
         client.hasLeft = false
         for task in core.tasks(of: client.handle) {
             if client.batch?.kind != .detached { tasks[task].result.remove(.retained) }
-            if client.batch?.kind == .abandoned { uncount(task) }
+            if client.batch?.kind == .abandoned { tasks[task].result.remove(.ended) }
+            recount(task, of: client)
         }
+        batches.retained = batches.retained.filter { isRetained($0) }[...]
         if client.batch?.kind == .abandoned { client.batch = nil }
     }
 
     /// Handles a `release` of a client whose session belongs to a batch.
     mutating func release(first: UInt64, count: UInt64, inBatchOf client: ClientPeer) {
-        let last = core.snapshot(of: client.handle)?.watermark ?? 0
-        guard first <= last else { return }
-        for sequence in first..<first + min(count, last - first + 1) {
-            guard let task = core.task(client.handle, sequence: sequence) else { continue }
+        for task in core.tasks(of: client.handle, first: first, count: count) {
             if tasks[task].result.contains(.attached) {
-                absorb(.released(client.handle, first: sequence, count: 1))
+                absorb(.released(client.handle, first: tasks[task].id.sequence, count: 1))
                 continue
             }
             tasks[task].result.insert(.releasedByClient)
-            guard tasks[task].result.contains(.counted) else { continue }
+            guard tasks[task].result.contains(.ended) else { continue }
             if client.batch?.kind == .named { tasks[task].result.insert(.fetched) }
             retainIfDone(task, of: client)
         }
@@ -179,14 +182,23 @@ extension SchedulerLoop {
     /// The outcome of a task has been recorded. It may have attached tasks even if its client has returned,
     /// so that its session is no batch any more.
     mutating func keepResult(of task: TaskHandle, _ client: ClientPeer) {
-        if client.batch != nil { count(task) }
+        if client.batch != nil { addResult(of: task, client) }
         for attached in batches.attached.removeValue(forKey: task) ?? [] { finish(attached, as: task) }
         retainIfDone(task, of: client)
     }
 
-    mutating func count(_ task: TaskHandle) {
-        guard tasks[task].result.insert(.counted).inserted else { return }
+    mutating func addResult(of task: TaskHandle, _ client: ClientPeer) {
+        tasks[task].result.insert(.ended)
         batches.isInUse = true
+        recount(task, of: client)
+    }
+
+    private mutating func recount(_ task: TaskHandle, of client: ClientPeer) {
+        let flags = tasks[task].result
+        guard flags.contains(.ended), flags.contains(.retained) || !isInUse(flags, by: client) else {
+            return uncount(task)
+        }
+        guard tasks[task].result.insert(.counted).inserted else { return }
         batches.bytes += Int(tasks[task].outcomeBytes) + Limits.resultOverheadBytes
     }
 
@@ -195,13 +207,19 @@ extension SchedulerLoop {
         batches.bytes -= Int(tasks[task].outcomeBytes) + Limits.resultOverheadBytes
     }
 
-    mutating func retainIfDone(_ task: TaskHandle, of client: ClientPeer) {
-        let flags = tasks[task].result
-        guard flags.contains(.counted), !flags.contains(.retained) else { return }
-        let isOwed = flags.isDisjoint(with: [.fetched, .attached]) && client.batch?.kind != .abandoned
+    /// Whether the client of a result may still ask for it.
+    private func isInUse(_ flags: ResultFlags, by client: ClientPeer) -> Bool {
         // A detached client may stay for ever, and its releases do not survive a failover.
         let isForOthers = client.batch?.kind == .detached && !flags.contains(.attached)
-        guard !isOwed, flags.contains(.releasedByClient) || client.hasLeft || isForOthers else { return }
+        return !(flags.contains(.releasedByClient) || client.hasLeft || isForOthers)
+    }
+
+    mutating func retainIfDone(_ task: TaskHandle, of client: ClientPeer) {
+        recount(task, of: client)
+        let flags = tasks[task].result
+        guard flags.contains(.ended), !flags.contains(.retained) else { return }
+        let isOwed = flags.isDisjoint(with: [.fetched, .attached]) && client.batch?.kind != .abandoned
+        guard !isOwed, !isInUse(flags, by: client) else { return }
         retain(task, from: now)
         if client.isDurable { writeFetch(RetainedResult(task: task, since: now), state.writer) }
     }
@@ -209,6 +227,7 @@ extension SchedulerLoop {
     mutating func retain(_ task: TaskHandle, from time: Instant) {
         tasks[task].result.formUnion([.fetched, .retained])
         batches.retained.append(RetainedResult(task: task, since: time))
+        if let client = peers.client(tasks[task].client) { recount(task, of: client) }
     }
 
     func writeFetch(_ result: RetainedResult, _ writer: CommitWriter) {
@@ -226,6 +245,7 @@ extension SchedulerLoop {
     /// Called before the entry of a task is removed.
     mutating func forgetResult(of task: TaskHandle) {
         uncount(task)
+        batches.unsentCopies[task] = nil
         for attached in batches.attached.removeValue(forKey: task) ?? [] {
             finishWithoutOriginal(attached, tasks[task].id)
         }
@@ -258,6 +278,8 @@ extension SchedulerLoop {
             }
             batches.retained.removeFirst()
             guard isKept else { continue }
+            // A task that depends on it may keep it for longer, and it must not be counted again.
+            tasks[result.task].result.remove(.ended)
             uncount(result.task)
             let entry = tasks[result.task]
             absorb(.released(entry.client, first: entry.id.sequence, count: 1))

@@ -213,7 +213,7 @@ extension SchedulerLoop {
         }
         tasks[task].estimatedMicroseconds = head.estimatedMicroseconds
         tasks[task].attempt = head.attempt.number
-        if peers.client(tasks[task].client)?.batch != nil { count(task) }
+        if let client = peers.client(tasks[task].client), client.batch != nil { addResult(of: task, client) }
         replay(.ended(outcome.end(at: time)))
     }
 }

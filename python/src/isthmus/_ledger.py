@@ -191,8 +191,8 @@ class Ledger:
     __slots__ = (
         "_released_at", "accepted", "attached", "backends", "bytes_finished", "bytes_submitted", "call_back",
         "cells", "credit_bytes", "credit_tasks", "detached", "failures", "functions_lock", "given_up",
-        "granted_bytes", "granted_tasks", "has_failed", "has_unfetched", "has_warned", "inner",
-        "labels_tasks", "lead_lock", "leaves_tasks", "link_lock", "noted_choices", "outbox_lock", "questions",
+        "granted_bytes", "granted_tasks", "has_failed", "has_unfetched", "inner", "labels_tasks",
+        "lacking_task", "lead_lock", "leaves_tasks", "link_lock", "noted_choices", "outbox_lock", "questions",
         "refusal", "released", "releases_large", "reports", "requests", "returns", "sequence", "session",
         "table", "upload_bytes", "uploads",
     )  # fmt: skip
@@ -248,9 +248,10 @@ class Ledger:
         self.reports: dict[int, bytes | None] = {}
         #: How often the client has returned to a scheduler that has restored its session.
         self.returns = 0
-        #: The name of the batch if the client is detached, and whether it has warned of a refused task.
+        #: The name of the batch if the client is detached.
         self.detached = ""
-        self.has_warned = False
+        #: Why the first task since the last `flush` was refused, if the client is detached.
+        self.lacking_task = ""
         #: The tasks that stand for tasks of a batch. `submit` adds them.
         self.attached: set[int] = set()
         #: Whether tasks go on after the goodbye, so that it must not overtake their cancellations.

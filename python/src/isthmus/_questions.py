@@ -12,7 +12,7 @@ from typing import Any
 from ._engine.engine import Engine
 from ._engine.waiting import Condition
 from ._submitter import Submitter
-from .errors import ClusterError
+from .errors import ClusterError, TaskRefused
 
 
 def ask(engine: Engine, submitter: Submitter, encode: Callable[[int], bytes], timeout: float | None) -> Any:
@@ -56,6 +56,14 @@ def flush(engine: Engine, submitter: Submitter, timeout: float | None) -> None:
         )
     if not ledger.has_accepted(last):
         raise _why_ended(engine, submitter)
+    raise_if_batch_lacks_task(engine)
+
+
+def raise_if_batch_lacks_task(engine: Engine) -> None:
+    """Raise `TaskRefused` if a task of a detached client was refused since the last call."""
+    words, engine.ledger.lacking_task = engine.ledger.lacking_task, ""
+    if words:
+        raise TaskRefused(words)
 
 
 def _why_ended(engine: Engine, submitter: Submitter) -> BaseException:

@@ -223,8 +223,8 @@ class Client(View, Executor):  # type: ignore[misc]
         """Wait until the scheduler has accepted all tasks that were submitted so far.
 
         If the session is durable, they are in its store then. A task that was refused has the error in its
-        future. A `map` submits its calls bit by bit. Raises `TimeoutError` after `timeout` seconds, and the
-        reason if the session is lost.
+        future; a detached client also raises `TaskRefused` here. A `map` submits its calls bit by bit. Raises
+        `TimeoutError` after `timeout` seconds, and the reason if the session is lost.
         """
         _questions.flush(self._engine, self._submitter, timeout)
 
@@ -333,6 +333,8 @@ class _DetachedClient(Client):
         super().shutdown(wait, cancel_futures=cancel_futures)
         if wait and self._engine.ledger.has_failed:
             self.flush()
+        if wait:
+            _questions.raise_if_batch_lacks_task(self._engine)
 
 
 def _send_main_by_value() -> None:

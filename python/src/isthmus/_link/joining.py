@@ -164,8 +164,8 @@ class Joining(Ending):
         if self.history is not None:
             self.history.refused.add(head.sequence)
         ledger = self.ledger
-        if ledger.detached and not ledger.has_warned:
+        if ledger.detached and not ledger.lacking_task:
             # Nobody may ever look at the future, and the batch does not have the task.
-            ledger.has_warned = True
-            words = "the batch %r lacks a task, and maybe later ones: %s"
-            self.outage.later(partial(_logger.warning, words, ledger.detached, head.detail))
+            words = f"the batch {ledger.detached!r} lacks a task, and maybe later ones: {head.detail}"
+            ledger.lacking_task = words
+            self.outage.later(partial(_logger.warning, "%s", words))
