@@ -27,6 +27,8 @@ from .transfers.clusters import serving
 MIB, GIB = 1 << 20, 1 << 30
 #: The client also fetches one in so many values.
 FETCHED_SHARE = 50
+#: The promise of docs/large-values.md, as a multiple of the store's bound.
+SHARE_MAX = 1.1
 #: Smaller processes are the shells and probes with which a worker finds its Python.
 LISTED_BYTES_MIN = 16 * MIB
 
@@ -122,6 +124,8 @@ def main() -> None:
     print(f"{'shared memory of the system':<32}{peaks.shared // MIB:>10,}   {share:.2f} times the store")
     if wrong:
         sys.exit(f"wrong values: {wrong}")
+    if share > SHARE_MAX:
+        sys.exit(f"the shared memory exceeded {SHARE_MAX} times the store")
 
 
 if __name__ == "__main__":

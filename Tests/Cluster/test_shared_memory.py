@@ -103,6 +103,26 @@ def test_nothing_grows_and_everything_is_freed(cluster: Cluster) -> None:
     eventually(lambda: not any(map(segments, processes)), "the segment is freed")
 
 
+def test_nothing_grows_while_each_task_has_its_own_large_argument_and_result(cluster: Cluster) -> None:
+    scheduler, worker = cluster.scheduler(), cluster.worker()
+    client = cluster.client()
+    array = np.ones(135_000)
+
+    def run(count: int) -> None:
+        for _ in range(count // 20):
+            assert all(
+                task.result(60)[-1] == -1 for task in [client.submit(np.negative, array) for _ in range(20)]
+            )
+
+    run(200)
+    processes = [os.getpid(), scheduler.pid, worker.pid, *children_of(worker.pid)]
+    before = list(map(resident_bytes, processes))
+    run(10_000)
+    for pid, size in zip(processes, before, strict=True):
+        assert resident_bytes(pid) < size + (50 << 20)
+    eventually(lambda: not any(map(segments, processes[1:])), "the segments are freed")
+
+
 def test_values_are_copied_if_the_worker_has_few_descriptors(cluster: Cluster) -> None:
     cluster.scheduler()
     worker = cluster.worker()
