@@ -1,32 +1,42 @@
 #!/usr/bin/env bash
 # Runs all tests: those in Swift, a limited run of the fuzzer, and those in Python. A failure does not keep
-# the later ones from running. pytest runs separately for each folder, because each folder adds its own
-# helper modules to the import path.
+# the later ones from running. Arguments go to pytest.
+#
+# Tests with real processes wait for about half of their time, so two sequences of them run side by side. The
+# fuzzer and the simulator have no real clock, and take the processor time that is left.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
 
-failed=()
-check() { "$@" || failed+=("$*"); }
+logs=.build/test-logs
+rm -rf "$logs" && mkdir "$logs"
+check() { "$@" || echo "Failed: $*" >>"$logs/failures"; }
 
-# Not in parallel, because many tests drive the event loops of both peers and would block each other.
-swift_tests=(swift test -c release --skip-build --no-parallel)
-nice -n 19 dev/fuzz.sh --runs 200000 >.build/fuzz.log 2>&1 &
+# Not through `swift test`, which locks the build folder. Not in parallel, because many tests drive the event
+# loops of both peers and would block each other.
+swift_tests=(env NO_COLOR=1 .build/release/isthmusPackageTests.xctest --testing-library swift-testing
+    --no-parallel)
+# Tests interrupt programs, and a shell ignores that signal for the commands that it runs in the background.
+# pytest runs separately for each folder, because each folder adds its own helper modules to the import path.
+pytest=(env --default-signal=INT .venv/bin/python -m pytest -q -p no:cacheprovider)
+
+# Ctrl-C does not reach all commands in the background.
+trap 'trap - INT; kill 0' INT
+{
+    check nice -n 10 dev/fuzz.sh --runs 200000
+    check nice -n 10 "${swift_tests[@]}" --filter SimulationTests
+} >"$logs/simulated" 2>&1 &
+{
+    check "${pytest[@]}" python/tests "$@"
+    check "${pytest[@]}" bridge/tests "$@"
+} >"$logs/python" 2>&1 &
 check "${swift_tests[@]}" --skip SimulationTests
-wait $! || failed+=(dev/fuzz.sh)
-cat .build/fuzz.log
+check "${pytest[@]}" Tests "$@"
 
-# The simulator uses one core and no real clock, and the first tests in Python mostly wait.
-"${swift_tests[@]}" --filter SimulationTests >.build/simulator.log 2>&1 &
-
-for folder in Tests bridge/tests python/tests; do
-    # Tests interrupt programs. A shell that runs this in the background ignores the signal for all of them.
-    check env --default-signal=INT .venv/bin/python -m pytest -q "$folder" "$@"
-done
-wait $! || failed+=(SimulationTests)
-cat .build/simulator.log
-
-if [ ${#failed[@]} -gt 0 ]; then
-    printf 'Failed: %s\n' "${failed[@]}"
+echo "Waiting for the other tests; their output is in $logs."
+wait
+cat "$logs/simulated" "$logs/python"
+if [ -e "$logs/failures" ]; then
+    cat "$logs/failures"
     exit 1
 fi
 echo "All tests passed."
