@@ -1,5 +1,6 @@
 import Posix
 import Synchronization
+import TaskModel
 import Wire
 
 /// The requests that wait for an answer of the scheduler: those about memory and about batches.
