@@ -1,5 +1,6 @@
 // The leader's two activities: rounds of writes, and renewals. Either ends the term when Redis refuses it.
 
+internal import Logging
 internal import NIOCore
 internal import Posix
 internal import StateStore
@@ -115,6 +116,11 @@ extension Engine {
         case .wait(let instant): after(instant - now, on: .lease, keepLease)
         case .renew where renewals.isBusy: after((lease.end ?? now) - now, on: .lease, keepLease)
         case .renew:
+            // The store asks for the lease again only after its scheduler has taken `deposed`.
+            guard mailbox.probe(now: now) <= max(settings.stallMax, settings.lease) else {
+                logger.error("the scheduler's thread hangs; the lease is given up for a standby")
+                return resign("the scheduler's thread has hung for too long")
+            }
             lease.renewing(now: now)
             renew(term, askedAt: now)
             keepLease()

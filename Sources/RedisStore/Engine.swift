@@ -23,6 +23,7 @@ final class Engine {
     let scripts: Scripts
     let mailbox: Mailbox
     let loop: any EventLoop
+    let logger: Logger
     let data: Connection
     let renewals: Connection
     /// Unique, so that a scheduler recognises its own lease if the reply that granted it was lost.
@@ -47,6 +48,7 @@ final class Engine {
         self.settings = settings
         self.mailbox = mailbox
         self.loop = loop
+        self.logger = logger
         scripts = Scripts(cluster: settings.cluster)
         holder = "\(settings.holder) \(String(randomUInt64(), radix: 16))"
         lease = Lease(duration: settings.lease)

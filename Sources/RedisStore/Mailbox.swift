@@ -37,6 +37,8 @@ final class Mailbox: Sendable {
         /// From when `leads` is taken until `deposed` is taken.
         var schedulerLeads = false
         var hasFailed = false
+        /// When the scheduler was woken to show that it runs, until it has called `next`.
+        var probedAt: Instant?
     }
 
     static let leaseEnded = "the lease has ended before Redis renewed it"
@@ -61,6 +63,7 @@ final class Mailbox: Sendable {
     func next(now: Instant) -> StateEvent? {
         state.withLock { state in
             if state.schedulerLeads, let end = state.leaseEnd, now >= end { expire(&state) }
+            if state.probedAt.take() != nil, state.events.isEmpty { wakeup.drain() }
             guard let event = state.events.popFirst() else { return nil }
             if state.events.isEmpty { wakeup.drain() }
             switch event {
@@ -135,6 +138,17 @@ final class Mailbox: Sendable {
         state.withLock { state in
             (state.leaseEnd, state.takesOrders, state.growth) = (end, true, growth)
             post(.leads(epoch), in: &state)
+        }
+    }
+
+    /// Wakes the scheduler, because an idle one cannot be told from one that hangs. Returns for how long it
+    /// has ignored earlier calls.
+    func probe(now: Instant) -> Interval {
+        state.withLock { state in
+            if let since = state.probedAt { return now - since }
+            state.probedAt = now
+            wakeup.signal()
+            return .zero
         }
     }
 

@@ -24,6 +24,9 @@ extension Limits {
     /// How long `close` tries to store the last commits, and then to release the lease.
     static let redisFlushTimeout = Interval.seconds(3)
     static let redisReleaseTimeout = Interval.seconds(1)
+    /// A leader whose scheduler has not asked for events for so long gives up its lease. A snapshot or a
+    /// recovery of millions of tasks takes seconds, and workers stop their tasks after a minute.
+    static let redisStallMax = Interval.seconds(30)
     /// A shorter lease ends with any pause of a thread.
     static let redisLeaseMin = Interval.milliseconds(100)
 }

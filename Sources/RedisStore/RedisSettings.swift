@@ -25,6 +25,8 @@ package struct RedisSettings: Sendable, CustomStringConvertible {
     package let holder: String
     /// The growth of the log in bytes below which no snapshot is wanted.
     package var snapshotAfterBytes = Limits.redisSnapshotAfterBytes
+    /// How long the scheduler's thread may hang before the lease is given up.
+    package var stallMax = Limits.redisStallMax
     let password: String?
 
     private static let form = "redis://[USER@]HOST[:PORT][/DATABASE][?cluster=NAME&wait=N&ca=FILE]"

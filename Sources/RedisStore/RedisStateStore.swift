@@ -26,7 +26,8 @@ package final class RedisStateStore: CommitStore {
     private var failure: String?
     private var isClosed = false
 
-    /// Starts to connect. `logger` gets warnings about settings of Redis with which it can lose data.
+    /// Starts to connect. `logger` gets what the scheduler cannot log: settings of Redis with which it can
+    /// lose data, and that the scheduler hangs.
     package init(_ settings: RedisSettings, logger: Logger) {
         self.settings = settings
         loop = Self.group.next()

@@ -43,6 +43,7 @@ package protocol CommitStore: AnyObject {
 
     /// The next event. A store reads only a bounded number of bytes ahead of these calls. Once the lease has
     /// ended by this clock, a leader gets `deposed` at once, even if the store's own thread has not run.
+    /// A store with a lease gives it up if its descriptor has long been readable without this call.
     func next(now: Instant) -> StateEvent?
 
     /// Starts to store a commit, which is not empty. Only between `leads` and `deposed`, as the caller has

@@ -41,6 +41,24 @@ import Testing
         #expect(standby.epoch == nil)
     }
 
+    @Test func onlyALeaderThatHangsForLongGivesUpItsLease() throws {
+        let redis = try RedisServer()
+        (redis.lease, redis.stallMax) = (.seconds(1), .milliseconds(1_500))
+        let leader = try Follower.leader(redis)
+        redis.stallMax = nil
+        let standby = try Follower(redis)
+        // The idle leader looks at its store only when it is woken.
+        let end = MonotonicClock.now + .seconds(2)
+        try leader.wait("longer than a leader may hang") { _ in MonotonicClock.now > end }
+        try leader.write(commits(0..<1))
+        #expect(leader.dismissals == [])
+
+        try standby.wait("the lead") { $0.epoch != nil }
+        #expect(redis.warnings.all.contains { $0.contains("thread hangs") })
+        try leader.wait("the dismissal") { !$0.dismissals.isEmpty && $0.state == commits(0..<1) }
+        #expect(leader.epoch == nil)
+    }
+
     @Test func theCallersClockEndsTheLeadAtOnce() throws {
         let redis = try RedisServer()
         let leader = try Follower.leader(redis)

@@ -27,6 +27,7 @@ final class RedisServer: StoreFixture {
     var location = "redis://127.0.0.1:PORT"
     var password: String?
     var lease = Interval.seconds(20)
+    var stallMax: Interval?
     let warnings = Warnings()
 
     private let folder = NSTemporaryDirectory() + "isthmus-redis-\(String(randomUInt64(), radix: 36))"
@@ -55,6 +56,7 @@ final class RedisServer: StoreFixture {
             url: location.replacing("PORT", with: "\(port)"), password: password, lease: lease, holder: "test"
         )
         settings.snapshotAfterBytes = 4 << 10
+        if let stallMax { settings.stallMax = stallMax }
         return RedisStateStore(settings, logger: Logger(label: "test") { [warnings] _ in warnings.handler })
     }
 
