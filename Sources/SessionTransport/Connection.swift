@@ -116,7 +116,7 @@ final class Connection {
             case .disconnected: return .lost
             case .retried: return .unanswered(nil)
             case .keyRefused: return .keyRefused
-            case .handshakeFailed: return .handshakeFailed
+            case .handshakeFailed, .handshakeAbandoned: return .handshakeFailed
             case .acceptFailed: return nil
             }
         }

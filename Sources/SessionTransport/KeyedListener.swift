@@ -30,6 +30,8 @@ final class KeyedListener {
             switch event {
             case .handshakeFailed: tell(.handshakeFailed(at: endpoint))
             case .acceptFailed: pause(now, reserve, tell)
+            // Peers that look for the leader do so whenever a scheduler is slow to answer.
+            case .handshakeAbandoned: continue
             // Rejected keys are reported by the allow-list, which knows their origin. The rest needs no
             // action.
             case .keyRefused, .connected, .disconnected, .retried: continue

@@ -9,9 +9,10 @@ package struct SocketMonitor: ~Copyable {
         case retried
         /// The peer refused the key.
         case keyRefused
-        /// The connection ended during the handshake: the peer is not the expected one, has the key of
-        /// another scheduler, or has none.
+        /// What the peer sent in the handshake is wrong: it has the key of another scheduler, or has none.
         case handshakeFailed
+        /// The peer hung up or fell silent during the handshake. A listener also hangs up on a wrong key.
+        case handshakeAbandoned
         /// The system refused to open another connection, because no descriptor is left.
         case acceptFailed
     }
@@ -58,8 +59,8 @@ package struct SocketMonitor: ~Copyable {
             case ZMQ_EVENT_DISCONNECTED: return .disconnected
             case ZMQ_EVENT_CONNECT_RETRIED: return .retried
             case ZMQ_EVENT_HANDSHAKE_FAILED_AUTH: return .keyRefused
-            case ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL, ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL:
-                return .handshakeFailed
+            case ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL: return .handshakeFailed
+            case ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL: return .handshakeAbandoned
             case ZMQ_EVENT_ACCEPT_FAILED: return .acceptFailed
             default: continue
             }

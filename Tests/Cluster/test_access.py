@@ -117,6 +117,17 @@ def test_both_sides_report_a_key_file_of_another_cluster(
     eventually(lambda: metric(cluster, "isthmus_keys_refused_total") >= 1, "the metric counts it")
 
 
+def test_a_peer_that_hangs_up_is_not_reported(cluster: Cluster, keys: Path, address: str) -> None:
+    """Peers do so when they look for the leader, and a scheduler is slow to answer."""
+    with socket.create_connection(("127.0.0.1", int(address.rpartition(":")[2])), timeout=60) as connection:
+        connection.shutdown(socket.SHUT_WR)
+        while connection.recv(1024):
+            pass
+    with isthmus.Client(address, keys=keys) as client:
+        assert not client.batches()
+    assert "refused" not in cluster.log("scheduler")
+
+
 def test_the_error_if_nobody_listens(keys: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     from isthmus import _limits
 

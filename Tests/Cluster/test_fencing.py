@@ -93,5 +93,7 @@ def test_a_paused_leader_is_fenced_and_leads_again(redis: str, cluster: Cluster)
     assert lines(log) == ["run"]
     for each in (client, loyal):
         each.shutdown()
-    cluster.kill("a")
+    assert "a peer was refused" not in cluster.log("a") + cluster.log("b")
+    for name in ("a", "worker"):
+        cluster.kill(name)
     proxy.close()

@@ -35,7 +35,7 @@ struct AdmissionLog {
         case .handshakeFailed(let address):
             metadata["address"] = "\(address)"
             metadata["advice"] =
-                "its key file may be that of another scheduler, or it speaks another protocol, or it gave up"
+                "its key file may be that of another scheduler, or it speaks another protocol"
             logger.warning("a peer was refused: it does not know this scheduler's key", metadata: metadata)
         case .noDescriptors(let address):
             metadata["address"] = "\(address)"
