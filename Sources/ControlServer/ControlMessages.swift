@@ -33,6 +33,7 @@ extension Isthmus_Control_V1_StatusResponse {
         stores = status.stores.map { .init($0) }
         valuesLost = status.counters.valuesLost
         valuesRecomputed = status.counters.recomputed
+        stateTrouble = status.stateTrouble ?? ""
         self.metrics = metrics.map { sample in
             var metric = Isthmus_Control_V1_Metric()
             metric.name = sample.name

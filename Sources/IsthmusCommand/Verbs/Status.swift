@@ -54,6 +54,9 @@ struct Status: AsyncParsableCommand {
                     + ", output of ended tasks \(Pretty.bytes(kept(status)))"
             ),
         ]
+        if !status.stateTrouble.isEmpty {
+            lines.insert(("state", "nothing can be recorded for now: \(status.stateTrouble)"), at: 2)
+        }
         lines += Pretty.storeLines(status)
         if metrics { lines += status.metrics.map { (MetricReport($0).title, MetricReport.number($0.value)) } }
         let width = lines.map(\.0.count).max() ?? 0
@@ -81,6 +84,7 @@ struct StatusReport: Encodable {
     let residentBytes: UInt64
     let payloadBytes: UInt64
     let stopping: Bool
+    let stateTrouble: String
     let clients: UInt32
     let workers: UInt32
     let slots: UInt32
@@ -102,6 +106,7 @@ struct StatusReport: Encodable {
         residentBytes = status.residentBytes
         payloadBytes = status.payloadBytes
         stopping = status.stopping
+        stateTrouble = status.stateTrouble
         clients = status.clients
         workers = status.workers
         slots = status.slots

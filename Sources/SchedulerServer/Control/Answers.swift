@@ -18,7 +18,8 @@ extension SchedulerLoop {
             workers: peers.workerCount, slots: status.slots, tasks: taskCounts(),
             payloadBytes: argumentBytes + tasks.outcomeBytes,
             stopping: stop != .serving, counters: totals(), resources: allResources(),
-            stores: storeReports().map { StoreStatus(session: $0.session, name: $0.name, report: $0.report) })
+            stores: storeReports().map { StoreStatus(session: $0.session, name: $0.name, report: $0.report) },
+            stateTrouble: leadership.trouble)
     }
 
     func taskCounts() -> TaskCounts {

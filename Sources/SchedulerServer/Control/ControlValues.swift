@@ -25,6 +25,8 @@ package struct ClusterStatus: Hashable, Sendable {
     package var resources: [ResourceUse] = []
     /// The object stores of the workers, and then the scheduler's own.
     package var stores: [StoreStatus] = []
+    /// Why the store of the state does not work at present.
+    package var stateTrouble: String?
 }
 
 /// An object store with the figures that it reported last.

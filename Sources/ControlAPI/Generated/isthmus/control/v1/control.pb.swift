@@ -293,6 +293,12 @@ package nonisolated struct Isthmus_Control_V1_StatusResponse: @unchecked Sendabl
     set {_uniqueStorage()._valuesRecomputed = newValue}
   }
 
+  /// Why the store of --state does not work at present; empty if it does. Nothing is accepted meanwhile.
+  package var stateTrouble: String {
+    get {_storage._stateTrouble}
+    set {_uniqueStorage()._stateTrouble = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -1161,7 +1167,7 @@ nonisolated extension Isthmus_Control_V1_StatusRequest: SwiftProtobuf.Message, S
 
 nonisolated extension Isthmus_Control_V1_StatusResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".StatusResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}version\0\u{1}epoch\0\u{3}uptime_us\0\u{1}pid\0\u{1}addresses\0\u{3}resident_bytes\0\u{3}payload_bytes\0\u{1}stopping\0\u{1}clients\0\u{1}workers\0\u{1}slots\0\u{1}tasks\0\u{1}totals\0\u{1}metrics\0\u{1}resources\0\u{1}stores\0\u{3}values_lost\0\u{3}values_recomputed\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}version\0\u{1}epoch\0\u{3}uptime_us\0\u{1}pid\0\u{1}addresses\0\u{3}resident_bytes\0\u{3}payload_bytes\0\u{1}stopping\0\u{1}clients\0\u{1}workers\0\u{1}slots\0\u{1}tasks\0\u{1}totals\0\u{1}metrics\0\u{1}resources\0\u{1}stores\0\u{3}values_lost\0\u{3}values_recomputed\0\u{3}state_trouble\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -1183,6 +1189,7 @@ nonisolated extension Isthmus_Control_V1_StatusResponse: SwiftProtobuf.Message, 
     var _stores: [Isthmus_Control_V1_Store] = []
     var _valuesLost: UInt64 = 0
     var _valuesRecomputed: UInt64 = 0
+    var _stateTrouble: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1212,6 +1219,7 @@ nonisolated extension Isthmus_Control_V1_StatusResponse: SwiftProtobuf.Message, 
       _stores = source._stores
       _valuesLost = source._valuesLost
       _valuesRecomputed = source._valuesRecomputed
+      _stateTrouble = source._stateTrouble
     }
   }
 
@@ -1249,6 +1257,7 @@ nonisolated extension Isthmus_Control_V1_StatusResponse: SwiftProtobuf.Message, 
         case 17: try { try decoder.decodeRepeatedMessageField(value: &_storage._stores) }()
         case 18: try { try decoder.decodeSingularUInt64Field(value: &_storage._valuesLost) }()
         case 19: try { try decoder.decodeSingularUInt64Field(value: &_storage._valuesRecomputed) }()
+        case 20: try { try decoder.decodeSingularStringField(value: &_storage._stateTrouble) }()
         default: break
         }
       }
@@ -1318,6 +1327,9 @@ nonisolated extension Isthmus_Control_V1_StatusResponse: SwiftProtobuf.Message, 
       if _storage._valuesRecomputed != 0 {
         try visitor.visitSingularUInt64Field(value: _storage._valuesRecomputed, fieldNumber: 19)
       }
+      if !_storage._stateTrouble.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._stateTrouble, fieldNumber: 20)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1346,6 +1358,7 @@ nonisolated extension Isthmus_Control_V1_StatusResponse: SwiftProtobuf.Message, 
         if _storage._stores != rhs_storage._stores {return false}
         if _storage._valuesLost != rhs_storage._valuesLost {return false}
         if _storage._valuesRecomputed != rhs_storage._valuesRecomputed {return false}
+        if _storage._stateTrouble != rhs_storage._stateTrouble {return false}
         return true
       }
       if !storagesAreEqual {return false}
