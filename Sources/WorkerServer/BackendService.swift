@@ -81,7 +81,8 @@ package final class BackendService: Service {
         do throws(PosixError) {
             let nothing = try FileDescriptor.memoryFile("isthmus stdin")
             var child = try ChildProcess(
-                arguments, environment: inheritedEnvironment(), descriptors: [nothing.rawValue, 2, 2])
+                arguments, environment: PythonEnvironment.withoutSecrets(),
+                descriptors: [nothing.rawValue, 2, 2])
             var isAsked = false
             while true {
                 if let status = try child.reap() { return status }

@@ -18,10 +18,13 @@ struct PythonEnvironment: Sendable {
     /// A worker in the process of a scheduler has its environment, and tasks have no business with its store.
     static let secretVariables = ["ISTHMUS_REDIS_PASSWORD"]
 
-    static func cleanEnvironment() -> [String] {
-        inheritedEnvironment().filter { variable in
-            !(misleadingVariables + secretVariables).contains { variable.hasPrefix($0 + "=") }
+    static func withoutSecrets() -> [String] {
+        inheritedEnvironment().filter { variable in !secretVariables.contains { variable.hasPrefix($0 + "=") }
         }
+    }
+
+    static func cleanEnvironment() -> [String] {
+        withoutSecrets().filter { variable in !misleadingVariables.contains { variable.hasPrefix($0 + "=") } }
     }
 
     /// Runs the `python` at this path to query it, which takes about 20 ms.

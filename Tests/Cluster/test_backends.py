@@ -15,7 +15,7 @@ from typing import Any
 
 import grpc
 import pytest
-from cluster_kit import BINARY, Cluster, eventually
+from cluster_kit import BINARY, Cluster, children_of, eventually
 from control_stubs import Generated
 
 Verb = Callable[..., str]
@@ -101,8 +101,11 @@ def test_a_cluster_reports_its_backends(cluster: Cluster) -> None:
     cluster.scheduler()
     cluster.worker()
     engine = ("--backend", "futures?slots=2", "--python", sys.executable, "--label", "size=large")
+    cluster.environment["ISTHMUS_REDIS_PASSWORD"] = "sesame"
     cluster.start("engine", "worker", "--connect", cluster.address, *engine)
     eventually(lambda: len(cluster.nodes()) == 2, "the engine joins")
+    (backend,) = children_of(cluster.processes["engine"].pid)
+    assert b"sesame" not in Path(f"/proc/{backend}/environ").read_bytes()
     client = cluster.client()
     for name in ("native", "futures", "futures"):
         future = client.options(backend=name).submit(os.getpid)
