@@ -216,6 +216,15 @@ let package = Package(
         .executableTarget(
             name: "TestFunctions", dependencies: ["Isthmus", "TestSupport"], path: "Tests/TestFunctions",
             swiftSettings: settings),
+        .executableTarget(
+            name: "NextRelease",
+            dependencies: [
+                "SchedulerServer", "WorkerServer", "StateStore", "Wire", "TaskModel", "ZeroMQ", "Posix",
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+            ],
+            path: "Tests/NextRelease", swiftSettings: settings),
         tests("ExecutorRuntimeTests", ["ExecutorRuntime", "Wire", "TaskModel", "Posix", "TestSupport"]),
         tests("PythonHostTests", ["PythonHost", "ExecutorRuntime", "Posix"]),
         tests("SimulationTests", ["Simulation"], exclude: ["trace-hashes.txt"]),
@@ -231,7 +240,7 @@ let package = Package(
             "SchedulerServerTests",
             [
                 "TestSupport", "SchedulerServer", "ObjectStore", "SessionTransport", "Wire", "TaskModel",
-                "ZeroMQ", "Posix",
+                "SchedulerCore", "StateStore", "ZeroMQ", "Posix",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
                 .product(name: "ServiceLifecycleTestKit", package: "swift-service-lifecycle"),

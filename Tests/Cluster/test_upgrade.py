@@ -1,12 +1,13 @@
-"""A scheduler goes on from the journal of an earlier release.
+"""A scheduler goes on from the journal of another release.
 
-`ISTHMUS_NEXT_BINARY` names the `isthmus` that takes over. By default, it is the same build.
+`ISTHMUS_NEXT_BINARY` names the `isthmus` that takes over. By default, `Tests/NextRelease` stands in for it.
 """
 
 from __future__ import annotations
 
 import os
 import shutil
+import struct
 import sys
 from pathlib import Path
 
@@ -18,14 +19,15 @@ from write_journal import JOURNALS
 
 import isthmus
 
-BUILDS = {"old": BINARY, "new": Path(os.environ.get("ISTHMUS_NEXT_BINARY", BINARY))}
+STAND_IN = RELEASE / "NextRelease"
+BUILDS = {"old": BINARY, "new": Path(os.environ.get("ISTHMUS_NEXT_BINARY", STAND_IN))}
 
 
 def test_the_next_build_takes_over_while_tasks_run(cluster: Cluster) -> None:
     folder = cluster.directory
     gate, log, trace = folder / "gate", folder / "log", folder / "trace"
     addresses = ",".join(f"ipc://{folder / name}/scheduler.ipc" for name in BUILDS)
-    for name, sign in (("old", "scheduler leads"), ("new", "{")):
+    for name, sign in (("old", "scheduler leads"), ("new", "scheduler listens")):
         arguments = ("--directory", str(folder / name), "--state", str(folder / "state"))
         cluster.start(name, "scheduler", *arguments, binary=BUILDS[name])
         eventually(lambda: sign in cluster.log(name), f"{name} is ready")  # noqa: B023 - called at once
@@ -53,6 +55,25 @@ def test_the_next_build_takes_over_while_tasks_run(cluster: Cluster) -> None:
     assert [each.result(DEADLINE_SECONDS) for each in stream] == [str(n) for n in range(300)]
     assert lines(log) == ["run", "run"]
     client.shutdown()
+
+
+def test_the_journal_of_the_next_minor_version_is_read(cluster: Cluster) -> None:
+    folder, large = cluster.directory, os.urandom(100_000)
+    arguments = ("--directory", str(folder), "--state", str(folder / "state"))
+    process = cluster.start("new", "scheduler", *arguments, binary=STAND_IN)
+    eventually(lambda: "scheduler leads" in cluster.log("new"), "the next release leads")
+    with cluster.client() as client, client.detached("night") as batch:
+        batch.submit(bytes, large)
+    cluster.expected_dead.add("new")
+    process.terminate()
+    assert process.wait(DEADLINE_SECONDS) == 0
+    segment = (folder / "state" / "segment-1").read_bytes()
+    assert struct.unpack_from("<II", segment, 8) == (1, 1)
+    assert b"written by" in segment
+
+    up(cluster)
+    assert [future.result(DEADLINE_SECONDS) for future in cluster.client().attach("night")] == [large]
+    assert "damaged" not in cluster.log("up")
 
 
 @pytest.mark.parametrize("release", sorted(path.name for path in JOURNALS.iterdir()))
