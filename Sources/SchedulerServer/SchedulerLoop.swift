@@ -167,6 +167,7 @@ package struct SchedulerLoop: ~Copyable {
         if state.isDurable {
             guard !isVoid else { return }
             if actions.isEmpty { storeSnapshotIfWanted() }
+            if actions.isEmpty { welcomeRecordedClients() }
             if now >= returning.confirmationDue { confirmOutcomes() }
         }
         if !batches.answers.isEmpty { sendDelayedAnswers() }

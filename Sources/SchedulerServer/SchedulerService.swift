@@ -93,7 +93,7 @@ package final class SchedulerService: Service {
 
     /// Runs one scheduler after the other on the same store and addresses, until one is stopped.
     private func serve() throws {
-        let store = try openStore()
+        var store = try openStore()
         defer { store.close() }
         let acceptor = try Acceptor(acceptorConfiguration(leaderLease: store.lease), context: context)
         try acceptor.watch(mailbox.pollDescriptor, bit: SchedulerLoop.mailboxBit)
@@ -107,6 +107,8 @@ package final class SchedulerService: Service {
                 "name": "\(configuration.name)", "addresses": "\(addresses.joined(separator: " "))",
                 "durability": "\(store.durability.rawValue)",
             ])
+        var trouble: String?
+        var lastUnusable: Int?
         repeat {
             var configuration = configuration
             let now = MonotonicClock.now
@@ -116,10 +118,32 @@ package final class SchedulerService: Service {
                 configuration: configuration, acceptor: acceptor, mailbox: mailbox, signal: signal,
                 logger: logger, store: store, now: now)
             loop.use(try LocalStore(configuration.objects, cachesCopies: false))
+            // A store tells its trouble only once.
+            loop.leadership.trouble = trouble
             bound.fulfill(.success(addresses))
             try loop.run()
-            if let failure = loop.failure { throw TransportError(failure) }
+            if let failure = loop.failure {
+                // A standby keeps the requirements of all leaders that it has followed, so its tables may be
+                // full when those of the leader are not. The last snapshot has only those that are in use.
+                guard store.lease != nil, let commit = loop.leadership.unusableCommit,
+                    commit != lastUnusable
+                else { throw TransportError(failure) }
+                lastUnusable = commit
+                logger.warning("the state is read again from its snapshot", metadata: ["why": "\(failure)"])
+                store = try reopen(store, watchedBy: acceptor)
+            }
+            trouble = loop.failure == nil ? loop.leadership.trouble : nil
         } while !signal.isRaised
+    }
+
+    private func reopen(_ old: any CommitStore, watchedBy acceptor: Acceptor) throws -> any CommitStore {
+        if let descriptor = old.pollDescriptor { try acceptor.unwatch(descriptor) }
+        old.close()
+        let store = try openStore()
+        if let descriptor = store.pollDescriptor {
+            try acceptor.watch(descriptor, bit: SchedulerLoop.stateBit)
+        }
+        return store
     }
 
     private func acceptorConfiguration(leaderLease: Interval?) throws(TransportError) -> AcceptorConfiguration

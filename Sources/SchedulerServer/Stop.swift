@@ -70,7 +70,14 @@ extension SchedulerLoop {
 
     private mutating func finishOrClose(until: Instant) {
         let (status, clients) = (core.status(), peers.allClients().filter { !$0.isDurable })
-        let unfinished = clients.reduce(0) { $0 + Int(core.snapshot(of: $1.handle)?.unfinished ?? 0) }
+        var unfinished = clients.reduce(0) { $0 + Int(core.snapshot(of: $1.handle)?.unfinished ?? 0) }
+        // A reader of a stored batch can attach again at the next scheduler.
+        for (original, attached) in batches.attached where state.sessions.contains(tasks[original].id.session)
+        {
+            unfinished -= attached.count {
+                core.awaitsOriginal($0) && peers.client(tasks[$0].client)?.isDurable == false
+            }
+        }
         let canFinish = unfinished > 0 && status.slots + status.held > 0
         let isDelivered =
             clients.allSatisfy { $0.link.isDrained && $0.deferred.isEmpty }
@@ -83,6 +90,7 @@ extension SchedulerLoop {
             if let transport = client.transport { acceptor.close(transport, now: now) }
         }
         if state.isDurable {
+            confirmOutcomesAtStop()
             acceptor.standBy(now: now)
             stop = .done
             return

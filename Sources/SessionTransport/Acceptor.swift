@@ -85,6 +85,9 @@ package final class Acceptor {
         try poller.watch(descriptor, token: UInt64(bit))
     }
 
+    /// Undoes `watch`. Call it before the descriptor is closed.
+    package func unwatch(_ descriptor: Int32) throws(PosixError) { try poller.unwatch(descriptor) }
+
     /// Sleeps until there is input, or until the deadline. Unlike polling `pollDescriptor`, this tells the
     /// acceptor which addresses have input, so the next turn does not ask the system about the others.
     /// - Returns: the bits of the caller's descriptors that are readable.

@@ -199,6 +199,16 @@ package final class OutgoingLink {
         drop(through: acknowledged)
     }
 
+    /// Whether a closed frame that is retained has a record of this type. It copies the frames that it reads.
+    package func retains(_ type: RecordType) -> Bool {
+        func hasRecord(_ frame: ReceivedFrame) -> Bool {
+            (try? frame.records())?.contains { $0.type == type } == true
+        }
+        guard retainsFrames else { return false }
+        return unrecorded.contains(where: hasRecord)
+            || (kept.all + closed).contains { hasRecord($0.received) }
+    }
+
     /// The frames of ended sessions that were retained, oldest first.
     package func takeUnrecorded() -> [ReceivedFrame] {
         defer { unrecorded = [] }

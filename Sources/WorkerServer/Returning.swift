@@ -17,6 +17,16 @@ extension WorkerLoop {
         return connector?.link.retainsFrames == true
     }
 
+    /// Whether a drained worker has to stay, because it may have to repeat outcomes to the next scheduler.
+    func waitsForStore() -> Bool {
+        guard connector?.link.retains(.workerFinished) == true else { return false }
+        if !isWelcome, !isWaitForStoreLogged {
+            logger.notice("waiting for a scheduler, because outcomes are not stored yet")
+            isWaitForStoreLogged = true
+        }
+        return true
+    }
+
     func noteDurability(of welcome: Welcome) {
         if let link = connector?.link { link.retainsFrames = welcome.fields["durability"] != nil }
         epoch = welcome.epoch

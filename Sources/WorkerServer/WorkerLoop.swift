@@ -90,6 +90,7 @@ final class WorkerLoop {
     var isWelcome = false
     /// Whether the scheduler has said that it sends no more attempts in this session.
     var isDrainConfirmed = false
+    var isWaitForStoreLogged = false
     /// The epoch of the last welcome, and that of the last scheduler which knew all attempts that are here.
     var epoch = Epoch(0)
     var adoptedIn = Epoch(0)
@@ -249,7 +250,9 @@ final class WorkerLoop {
     }
 
     private func endWhenLeft() {
-        if case .handingOver = stage, !isWelcome || (isDrainConfirmed && !store.keepsObjects) { leave() }
+        if case .handingOver = stage, !isWelcome || (isDrainConfirmed && !store.keepsObjects) {
+            if !waitsForStore() { leave() }
+        }
         if now >= drainDeadline {
             logger.warning(
                 "running attempts are killed and objects are dropped: the drain has timed out"

@@ -98,11 +98,13 @@ def test_nothing_is_accepted_while_the_disk_is_full(cluster: Cluster, state: Pat
     futures = [client.submit(len, os.urandom(100_000)) for _ in range(10)]
     message = rf"cannot write {state}/segment-1 at offset \d+: No space left"
     eventually(lambda: re.search(message, cluster.log("up")), "the log names the file")
+    assert re.search(message, cluster.verb("status").stdout)
     with pytest.raises(TimeoutError):
         client.flush(0.1)
     assert not futures[-1].done()
     ballast.unlink()
     assert [future.result(DEADLINE_SECONDS) for future in futures] == [100_000] * 10
+    eventually(lambda: not cluster.listing("status")["state_trouble"], "the status shows no trouble")
 
 
 def test_a_read_only_directory_is_refused(cluster: Cluster, state: Path) -> None:
@@ -129,5 +131,6 @@ def test_a_damaged_segment_is_refused_until_it_is_repaired(cluster: Cluster, sta
     assert content.index(b"the argument of intact") < int(named[1]) <= place
 
     lead(cluster, "repaired", state, "--state-repair")
+    assert "the store of the state works" not in cluster.log("repaired")
     assert results(cluster, "intact") == [len("the argument of intact")]
     assert [path.read_bytes() for path in state.glob("damaged-*")] == [content]

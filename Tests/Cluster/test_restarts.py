@@ -112,6 +112,18 @@ def test_a_running_task_and_its_own_tasks_do_not_start_again(cluster: Cluster) -
     assert lines(log) == ["parent", "run"]
 
 
+def test_a_task_that_starts_again_leaves_no_tasks_behind(cluster: Cluster) -> None:
+    up(cluster)
+    gate, log = cluster.directory / "gate", cluster.directory / "log"
+    future = cluster.client().submit(nested_tasks.note_and_wait_for_child, str(log), str(gate))
+    eventually(lambda: lines(log) == ["parent", "run"], "both tasks run")
+    cluster.kill("up")
+    gate.touch()
+    up(cluster)
+    assert future.result(DEADLINE_SECONDS) == 4
+    assert lines(log) == ["parent", "run"] * 2
+
+
 def test_tasks_that_run_inside_others_survive_kills(cluster: Cluster) -> None:
     state = ("--state", str(cluster.directory / "state"))
     cluster.scheduler(*state)

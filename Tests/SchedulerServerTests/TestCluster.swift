@@ -2,6 +2,7 @@ import Logging
 import Posix
 import SchedulerServer
 import SessionTransport
+import StateStore
 import TaskModel
 import TestSupport
 import Testing
@@ -17,14 +18,19 @@ final class TestCluster: Sendable {
 
     var control: SchedulerControl { service.control }
 
-    /// - Parameter adjust: changes the configuration before the start.
-    init(_ adjust: (inout SchedulerConfiguration) -> Void = { _ in }) async throws {
+    /// - Parameters:
+    ///   - state: makes the scheduler durable.
+    ///   - adjust: changes the configuration before the start.
+    init(state: TestState? = nil, _ adjust: (inout SchedulerConfiguration) -> Void = { _ in }) async throws {
         let name = "inproc://scheduler-\(randomUInt64())"
         var configuration = SchedulerConfiguration(name: "test", addresses: [name])
         adjust(&configuration)
         var logger = Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() })
         logger.logLevel = .critical
-        let service = SchedulerService(configuration: configuration, context: context, logger: logger)
+        let service = SchedulerService(configuration: configuration, context: context, logger: logger) {
+            if let state { return TestStore(state) }
+            return MemoryStore()
+        }
         self.service = service
         address = try Address(configuration.addresses[0])
         running = Task { try await service.run() }
@@ -71,8 +77,10 @@ final class TestPeer {
     private(set) var isClosed = false
     private var poller: Poller
 
-    init(_ cluster: TestCluster, role: Role, fields: [Field]) throws {
-        session = SessionID(randomUInt64())
+    init(
+        _ cluster: TestCluster, role: Role, fields: [Field], session: SessionID = SessionID(randomUInt64())
+    ) throws {
+        self.session = session
         connector = try Connector(
             ConnectorConfiguration(address: cluster.address, role: role, fields: fields), session: session,
             context: cluster.context, now: MonotonicClock.now)

@@ -344,9 +344,6 @@ extension SchedulerLoop {
     private mutating func setUp(
         _ number: UInt32, _ record: StoredRecord, of client: ClientPeer
     ) throws(WireError) {
-        guard client.setups.count < Limits.setupsPerSessionMax else {
-            throw WireError("more than \(Limits.setupsPerSessionMax) setups in one session")
-        }
         // An initializer runs in executors of its function's language. If the callable is among the
         // arguments, that is Python.
         let kind = client.functions[number].map { functions[$0].kind } ?? .python
@@ -354,6 +351,9 @@ extension SchedulerLoop {
         // A client that returns to a restarted scheduler repeats its definitions.
         if client.setups.contains(where: { $0.function == setup.function && $0.record.isEqual(to: record) }) {
             return
+        }
+        guard client.setups.count < Limits.setupsPerSessionMax else {
+            throw WireError("more than \(Limits.setupsPerSessionMax) setups in one session")
         }
         client.setups.append(setup)
     }

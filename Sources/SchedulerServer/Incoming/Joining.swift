@@ -27,7 +27,9 @@ extension SchedulerLoop {
     /// - Parameter epoch: that of the `holding` of a returning worker, which was welcomed before.
     mutating func admit(_ transport: TransportHandle, _ hello: Hello, returningFrom epoch: Epoch?) {
         do throws(HelloRefusal) {
-            if stop != .serving {
+            // While a leader finishes other tasks before it stops, what the next one takes over goes on.
+            let isKept = state.isDurable && hello.fields["durability"]?.string != Durability.none.rawValue
+            if stop != .serving, !isKept {
                 throw HelloRefusal(
                     code: state.isDurable ? .standby : .limit, field: "",
                     message: "the scheduler is stopping; connect to another one, or later")
@@ -78,7 +80,7 @@ extension SchedulerLoop {
         let client = ClientPeer(hello, handle, transport, link, isDurable: isDurable, now: now)
         client.takesChunks = objects != nil && client.usesObjects && hello.fields["transfers"]?.flag == true
         peers.insert(client)
-        welcome(client, transport)
+        if isDurable { returning.unwelcomed.append((client, nil)) } else { welcome(client, transport) }
         logger.info("client connected", metadata: metadata(about))
         publish(.clientOpened(about.session, name: about.name))
     }

@@ -24,6 +24,9 @@ struct Leadership {
     /// Why the store does not work at present, and why it never will.
     var trouble: String?
     var failure: String?
+    var troubledAt = Instant.origin
+    /// The hash of the commit that is the reason of the failure, if any.
+    var unusableCommit: Int?
     /// Whether the store has entries that cannot be read, which a snapshot has to replace.
     var hasSkipped = false
     /// No snapshot is taken before this time. Its pause would delay the peers that look for this leader.
@@ -70,13 +73,19 @@ extension SchedulerLoop {
             do throws(WireError) {
                 try restore(commit)
             } catch {
+                leadership.unusableCommit = commit.hashValue
                 take(.failed("the stored state cannot be read: \(error)"))
             }
         case .leads(let epoch): lead(epoch)
         case .troubled(let trouble):
             leadership.trouble = trouble
-            guard let trouble else { return logger.notice("the store of the state works") }
-            logger.warning("the store of the state says: \(trouble)")
+            if let trouble {
+                leadership.troubledAt = now
+                logger.warning("the store of the state says: \(trouble)")
+            } else if now > leadership.troubledAt {
+                // A trouble that is over at once was a warning, which must not seem to be taken back.
+                logger.notice("the store of the state works")
+            }
         case .deposed(let reason):
             logger.warning("scheduler is deposed and becomes a standby", metadata: ["why": "\(reason)"])
             becomeVoid()
@@ -100,6 +109,7 @@ extension SchedulerLoop {
             awaitReturn(of: client)
             attachRestored(of: client)
         }
+        if returning.awaitedWorkers.isEmpty { dismissClientsOfLostAttempts() }
         let status = core.status()
         logger.notice(
             "scheduler leads",

@@ -27,6 +27,7 @@ extension SchedulerLoop {
             client.unstored.removeFirst(count)
             writeSubmission(of: task, at: submission.at, by: client, writer)
         case (.ended(let end), .ended(let task)):
+            state.lastEnd = number
             if durableClient(of: task) != nil { writeEnd(of: task, at: end.at, writer) }
         case (.dispatched(let id, let attempt), _):
             if state.sessions.contains(id.session) { writer.write(dispatchOf: id, attempt) }

@@ -131,11 +131,12 @@ extension SchedulerLoop {
             return try restoreWithoutFunction(id, at: time, options: 0, submission: stored, of: client)
         }
         let options = try options(submission.options, of: client)
-        let (asked, function) = (
-            client.options.usable(options), try function(submission.function, submission.kind, of: client)
-        )
+        let function = try function(submission.function, submission.kind, of: client)
         let requirement: RequirementID
+        let asked: SubmitOptions
         do throws(SubmitRefusal) {
+            // A newer release may have accepted options that this one does not know.
+            asked = try client.options[options].get()
             let base = try self.requirement(function, codec: submission.arguments.codec)
             requirement = try refine(base, asked.placement, options: options, of: client)
             recall(asked.placement, requirement)

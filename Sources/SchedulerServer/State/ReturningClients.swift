@@ -4,22 +4,52 @@
 import Logging
 import SchedulerCore
 import SessionTransport
+import StateStore
 import TaskModel
 import Wire
 
 extension SchedulerLoop {
+    /// Welcomes new clients once their sessions are stored. Otherwise the next scheduler may not know a
+    /// session, and its client could not tell that from a lost state. Call it after all actions of the turn.
+    mutating func welcomeRecordedClients() {
+        for index in returning.unwelcomed.indices where returning.unwelcomed[index].fact == nil {
+            returning.unwelcomed[index].fact = state.lastNumber
+        }
+        // A full disk may last for longer than a client tries to connect, and no other scheduler takes over.
+        let isStuck = leadership.trouble != nil && state.store.lease == nil
+        while let (client, fact) = returning.unwelcomed.first, isStuck || fact ?? .max <= recordedUpTo {
+            returning.unwelcomed.removeFirst()
+            if let transport = client.transport { welcome(client, transport) }
+        }
+    }
+
     /// The client is away. Unless it has left its session to a batch, it has some time to return.
     mutating func awaitReturn(of client: ClientPeer) {
         peers.detach(client)
         for task in core.tasks(of: client.handle) { tasks[task].isAwaited = false }
         if client.hasLeft { return }
-        returning.absentClients.append((client, now + Limits.returnTimeMax))
+        let asked = min(client.hello.fields["lease_ms"]?.unsigned ?? 0, UInt64(Int32.max))
+        let lease = min(Interval.milliseconds(Int64(asked)), configuration.clientLeaseMax)
+        let until = now + max(Limits.returnTimeMax, lease)
+        let place = returning.absentClients.lastIndex { $0.until <= until }.map { $0 + 1 } ?? 0
+        returning.absentClients.insert((client, until), at: place)
     }
 
     /// Gives up the clients that have not returned in time.
     mutating func dismissAbsentClients() {
         while let (client, until) = returning.absentClients.first, until <= now {
             returning.absentClients.removeFirst()
+            dismiss(client, .gone)
+        }
+    }
+
+    /// Gives up the clients inside tasks that no worker has brought back. Such a task starts again, and
+    /// submits everything anew. Call it before these tasks are placed.
+    mutating func dismissClientsOfLostAttempts() {
+        for (client, _) in returning.absentClients {
+            guard let parent = client.hello.fields["parent"]?.string.flatMap({ TaskID($0) }) else { continue }
+            if let task = core.task(parent), tasks.holds(task), tasks[task].worker.index != .max { continue }
+            returning.absentClients.removeAll { $0.client === client }
             dismiss(client, .gone)
         }
     }

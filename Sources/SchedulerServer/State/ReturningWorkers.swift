@@ -7,6 +7,7 @@
 import Logging
 import SchedulerCore
 import SessionTransport
+import StateStore
 import TaskModel
 import Wire
 
@@ -14,6 +15,8 @@ import Wire
 struct ReturningPeers {
     /// The clients that are away, by the time that they have to return.
     var absentClients: [(client: ClientPeer, until: Instant)] = []
+    /// New clients, and the last fact of the turn that has opened their sessions; nil during that turn.
+    var unwelcomed: [(client: ClientPeer, fact: UInt64?)] = []
     /// The lives of the workers that the store knows, and of those among them that are not back yet.
     var recordedWorkers: Set<UInt64> = []
     var awaitedWorkers: Set<UInt64> = []
@@ -38,10 +41,12 @@ extension SchedulerLoop {
         if !returning.awaitedWorkers.isEmpty { returning.workersDue = now + configuration.workerLease }
     }
 
-    /// Engines keep no work for a new scheduler, and a worker in this process ends with it.
+    /// Engines keep no work for a new scheduler. A worker in this process ends with it, but outlives a leader
+    /// that only loses its lease.
     mutating func recordJoining(of worker: WorkerPeer, _ hello: Hello) {
         guard state.isDurable, let life = worker.life, worker.about.backend.isEmpty,
-            hello.fields["transport"]?.string != "inproc", returning.recordedWorkers.insert(life).inserted
+            hello.fields["transport"]?.string != "inproc" || state.store.lease != nil,
+            returning.recordedWorkers.insert(life).inserted
         else { return }
         state.writer.write(.workerJoined, .scheduler, life)
     }
@@ -67,6 +72,7 @@ extension SchedulerLoop {
                 "workers of the previous scheduler have not returned; their tasks run elsewhere",
                 metadata: ["workers": "\(missing.count)"])
         }
+        dismissClientsOfLostAttempts()
         absorb(.workersReturned)
     }
 
@@ -171,6 +177,17 @@ extension SchedulerLoop {
     }
 
     // MARK: What a worker can forget
+
+    /// Lets draining workers leave without waiting for the next scheduler, if all outcomes are stored.
+    mutating func confirmOutcomesAtStop() {
+        guard state.lastEnd <= recordedUpTo else { return }
+        for worker in peers.allWorkers() where worker.about.backend.isEmpty {
+            guard let frame = worker.lastFrame ?? worker.unrecorded?.frame else { continue }
+            worker.link.beginRecord(.recorded)
+            worker.link.writer.uint64(frame)
+            worker.link.endRecord()
+        }
+    }
 
     /// Call it when all outcomes of the turn have their facts.
     mutating func confirmOutcomes() {

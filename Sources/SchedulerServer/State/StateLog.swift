@@ -14,6 +14,8 @@ final class StateLog {
     /// The number of the core's last fact, and of the last one that is recorded.
     var lastNumber: UInt64 = 0
     private(set) var recordedUpTo: UInt64 = 0
+    /// The number of the last fact that ends a task.
+    var lastEnd: UInt64 = 0
 
     private var committedUpTo: UInt64 = 0
     private var commits: UInt64 = 0

@@ -77,7 +77,8 @@ struct OptionTable {
     /// Defines a set. Its number cannot be redefined, because tasks in flight still refer to it.
     mutating func define(_ number: UInt32, _ fields: [Field]) throws(WireError) {
         guard number != 0 else { throw WireError("options 0 are the defaults and cannot be defined") }
-        guard sets.count <= Limits.optionSetsPerSessionMax else {
+        // A client that returns to a restarted scheduler repeats its definitions.
+        guard sets.count <= Limits.optionSetsPerSessionMax || indexes[number] != nil else {
             throw WireError("more than \(Limits.optionSetsPerSessionMax) option sets in one session")
         }
         let set = Self.read(fields)
