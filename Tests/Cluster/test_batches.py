@@ -13,6 +13,7 @@ import cluster_tasks as tasks
 import pytest
 from cluster_kit import DEADLINE_SECONDS, Cluster, eventually
 from state_kit import lines, up
+from test_security import free_port
 
 import isthmus
 
@@ -25,10 +26,11 @@ batch.map(lambda a, b: a + b, [first] * 3, range(3))
 batch.submit(int, "seven")
 print(batch.name)
 """
-#: Waits for one task, and is soon taken for lost if it pauses.
+#: Waits for one task.
 WAITING_PROGRAM = """
 import sys, isthmus, cluster_tasks
-future = (client := isthmus.Client(sys.argv[1], lease=1)).submit(cluster_tasks.wait_for_file, sys.argv[2], 10)
+client = isthmus.Client(sys.argv[1], keys=sys.argv[2])
+future = client.submit(cluster_tasks.wait_for_file, sys.argv[3], 10)
 client.flush()
 print("accepted", flush=True)
 print(future.result())
@@ -148,7 +150,7 @@ def test_reading_a_batch_under_its_own_name_adds_nothing_to_it(cluster: Cluster)
 
 
 def test_a_large_result_counts_as_fetched_only_when_it_was_sent(cluster: Cluster) -> None:
-    cluster.scheduler("--results-max", "8M")
+    cluster.scheduler("--results-max", "8MiB")
     cluster.worker()
     client = cluster.client()
     gate = cluster.directory / "gate"
@@ -170,7 +172,7 @@ def test_a_large_result_counts_as_fetched_only_when_it_was_sent(cluster: Cluster
 
 
 def test_what_a_connected_client_uses_takes_no_room_from_batches(cluster: Cluster) -> None:
-    cluster.scheduler("--state", str(cluster.directory / "state"), "--results-max", "2M")
+    cluster.scheduler("--state", str(cluster.directory / "state"), "--results-max", "2MiB")
     cluster.worker()
     client = cluster.client(name="service")
     held = client.submit(tasks.repeated, "a", 3)
@@ -183,11 +185,16 @@ def test_what_a_connected_client_uses_takes_no_room_from_batches(cluster: Cluste
 
 
 def test_a_reader_of_a_lost_client_gets_the_outcome_after_that_client_has_returned(cluster: Cluster) -> None:
-    cluster.scheduler("--state", str(cluster.directory / "state"))
+    # A client on the scheduler's machine is not lost while its process exists.
+    keys, address = cluster.directory / "keys", f"tcp://127.0.0.1:{free_port()}"
+    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(DEADLINE_SECONDS) == 0
+    cluster.expected_dead.add("keys")
+    remote = ("--listen", address, "--keys", str(keys), "--client-lease", "3")
+    cluster.scheduler("--state", str(cluster.directory / "state"), *remote)
     cluster.worker()
     gate, reader = cluster.directory / "gate", cluster.client()
     with subprocess.Popen(
-        [sys.executable, "-c", WAITING_PROGRAM, cluster.address, str(gate)],
+        [sys.executable, "-c", WAITING_PROGRAM, address, str(keys / "client.key"), str(gate)],
         env=os.environ | {"PYTHONPATH": str(Path(__file__).parent)}, stdout=subprocess.PIPE, text=True,
     ) as program:  # fmt: skip
         try:
