@@ -1,10 +1,13 @@
-// The events of the scheduler. Events with a payload (a submission, an outcome) are methods of `Scheduler`
-// instead, because their result says immediately what to do with the payload.
+// The events of the scheduler. An event has no result and contains no reference, so two kinds of input are
+// methods of `Scheduler` instead. `Tests/Tidy/test_core_inputs.py` lists them.
+//   - The caller needs an answer at once: whether to keep the payload of a submission or an outcome, the
+//     handle of a new session or worker, whether an attempt is adopted.
+//   - The input contains an array: a requirement, an expected worker, a stored fact.
 
 package import TaskModel
 
 /// An event for `Scheduler.absorb`. Events about an invalid handle, or about an attempt that is no longer
-/// the current one, are ignored and counted.
+/// the current one, are ignored and counted, unless their comment demands a valid one.
 package enum Event: Sendable, BitwiseCopyable {
     /// The attempt has been running for a while. Most attempts end before this is reported.
     case attemptStarted(TaskHandle, attempt: UInt32, by: WorkerHandle)
@@ -23,6 +26,10 @@ package enum Event: Sendable, BitwiseCopyable {
     case released(SessionHandle, first: UInt64, count: UInt64)
     /// The client may not have received this outcome, because the scheduler was restarted.
     case outcomeWanted(TaskHandle)
+    /// The task, which `admitPut` or `replay` has just added, waits for `finish(attached:)`.
+    case taskAttached(TaskHandle)
+    /// This open session has used all sequence numbers up to this one, although their tasks are gone.
+    case sequencesSkipped(SessionHandle, upTo: UInt64)
     /// All records up to this number of `Action.record` are in the store.
     case recorded(upTo: UInt64)
     /// The session of a client has ended. All its tasks are dropped, each with a `forget` in this turn or a
@@ -40,11 +47,18 @@ package enum Event: Sendable, BitwiseCopyable {
     /// A worker that was closed as `gone` has rejoined from the same process. It was only disconnected, so
     /// none of its tasks has killed it.
     case workerRejoined(WorkerHandle)
+    /// All facts have been replayed, and this scheduler continues from there. If workers of the previous one
+    /// may return with its attempts (`awaitsWorkers`), `workersReturned` must follow.
+    case leadTaken(awaitsWorkers: Bool)
+    /// A returning worker keeps definitions of this session, so it has to be told when the session ends.
+    case sessionKnown(SessionHandle, by: WorkerHandle)
     /// The workers of the previous scheduler have returned, or the time for that is over.
     case workersReturned
     /// The number of this function will be used for another one, so its run times mean nothing any more.
     case functionForgotten(FunctionKey)
     case value(ValueEvent)
+    case upload(UploadEvent)
+    case backend(BackendEvent)
 }
 
 /// What a worker reports about an attempt that has ended.

@@ -1,9 +1,9 @@
 // The decisions of the scheduler: which worker runs which task, and how each task ends.
 //
-// This is a synchronous state machine. Events enter through `absorb`, `submit` and `finish`, which change
-// the tables but place no tasks. `decide` runs once per turn of the loop, after all waiting events, and
-// places the ready tasks. Effects are returned as `Action`s. There is no clock, IO or randomness, so the
-// same calls always give the same actions, in production as well as in simulations.
+// This is a synchronous state machine. Inputs enter through `absorb` and the methods that `Event.swift`
+// describes, which change the tables but place no tasks. `decide` runs once per turn of the loop, after all
+// waiting events, and places the ready tasks. Effects are returned as `Action`s. There is no clock, IO or
+// randomness, so the same calls always give the same actions, in production as well as in simulations.
 //
 //     submit ──▶ waiting ──▶ ready ──▶ (recording) ──▶ assigned ──▶ ended ──▶ settled ──▶ forgotten
 //                dependencies  lanes     dispatch        worker        store     client and
@@ -121,12 +121,20 @@ package struct Scheduler: ~Copyable {
             released(session, first: first, count: count, into: &actions)
         case .outcomeWanted(let task):
             outcomeWanted(task, into: &actions)
+        case .taskAttached(let task):
+            pause(task.row, .forOriginal)
+        case .sequencesSkipped(let session, let last):
+            sessions[session.row].watermark = max(sessions[session.row].watermark, last)
         case .recorded(let number):
             recorded(upTo: number, now: now, into: &actions)
         case .workerDraining(let worker):
             startDraining(worker)
         case .workerRejoined(let worker):
             acquit(worker)
+        case .leadTaken(let awaitsWorkers):
+            resume(awaitsWorkers: awaitsWorkers, now: now, into: &actions)
+        case .sessionKnown(let session, let worker):
+            note(session, knownBy: worker)
         case .workersReturned:
             releaseOrphans(now: now, into: &actions)
         case .sessionClosed(let session):
@@ -143,6 +151,10 @@ package struct Scheduler: ~Copyable {
             if backends.isInUse { backends.costs.forget(function) }
         case .value(let event):
             absorb(event, now: now, into: &actions)
+        case .upload(let event):
+            absorb(event, now: now, into: &actions)
+        case .backend(let event):
+            absorb(event)
         }
     }
 

@@ -51,6 +51,10 @@ package enum ExecutorActivity: UInt8, Sendable, BitwiseCopyable {
 
 /// What has happened. The core answers with actions.
 package enum Event: Sendable, BitwiseCopyable {
+    /// The first event. It starts the executors that must be ready before the worker joins.
+    case workerStarted
+    /// No attempt calls this function from `addFunction` any more, so its number can be used again.
+    case functionRemoved(FunctionIndex)
     /// The scheduler retracts the attempt, which is to be returned if it has not started.
     case retractRequested(AttemptHandle)
     /// The attempt is to be stopped, whether it is running or not.

@@ -54,7 +54,7 @@ package struct WorkerStateMachine: ~Copyable {
     }
 
     /// Starts the executors that must be ready before the worker joins.
-    package mutating func start(now: Instant, into actions: inout [Action]) {
+    private mutating func start(now: Instant, into actions: inout [Action]) {
         for kind in ExecutorKind.allCases {
             for number in slotsServedFirst(by: kind) {
                 guard let executor = slots[number].executor(kind), executors[executor.int].isAbsent else {
@@ -71,8 +71,6 @@ package struct WorkerStateMachine: ~Copyable {
 
     /// Registers a function whose run time is to be estimated.
     package mutating func addFunction() -> FunctionIndex { estimates.add() }
-
-    package mutating func removeFunction(_ function: FunctionIndex) { estimates.remove(function) }
 
     // MARK: Attempts
 
@@ -162,6 +160,8 @@ package struct WorkerStateMachine: ~Copyable {
     /// Handles an event. New work is sent to executors only by `decide`.
     package mutating func absorb(_ event: Event, now: Instant, into actions: inout [Action]) {
         switch event {
+        case .workerStarted: start(now: now, into: &actions)
+        case .functionRemoved(let function): estimates.remove(function)
         case .retractRequested(let handle): retractRequested(handle, into: &actions)
         case .cancelRequested(let handle): cancelRequested(handle, now: now, into: &actions)
         case .attemptBlocked(let handle): attemptBlocked(handle, now: now, into: &actions)

@@ -316,7 +316,7 @@ extension WorkerLoop {
             case .functionGone(let place):
                 keptDefinitions.dropFunction(place)
                 resultSizes.forget(place)
-                core.removeFunction(FunctionIndex(UInt32(place)))
+                core.absorb(.functionRemoved(FunctionIndex(UInt32(place))), now: now, into: &actions)
             case .sessionGone(let place):
                 keptDefinitions.dropSession(place)
             }

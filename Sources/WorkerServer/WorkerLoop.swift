@@ -151,7 +151,7 @@ final class WorkerLoop {
         adoptOrphans()
         try listenForTransfers()
         try prepareExecutors()
-        core.start(now: now, into: &actions)
+        core.absorb(.workerStarted, now: now, into: &actions)
         runActions()
         flushExecutors()
         while true {

@@ -86,10 +86,10 @@ import Testing
         mutating func crash(awaitsWorkers: Bool = false) {
             scheduler = Scheduler(.durable)
             (actions, assigned, delivered) = ([], [:], [])
-            var void: [Action] = []
-            for fact in facts { scheduler.replay(fact, into: &void) }
+            var ignored: [Action] = []
+            for fact in facts { scheduler.replay(fact, into: &ignored) }
             replayed = facts.count
-            scheduler.resume(awaitsWorkers: awaitsWorkers, now: .origin, into: &actions)
+            scheduler.absorb(.leadTaken(awaitsWorkers: awaitsWorkers), now: .origin, into: &actions)
             turn()
         }
 

@@ -89,6 +89,8 @@ struct ScenarioWorld: ~Copyable {
         }
     }
 
+    mutating func absorb(_ event: Event) { scheduler.absorb(event, now: now, into: &actions) }
+
     private mutating func configure(_ command: Command) throws {
         switch command.verb {
         case "drops": settings.dropsPerTurnMax = Int(try command.number(0))
@@ -119,15 +121,15 @@ struct ScenarioWorld: ~Copyable {
             scheduler.refine(requirement(try command.first()), demand)
         case "instead":
             let substitute = requirement(command.value("use") ?? "py")
-            scheduler.substitute(requirement(try command.first()), by: substitute)
+            absorb(.backend(.substituteDefined(requirement(try command.first()), substitute)))
         case "starting":
-            scheduler.expect(
-                backend: 1, namedBy: requirement(try command.first()), within: Limits.backendStartMax)
+            let named = requirement(try command.first())
+            absorb(.backend(.expected(1, namedBy: named, within: Limits.backendStartMax)))
         case "forget":
             scheduler.absorb(
                 .functionForgotten(function(try command.first())), now: now, into: &actions)
         default:
-            scheduler.prefer(UInt8(try command.number(0)), for: kind(command.value("for")))
+            absorb(.backend(.preferred(UInt8(try command.number(0)), for: kind(command.value("for")))))
         }
     }
 

@@ -8,7 +8,7 @@ import WorkerCore
     @Test func aPipelineIsBounded() {
         var core = WorkerStateMachine(WorkerShape.ofPython(slots: 1))
         var actions: [Action] = []
-        core.start(now: .origin, into: &actions)
+        core.absorb(.workerStarted, now: .origin, into: &actions)
         core.absorb(.executorReady(ExecutorIndex(0)), now: .origin, into: &actions)
         let function = core.addFunction()
         func order(_ sequence: UInt64) -> AttemptOrder {

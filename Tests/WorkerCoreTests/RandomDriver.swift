@@ -50,7 +50,7 @@ struct RandomDriver: ~Copyable {
         core = WorkerStateMachine(shape)
         addExecutors()
         for _ in 0..<3 { functions.append(core.addFunction()) }
-        core.start(now: now, into: &actions)
+        core.absorb(.workerStarted, now: now, into: &actions)
     }
 
     /// The core adds executors for attempts that wait.

@@ -60,7 +60,7 @@ struct ScenarioWorld: ~Copyable {
 
     private mutating func perform(_ command: Command) throws -> [String] {
         switch command.verb {
-        case "worker": core.start(now: now, into: &actions)
+        case "worker": core.absorb(.workerStarted, now: now, into: &actions)
         case "assign": for name in try command.attempts() { try assign(name, command) }
         case "finish": return try command.attempts().map { try finish($0, command) }
         case "return":

@@ -7,18 +7,29 @@
 
 package import TaskModel
 
-extension Scheduler {
-    /// Defines the requirement that tasks get when the engine that they ask for is away.
-    package mutating func substitute(_ requirement: RequirementID, by other: RequirementID) {
-        var profile = backends.profile(requirement)
-        profile.substitute = other
-        backends.define(requirement, profile)
-    }
-
+/// What the server has learnt about an engine.
+package enum BackendEvent: Sendable, BitwiseCopyable {
+    /// Tasks with this requirement get the other one when the engine that they ask for is away.
+    case substituteDefined(RequirementID, RequirementID)
     /// The engine that the requirement names should join within this time, unless it is already known.
-    package mutating func expect(backend: UInt8, namedBy requirement: RequirementID, within time: Interval) {
-        if !backends[backend].isKnown { backends[backend].startGrace = time }
-        backends.know(backend, namedBy: [demands.base(requirement)])
+    case expected(UInt8, namedBy: RequirementID, within: Interval)
+    /// Functions of this kind run in this backend until they have been measured.
+    case preferred(UInt8, for: WorkKind)
+}
+
+extension Scheduler {
+    @inline(never) mutating func absorb(_ event: BackendEvent) {
+        switch event {
+        case .substituteDefined(let requirement, let other):
+            var profile = backends.profile(requirement)
+            profile.substitute = other
+            backends.define(requirement, profile)
+        case .expected(let backend, let requirement, let time):
+            if !backends[backend].isKnown { backends[backend].startGrace = time }
+            backends.know(backend, namedBy: [demands.base(requirement)])
+        case .preferred(let backend, let kind):
+            backends.prefer(backend, for: kind)
+        }
     }
 
     /// When tasks with this requirement stop waiting for their engine; nil if it is not away.

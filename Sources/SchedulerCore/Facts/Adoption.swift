@@ -69,8 +69,7 @@ extension Scheduler {
         return true
     }
 
-    /// A returning worker keeps definitions of this session, so it has to be told when the session ends.
-    package mutating func note(_ session: SessionHandle, knownBy worker: WorkerHandle) {
+    mutating func note(_ session: SessionHandle, knownBy worker: WorkerHandle) {
         guard sessions.isCurrent(session), workers.isCurrent(worker) else { return }
         sessions[session.row].remember(worker: worker.row)
     }

@@ -1,6 +1,6 @@
 // Lets a new scheduler continue where the facts of the previous one end.
 //
-//     replay of each fact, with its payload ──▶ resume ──▶ workers and clients reconnect
+//     replay of each fact, with its payload ──▶ leadTaken ──▶ workers and clients reconnect
 //
 // `replay` only fills the tables. It queues no tasks, so a standby can do it while another scheduler leads.
 // `resume` then decides what happens to the tasks that have not ended:
@@ -12,7 +12,7 @@
 // Run times of functions are not kept, nor how often a task failed, was returned or was lost, so a task has
 // all its retries again.
 
-package import TaskModel
+import TaskModel
 
 /// A record as the store returns it.
 package struct StoredFact: Sendable {
@@ -27,11 +27,9 @@ package struct StoredFact: Sendable {
 }
 
 extension Scheduler {
-    /// Continues after all facts have been replayed.
-    /// - Parameter awaitsWorkers: whether workers of the previous scheduler may return with its attempts.
-    ///   `Event.workersReturned` must then follow.
-    package mutating func resume(awaitsWorkers: Bool, now: Instant, into actions: inout [Action]) {
-        precondition(log.keepsFacts, "what goes on from a store has one")
+    /// Handles `Event.leadTaken`.
+    @inline(never) mutating func resume(awaitsWorkers: Bool, now: Instant, into actions: inout [Action]) {
+        precondition(log.keepsFacts, "only a scheduler that keeps facts can resume")
         for session in sessions.rows.indices where sessions.rows[session].isOpen {
             sessions[SessionRow(session)].accepted = sessions.rows[session].watermark
         }
@@ -62,11 +60,6 @@ extension Scheduler {
             waiting[first...].reverse()
         }
         return waiting
-    }
-
-    /// All sequence numbers up to this one were used, although their tasks are gone.
-    package mutating func replay(watermark: UInt64, of session: SessionHandle) {
-        sessions[session.row].watermark = max(sessions[session.row].watermark, watermark)
     }
 
     // MARK: Facts

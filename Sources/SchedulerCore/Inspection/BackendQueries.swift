@@ -102,7 +102,4 @@ extension Scheduler {
         }
         return options.sorted { $0.total < $1.total }
     }
-
-    /// Functions of this kind run in this backend until they have been measured.
-    package mutating func prefer(_ backend: UInt8, for kind: WorkKind) { backends.prefer(backend, for: kind) }
 }

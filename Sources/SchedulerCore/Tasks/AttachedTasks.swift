@@ -5,9 +5,6 @@
 package import TaskModel
 
 extension Scheduler {
-    /// Lets a task from `admitPut`, or one that was just replayed, wait for `finish(attached:)`.
-    package mutating func awaitOriginal(_ task: TaskHandle) { pause(task.row, .forOriginal) }
-
     /// Whether the task is attached, and has not ended.
     package func awaitsOriginal(_ task: TaskHandle) -> Bool {
         isLive(task) && pause(of: task.row) == .forOriginal

@@ -53,7 +53,7 @@ extension Scheduler {
         return admission
     }
 
-    /// Like `put`, for a value that has not arrived yet. `awaitUpload` or `awaitOriginal` must follow.
+    /// Like `put`, for a value that has not arrived yet. `awaitUpload` or `Event.taskAttached` must follow.
     package mutating func admitPut(
         _ session: SessionHandle, sequence: UInt64, function: FunctionKey, requirement: RequirementID,
         now: Instant, into actions: inout [Action]

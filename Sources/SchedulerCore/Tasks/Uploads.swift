@@ -5,6 +5,15 @@
 
 package import TaskModel
 
+/// How the upload of a task has ended. The task must still wait for it; see `awaitsUpload`.
+package enum UploadEvent: Sendable, BitwiseCopyable {
+    case argumentsArrived(TaskHandle)
+    /// The value of a task from `admitPut` is in a store.
+    case valueArrived(TaskHandle, Codec, bytes: Int)
+    /// The server has no memory for the upload, so the task is refused.
+    case failed(TaskHandle)
+}
+
 extension Scheduler {
     /// Lets a task that was just admitted wait for its upload. Returns false if it has ended already.
     package mutating func awaitUpload(_ task: TaskHandle) -> Bool {
@@ -26,25 +35,19 @@ extension Scheduler {
         isLive(task) && tasks[task.row].phase.name == .waiting && stored.uploading.contains(task.row)
     }
 
-    /// The arguments have arrived.
-    package mutating func finishUpload(ofArguments task: TaskHandle, now: Instant) {
-        endUpload(task)
-        supplied(task.row, now: now)
-    }
-
-    /// The value of a task from `admitPut` has arrived, and is in a store.
-    package mutating func finishUpload(
-        ofValue task: TaskHandle, codec: Codec, bytes: Int, now: Instant, into actions: inout [Action]
-    ) {
-        endUpload(task)
-        endPut(task.row, codec: codec, bytes: bytes, storage: .stored, now: now, into: &actions)
-    }
-
-    /// The server has no memory for the upload, so the task is refused.
-    package mutating func failUpload(_ task: TaskHandle, now: Instant, into actions: inout [Action]) {
-        endUpload(task)
-        conclude(task.row, .refused, .limitExceeded, now: now, into: &actions)
-        announce(now: now, into: &actions)
+    @inline(never) mutating func absorb(_ event: UploadEvent, now: Instant, into actions: inout [Action]) {
+        switch event {
+        case .argumentsArrived(let task):
+            endUpload(task)
+            supplied(task.row, now: now)
+        case .valueArrived(let task, let codec, let bytes):
+            endUpload(task)
+            endPut(task.row, codec: codec, bytes: bytes, storage: .stored, now: now, into: &actions)
+        case .failed(let task):
+            endUpload(task)
+            conclude(task.row, .refused, .limitExceeded, now: now, into: &actions)
+            announce(now: now, into: &actions)
+        }
     }
 
     private mutating func endUpload(_ task: TaskHandle) {

@@ -20,7 +20,7 @@ extension SchedulerLoop {
             now: now, into: &actions)
         switch admission {
         case .admitted(let task):
-            core.awaitOriginal(task)
+            absorb(.taskAttached(task))
             addEntry(task, record, bytes: 0, function: function, options: 0, of: client)
             tasks[task].result.insert(.attached)
             attach(task)

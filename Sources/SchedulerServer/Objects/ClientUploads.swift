@@ -119,7 +119,7 @@ extension SchedulerLoop {
         guard bytes.missingBytes == 0, (try? bytes.message.withBytes(upload.builder.append)) != nil else {
             endUpload(of: upload.task, objects)
             objects[upload.task].lackedBytes = upload.builder.layout.byteCount
-            return core.failUpload(upload.task, now: now, into: &actions)
+            return absorb(.upload(.failed(upload.task)))
         }
         if upload.builder.next.isAtEnd { finish(upload, objects) }
     }
@@ -133,9 +133,9 @@ extension SchedulerLoop {
         let reference = storeSubmitted(value, for: task, replicas: upload.replicasOfPut ?? 1, objects)
         guard upload.replicasOfPut != nil else {
             objects[task].arguments = reference
-            return core.finishUpload(ofArguments: task, now: now)
+            return absorb(.upload(.argumentsArrived(task)))
         }
-        core.finishUpload(ofValue: task, codec: value.codec, bytes: value.byteCount, now: now, into: &actions)
+        absorb(.upload(.valueArrived(task, value.codec, bytes: value.byteCount)))
         keepPut(reference, for: task, header, objects)
     }
 }

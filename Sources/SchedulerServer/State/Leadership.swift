@@ -102,7 +102,7 @@ extension SchedulerLoop {
         guard state.isDurable else { return }
         leadership.settlesAt = now + (state.store.lease ?? .zero)
         awaitWorkers()
-        core.resume(awaitsWorkers: !returning.awaitedWorkers.isEmpty, now: now, into: &actions)
+        absorb(.leadTaken(awaitsWorkers: !returning.awaitedWorkers.isEmpty))
         // Tasks that end now need their outcomes before others are attached to them.
         runActions()
         for client in peers.allClients() {

@@ -76,7 +76,7 @@ extension SchedulerLoop {
         case .cancelled: replay(.cancelled(TaskID(session: session, sequence: try entry.number())))
         case .ended: try restoreEnd(&entry)
         case .released: replay(.released(session, first: try entry.number(), count: try entry.number()))
-        case .watermark: core.replay(watermark: try entry.number(), of: try owner(session).handle)
+        case .watermark: absorb(.sequencesSkipped(try owner(session).handle, upTo: try entry.number()))
         case .clientLeft: leaveToBatch(try owner(session))
         case .clientReturned: takeFromBatch(try owner(session))
         case .fetched:
@@ -173,7 +173,7 @@ extension SchedulerLoop {
         let fact = Fact.Submission(
             task: id, at: time, function: function, requirement: requirement, options: TaskOptions())
         let task = try replay(fact, dependencies: [], of: client)
-        core.awaitOriginal(task)
+        absorb(.taskAttached(task))
         addEntry(task, submission, bytes: 0, function: function, options: options, of: client)
         if submission != nil { tasks[task].result.insert(.attached) }
     }

@@ -84,7 +84,7 @@ extension SchedulerLoop {
         guard let known = core.snapshot(of: client.handle)?.watermark, sequence > known + 1,
             sequence - known <= Limits.lostSubmissionsMax
         else { return }
-        core.replay(watermark: sequence - 1, of: client.handle)
+        absorb(.sequencesSkipped(client.handle, upTo: sequence - 1))
         if let last = client.lostSubmissions.last, last.upperBound == known + 1 {
             client.lostSubmissions[client.lostSubmissions.count - 1] = last.lowerBound..<sequence
             return

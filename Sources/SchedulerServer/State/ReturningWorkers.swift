@@ -130,7 +130,7 @@ extension SchedulerLoop {
         let held = try Self.heldWork(record, of: frame)
         for session in held.sessions {
             if let handle = core.session(session) {
-                core.note(handle, knownBy: worker.handle)
+                absorb(.sessionKnown(handle, by: worker.handle))
             } else {
                 forget(session, on: worker)
             }

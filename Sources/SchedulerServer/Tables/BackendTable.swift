@@ -64,7 +64,7 @@ extension SchedulerLoop {
                 message: "\(Limits.backendsMax) other engines have joined since the scheduler started, which "
                     + "is the limit; restart the scheduler")
         }
-        for kind in BackendTable.kinds(suiting: name) { core.prefer(number, for: kind) }
+        for kind in BackendTable.kinds(suiting: name) { absorb(.backend(.preferred(number, for: kind))) }
         return number
     }
 
@@ -90,11 +90,11 @@ extension SchedulerLoop {
         // Conversions of pickled values have the base requirement, and may always run elsewhere.
         var plain = Demand(base: base)
         plain.wish = demand.base
-        core.substitute(demand.base, by: try intern(plain))
+        absorb(.backend(.substituteDefined(demand.base, try intern(plain))))
         asked.isStrict = !placement.fallback
         asked.kind = placement.kind
         let requirement = try intern(asked)
-        if placement.fallback { core.substitute(requirement, by: try intern(other)) }
+        if placement.fallback { absorb(.backend(.substituteDefined(requirement, try intern(other)))) }
         return requirement
     }
 
@@ -103,6 +103,6 @@ extension SchedulerLoop {
         guard !placement.backend.isEmpty, placement.backend != BackendTable.native,
             let number = backends.number(of: placement.backend)
         else { return }
-        core.expect(backend: number, namedBy: requirement, within: Limits.fallbackDelay)
+        absorb(.backend(.expected(number, namedBy: requirement, within: Limits.fallbackDelay)))
     }
 }

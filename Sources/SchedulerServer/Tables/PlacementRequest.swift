@@ -103,7 +103,7 @@ extension SchedulerLoop {
                     + "named (requirementsMax)")
         }
         if configuration.expectedBackends.contains(backend), let number = backends.number(of: backend) {
-            core.expect(backend: number, namedBy: id, within: Limits.backendStartMax)
+            absorb(.backend(.expected(number, namedBy: id, within: Limits.backendStartMax)))
         }
         return id
     }

@@ -6,9 +6,11 @@ import WorkerCore
 enum SchedulerEventName: UInt8, CaseIterable {
     case attemptStarted, attemptReturned, taskBlocked, taskResumed, cancelRequested, released, outcomeWanted
     case recorded, workerDraining, workerRejoined, sessionClosed, workerLeft, drainRequested
-    case functionForgotten, workerCutOff, workersReturned
+    case functionForgotten, workerCutOff, workersReturned, leadTaken, sequencesSkipped
+    case substituteDefined, backendExpected, backendPreferred
 
-    /// Nil for events of object stores, which these workers do not have.
+    /// Nil for what this world does not have: object stores, uploads, batches, and workers that return with
+    /// their attempts.
     init?(_ event: SchedulerCore.Event) {
         switch event {
         case .attemptStarted: self = .attemptStarted
@@ -27,7 +29,12 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .drainRequested: self = .drainRequested
         case .functionForgotten: self = .functionForgotten
         case .workersReturned: self = .workersReturned
-        case .value: return nil
+        case .leadTaken: self = .leadTaken
+        case .sequencesSkipped: self = .sequencesSkipped
+        case .backend(.substituteDefined): self = .substituteDefined
+        case .backend(.expected): self = .backendExpected
+        case .backend(.preferred): self = .backendPreferred
+        case .value, .upload, .taskAttached, .sessionKnown: return nil
         }
     }
 }
@@ -37,11 +44,14 @@ enum WorkerEventName: UInt8, CaseIterable {
     case retractRequested, cancelRequested, attemptBlocked, sessionForgotten, expelled, drainRequested,
         executorReady
     case executorDied, executorBroke, executorUnfit, memoryExceeded, attemptReturned, probed, initializerEnded
+    case workerStarted, functionRemoved
 
     /// Nil for the event of a worker that returns with its attempts, which these workers do not.
     init?(_ event: WorkerCore.Event) {
         switch event {
         case .attemptDisowned: return nil
+        case .workerStarted: self = .workerStarted
+        case .functionRemoved: self = .functionRemoved
         case .retractRequested: self = .retractRequested
         case .cancelRequested: self = .cancelRequested
         case .attemptBlocked: self = .attemptBlocked

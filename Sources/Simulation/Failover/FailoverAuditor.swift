@@ -178,6 +178,8 @@ extension FailoverAuditor: SchedulerObserver {
     func submitted(_ task: TaskID, _ admission: Admission) {}
     func refused(_ task: TaskID) {}
     func finished(_ attempt: AttemptID, _ status: OutcomeStatus, _ verdict: Verdict) {}
-    func absorbs(_ event: SchedulerCore.Event) {}
+    func absorbs(_ event: SchedulerCore.Event) {
+        if case .sessionKnown = event { world.count(.sessionKnown) }
+    }
     func performs(_ action: SchedulerCore.Action, on task: TaskID?) {}
 }

@@ -6,7 +6,7 @@ enum FailoverSituation: UInt8, CaseIterable, BitwiseCopyable {
     case attached, batchForgotten, retentionEnded, snapshot, replayCompared
     // From here on, they need faults.
     case crashed, paused, partitioned, steppedDown, leaseEnded, writeFenced, twoLeaders, writeLost
-    case takeover, takeoverOfTakeover, standbyReset, snapshotRead
+    case takeover, takeoverOfTakeover, standbyReset, snapshotRead, sessionKnown
     case clientLost, clientReturned, takenFromBatch, sessionGone, submissionRepeated, outcomeExpected
     case workerDied, workerCutOff, outcomeRepeated, attemptAdopted, consumerAdopted, gpuAdopted
     case notIdempotentAdopted, attemptDisowned, startedAgain, lostNotIdempotent

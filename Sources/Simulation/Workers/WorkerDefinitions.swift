@@ -47,7 +47,7 @@ extension WorkerNode {
                 executors[executor.int].write(.forgetSession(session))
             case .functionGone(let place):
                 names.functions[place] = nil
-                core.removeFunction(FunctionIndex(UInt32(place)))
+                absorb(.functionRemoved(FunctionIndex(UInt32(place))), localNow)
             case .sessionGone(let place):
                 names.setups[place] = nil
             }

@@ -95,7 +95,7 @@ final class WorkerNode: Node {
         isDrainConfirmed = false
         restartAt = .distantFuture
         giveUpAt = .distantFuture
-        core.start(now: localNow, into: &actions)
+        absorb(.workerStarted, localNow)
         runActions(localNow)
         wake()
     }
@@ -341,7 +341,7 @@ final class WorkerNode: Node {
         mayRepeat(record)
     }
 
-    private func absorb(_ event: Event, _ now: Instant) {
+    func absorb(_ event: Event, _ now: Instant) {
         if let name = WorkerEventName(event) { world.coverage.workerEvents.count(name) }
         core.absorb(event, now: now, into: &actions)
     }
