@@ -19,8 +19,8 @@ package struct LeaderSearch: Hashable, Sendable, BitwiseCopyable {
     package let count: Int
     /// The position of the address that is in use, or is tried next.
     package private(set) var place = 0
-    /// Whether the last welcome named a durability. The owner sets it before it passes the welcome on.
-    package var isDurable = false
+    /// Whether the last welcome named a durability.
+    package internal(set) var isDurable = false
     /// Whether the owner opens the next link under the same id if the cluster is durable, as a client does.
     package let keepsID: Bool
 
@@ -94,9 +94,7 @@ extension Session {
     /// Connecting side: a new session that goes on with this one's search, at the same address, and knows
     /// the same epoch. It still has to be opened.
     package func successor(_ id: SessionID, policy: SessionPolicy, now: Instant) -> Session {
-        var next = Session(id, side: .connecting, epoch: epoch, policy: policy, now: now)
-        next.search = search
-        return next
+        Session(id, side: .connecting, epoch: epoch, policy: policy, search: search, now: now)
     }
 
     /// Whether a hello waits for its answer.

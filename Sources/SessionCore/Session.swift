@@ -46,8 +46,8 @@ package struct Session: ~Copyable {
 
     package let id: SessionID
     package let side: Side
-    /// The owner may change the times when the peer has stated its own.
-    package var policy: SessionPolicy
+    /// Its times change when the peer states its own.
+    package internal(set) var policy: SessionPolicy
     /// Connecting side: the latest epoch seen. Accepting side: its own epoch.
     package internal(set) var epoch: Epoch
     /// The number of the last data frame that was received in order.
@@ -58,8 +58,8 @@ package struct Session: ~Copyable {
     /// and started a new one under the same id.
     package internal(set) var begun: UInt64
 
-    /// Connecting side: the address to connect to. The owner sets it before it opens the session.
-    package var search = LeaderSearch()
+    /// Connecting side: the address to connect to.
+    package internal(set) var search: LeaderSearch
 
     var phase = Phase.idle
     var wasEstablished = false
@@ -82,11 +82,16 @@ package struct Session: ~Copyable {
 
     /// - Parameter epoch: Connecting side: the latest epoch that it has seen, or 0. Accepting side: its own
     ///   epoch.
-    package init(_ id: SessionID, side: Side, epoch: Epoch, policy: SessionPolicy, now: Instant) {
+    package init(
+        _ id: SessionID, side: Side, epoch: Epoch, policy: SessionPolicy,
+        search: LeaderSearch = LeaderSearch(),
+        now: Instant
+    ) {
         self.id = id
         self.side = side
         self.epoch = epoch
         self.policy = policy
+        self.search = search
         begun = UInt64(bitPattern: now.nanoseconds)
         lastSent = now
         lastHeard = now
@@ -98,9 +103,12 @@ package struct Session: ~Copyable {
         switch event {
         case .opened: open(now)
         case .connectionLost: loseConnection(now, &actions)
+        case .peerProcessEnded: policy.lease = .zero
         case .helloReceived(let epoch, let received, let lowest, let highest):
             hello(epoch, received, lowest, highest, now, &actions)
         case .granted: grant(now, &actions)
+        case .termsReceived(let heartbeat, let lease, let silence, let isDurable):
+            adoptTerms(heartbeat, lease, silence, isDurable)
         case .welcomeReceived(let epoch, let received, let version, let begun):
             welcome(epoch, received, version, begun, now, &actions)
         case .refusalReceived(let hello): refusal(hello, now, &actions)

@@ -7,10 +7,15 @@ package enum SessionEvent: Hashable, Sendable, BitwiseCopyable {
     case opened
     /// The connection is lost, or the peer cannot be reached over it.
     case connectionLost
+    /// Accepting side: the process of the peer has ended. It cannot reconnect, so its lease is over.
+    case peerProcessEnded
     /// Accepting side: a hello for this session arrived, with these fields.
     case helloReceived(epoch: Epoch, received: UInt64, lowest: UInt16, highest: UInt16)
     /// Accepting side: the owner accepts the session, in answer to `ask`.
     case granted
+    /// Connecting side: what a welcome says about times and durability. `welcomeReceived` follows. The peer
+    /// tolerates silence for `lease`, and may itself be replaced after `silence`. Zero means not stated.
+    case termsReceived(heartbeat: Interval, lease: Interval, silence: Interval, isDurable: Bool)
     /// Connecting side: a welcome arrived. For `begun`, see `Session.begun`.
     case welcomeReceived(epoch: Epoch, received: UInt64, version: UInt16, begun: UInt64)
     /// Connecting side: a refusal arrived. If `hello` is true, the peer only does not recognise this

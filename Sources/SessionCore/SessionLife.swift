@@ -22,6 +22,15 @@ extension Session {
         phase = .greeting(deadline: now + search.timeout(atMost: policy.handshakeTimeout))
     }
 
+    mutating func adoptTerms(_ heartbeat: Interval, _ lease: Interval, _ silence: Interval, _ isDurable: Bool)
+    {
+        if heartbeat > .zero { policy.heartbeat = heartbeat }
+        // The scheduler may tolerate a long silence. This side reconnects to a silent scheduler much sooner.
+        if lease > .zero { policy.lease = min(lease, Limits.workerLease) }
+        if silence > .zero { policy.lease = min(silence, policy.lease) }
+        search.isDurable = isDurable
+    }
+
     mutating func welcome(
         _ epoch: Epoch, _ received: UInt64, _ version: UInt16, _ begun: UInt64, _ now: Instant,
         _ actions: inout [SessionAction]

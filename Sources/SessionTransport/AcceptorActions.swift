@@ -84,7 +84,7 @@ extension Acceptor {
             entry.link.session.absorb(.connectionLost, now: now, into: &actions)
             // Then its tasks end now, and not after the time in which a client may reconnect.
             if let route = entry.route, listeners[route.listener].channel.hasProcessEnded(route.peer) {
-                entry.link.session.policy.lease = .zero
+                entry.link.session.absorb(.peerProcessEnded, now: now, into: &actions)
             }
         }
     }

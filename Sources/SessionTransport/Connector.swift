@@ -85,9 +85,10 @@ package final class Connector {
         } catch {
             throw TransportError("cannot connect to \(configuration.addresses[0]): \(error)")
         }
-        var core = Session(session, side: .connecting, epoch: Epoch(0), policy: SessionPolicy(), now: now)
-        core.search = LeaderSearch(
+        let search = LeaderSearch(
             addresses: configuration.addresses.count, keepsID: configuration.role != .worker)
+        var core = Session(
+            session, side: .connecting, epoch: Epoch(0), policy: SessionPolicy(), search: search, now: now)
         core.absorb(.opened, now: now, into: &actions)
         link = OutgoingLink(core, touched: touched, place: 0)
         // Fail here if the address or key can never work, instead of retrying forever.
@@ -195,20 +196,13 @@ package final class Connector {
             return
         case .welcome:
             welcome = Welcome(epoch: handshake.epoch, fields: handshake.fields)
-            if let heartbeat = handshake.fields["heartbeat_ms"]?.unsigned, heartbeat > 0 {
-                link.session.policy.heartbeat = .milliseconds(Int64(clamping: heartbeat))
+            func time(_ field: String) -> Interval {
+                .milliseconds(Int64(min(handshake.fields[field]?.unsigned ?? 0, UInt64(Int32.max))))
             }
-            if let lease = handshake.fields["lease_ms"]?.unsigned, lease > 0 {
-                // This is how long the scheduler tolerates silence. This side reconnects to a silent
-                // scheduler much sooner.
-                link.session.policy.lease = min(
-                    .milliseconds(Int64(clamping: min(lease, UInt64(Int32.max)))), Limits.workerLease)
-            }
-            if let silence = handshake.fields["silence_ms"]?.unsigned, silence > 0 {
-                link.session.policy.lease = min(
-                    .milliseconds(Int64(min(silence, UInt64(Int32.max)))), link.session.policy.lease)
-            }
-            link.session.search.isDurable = handshake.fields["durability"] != nil
+            let terms = SessionEvent.termsReceived(
+                heartbeat: time("heartbeat_ms"), lease: time("lease_ms"), silence: time("silence_ms"),
+                isDurable: handshake.fields["durability"] != nil)
+            link.session.absorb(terms, now: now, into: &actions)
             let event = SessionEvent.welcomeReceived(
                 epoch: handshake.epoch, received: handshake.received, version: handshake.highestVersion,
                 begun: handshake.fields["begun"]?.unsigned ?? 0)

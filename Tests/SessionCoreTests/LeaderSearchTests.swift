@@ -17,12 +17,14 @@ import Testing
         var isDurable = true
 
         init(addresses: Int, keepsID: Bool = true) {
-            session = Session(SessionID(7), side: .connecting, epoch: Epoch(0), policy: .init(), now: now)
-            session.search = LeaderSearch(addresses: addresses, keepsID: keepsID)
+            session = Session(
+                SessionID(7), side: .connecting, epoch: Epoch(0), policy: .init(),
+                search: LeaderSearch(addresses: addresses, keepsID: keepsID), now: now)
             absorb(.opened)
         }
 
         var isEstablished: Bool { session.isEstablished }
+        var lease: Interval { session.policy.lease }
         var epoch: Epoch { session.epoch }
         var delay: Interval { session.wakeUp - now }
 
@@ -50,7 +52,7 @@ import Testing
                 guard now + delay < session.wakeUp else { return }
                 now = now + delay
                 guard Epoch(epoch) >= session.epoch else { return answer(.deposed) }
-                session.search.isDurable = isDurable
+                absorb(.termsReceived(heartbeat: .zero, lease: .zero, silence: .zero, isDurable: isDurable))
                 absorb(.welcomeReceived(epoch: Epoch(epoch), received: 0, version: 1, begun: begun))
             }
         }
@@ -113,5 +115,14 @@ import Testing
         let time = peer.search([.leader(epoch: 1, begun: 2), .standby], for: .seconds(60))
         #expect(peer.actions.last == .ended(.forgotten) && peer.epoch == Epoch(1))
         #expect(time >= Limits.oldEpochPatience && time < Limits.oldEpochPatience + .seconds(1))
+    }
+
+    @Test func aSilentLeaderIsLeftAfterTheShortestTimeThatApplies() {
+        let peer = Peer(addresses: 2)
+        let long = Limits.workerLease * 10
+        peer.absorb(.termsReceived(heartbeat: .zero, lease: long, silence: .zero, isDurable: true))
+        #expect(peer.lease == Limits.workerLease)
+        peer.absorb(.termsReceived(heartbeat: .zero, lease: long, silence: .seconds(1), isDurable: true))
+        #expect(peer.lease == .seconds(1))
     }
 }

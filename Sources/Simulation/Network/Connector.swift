@@ -46,8 +46,10 @@ final class Connector {
         case .welcome(let epoch, let received, let begun, let incarnation, let heartbeat, let lease):
             // A later welcome may be that of another session, which has none of this client's tasks.
             self.incarnation = self.incarnation ?? incarnation
-            link.session.policy.heartbeat = heartbeat
-            link.session.policy.lease = min(lease, Limits.workerLease)
+            // These peers know one scheduler, and do not search for another.
+            link.absorb(
+                .termsReceived(heartbeat: heartbeat, lease: lease, silence: .zero, isDurable: false), now: now
+            )
             let event = SessionEvent.welcomeReceived(
                 epoch: epoch, received: received, version: 1, begun: begun)
             delivers = absorb(event, now, world)
