@@ -24,6 +24,25 @@ extension ScenarioWorld {
         }
     }
 
+    /// `announce` adds a put that waits for its value. `uploading` lets tasks wait for their arguments.
+    mutating func performUpload(_ command: Command) throws {
+        if command.verb == "announce" { return try put(command) }
+        for name in try command.tasks(besides: ["value"]) {
+            let task = try handle(name)
+            if command.verb == "uploading" {
+                if !scheduler.awaitUpload(task) { output.append("\(name) has ended") }
+            } else if !scheduler.awaitsUpload(task) {
+                output.append("\(name) awaits no upload")
+            } else if command.verb == "abort" {
+                absorb(.upload(.failed(task)))
+            } else if command.has("value") {
+                absorb(.upload(.valueArrived(task, .pickle, bytes: 2 << 20)))
+            } else {
+                absorb(.upload(.argumentsArrived(task)))
+            }
+        }
+    }
+
     /// A stored value gets a lineage if it can have one, as in the server.
     func storage(of task: TaskHandle) -> ValueStorage {
         scheduler.canRecompute(task, submissionBytes: 0) ? .recomputable(submissionBytes: 0) : .stored
@@ -35,13 +54,19 @@ extension ScenarioWorld {
 
     private mutating func put(_ command: Command) throws {
         let (name, sequence) = (try command.first(), try command.number(1))
-        let admission = scheduler.put(
-            try session(name), sequence: sequence, function: function("put"), requirement: requirement("py"),
-            codec: .pickle, bytes: Int(command.value("bytes") ?? "0") ?? 0,
-            storage: command.has("stored") ? .stored : .outcome, now: now, into: &actions)
+        let (owner, key, needs) = (try session(name), function("put"), requirement("py"))
+        let admission =
+            command.verb == "announce"
+            ? scheduler.admitPut(
+                owner, sequence: sequence, function: key, requirement: needs, now: now, into: &actions)
+            : scheduler.put(
+                owner, sequence: sequence, function: key, requirement: needs, codec: .pickle,
+                bytes: Int(command.value("bytes") ?? "0") ?? 0,
+                storage: command.has("stored") ? .stored : .outcome, now: now, into: &actions)
         guard case .admitted(let task) = admission else {
             return output.append("put \(sequence): \(admission)")
         }
         taskNames[task] = "\(name):\(sequence)"
+        if command.verb == "announce" { _ = scheduler.awaitUpload(task) }
     }
 }

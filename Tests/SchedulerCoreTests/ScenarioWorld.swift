@@ -62,6 +62,8 @@ struct ScenarioWorld: ~Copyable {
             try configure(command)
         case "put", "copied", "evicted", "lost", "want", "full", "stored":
             try performStored(command)
+        case "announce", "uploading", "uploaded", "abort":
+            try performUpload(command)
         case "store":
             storeIsManual = true
         case "demand", "instead", "starting", "prefer", "forget":
