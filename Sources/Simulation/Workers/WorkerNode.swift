@@ -1,5 +1,5 @@
-// The simulated server around the worker core. Its turns are the same as in WorkerServer, with virtual
-// executors.
+// A simulated server around the worker core, with virtual executors. It follows the order of a turn in
+// `WorkerLoop`, but has no object store and keeps no attempts for a new scheduler.
 
 import TaskModel
 import WorkerCore
