@@ -43,10 +43,5 @@ extension OutcomeReason {
 
 extension ExecutorKind {
     /// The name in the API.
-    var text: String {
-        switch self {
-        case .python: "python"
-        case .swift: "swift"
-        }
-    }
+    var text: String { "\(self)" }
 }

@@ -1,7 +1,7 @@
 // What differs between the kinds of executors.
 //
 // The rest of this core treats all kinds alike. A new kind needs its case in `ExecutorKind`, its traits
-// below, and the command that starts its process in the server.
+// and its position in `KindTable` below, and the command that starts its process in the server.
 
 package import TaskModel
 
@@ -33,8 +33,16 @@ package struct ExecutorTraits: Hashable, Sendable, BitwiseCopyable {
 
 /// One element per kind of executor, stored without an allocation.
 package struct KindTable<Element> {
-    /// One place for each case of `ExecutorKind`. A kind without a place traps at its first use.
+    /// One element for each case of `ExecutorKind`. The size has to be a literal, so `Tests/Tidy` checks it.
     private var elements: InlineArray<2, Element>
+
+    /// The compiler reports a new kind here.
+    @inline(__always) private static func position(of kind: ExecutorKind) -> Int {
+        switch kind {
+        case .python: 0
+        case .swift: 1
+        }
+    }
 
     package init(repeating element: Element) { elements = InlineArray(repeating: element) }
 
@@ -44,8 +52,8 @@ package struct KindTable<Element> {
     }
 
     package subscript(kind: ExecutorKind) -> Element {
-        @inline(__always) get { elements[Int(kind.rawValue) - 1] }
-        @inline(__always) _modify { yield &elements[Int(kind.rawValue) - 1] }
+        @inline(__always) get { elements[Self.position(of: kind)] }
+        @inline(__always) _modify { yield &elements[Self.position(of: kind)] }
     }
 }
 

@@ -55,6 +55,10 @@ def test_the_python_client_writes_all_options() -> None:
         backend_options={"queue": "slow"},
         quiet=True,
     )
+    unset = [
+        name for name in get_type_hints(Options) if getattr(options, name) == getattr(TaskOptions(), name)
+    ]
+    assert not unset, "set every option above"
     assert {re.sub(r"^resource\..*", RESOURCE, name) for name in options.fields()} == declared()
 
 
@@ -69,3 +73,10 @@ def test_all_options_are_documented_for_python() -> None:
     for name in get_type_hints(Options):
         assert f"`{name}" in page, name
         assert re.search(rf"\b{name}: ", isthmus.Client.options.__doc__ or ""), name
+
+
+def test_all_options_are_documented_for_swift() -> None:
+    page = (ROOT / "docs/swift-client.md").read_text().split("\n## Options")[1].split("\n## ")[0]
+    documented = re.findall(r"(?:\||,) `([a-z]\w*)`", "\n".join(re.findall(r"^\|.*", page, re.MULTILINE)))
+    text = (ROOT / "Sources/Isthmus/TaskOptions.swift").read_text()
+    assert sorted(documented) == sorted(re.findall(r"public var (\w+): [^{\n]*$", text, re.MULTILINE))

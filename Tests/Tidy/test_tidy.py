@@ -119,6 +119,14 @@ def test_core_files_open_with_their_model(path: Path) -> None:
     )
 
 
+def test_the_table_of_executor_kinds_has_an_element_for_each() -> None:
+    vocabulary = (ROOT / "Sources/TaskModel/Vocabulary.swift").read_text()
+    kinds = re.findall(r"case (\w+)", vocabulary.split("enum ExecutorKind")[1].split("}")[0])
+    table = (ROOT / "Sources/WorkerCore/ExecutorKinds.swift").read_text()
+    assert f"InlineArray<{len(kinds)}, Element>" in table
+    assert all(f"case .{kind}: {position}\n" in table for position, kind in enumerate(kinds))
+
+
 def imports_of(target: str) -> set[str]:
     found: set[str] = set()
     for path in (ROOT / "Sources" / target).rglob("*.swift"):
