@@ -373,15 +373,16 @@ extension ClientLoop {
     /// Handles a record that is not an outcome. Most say how far unfinished tasks have got: if the scheduler
     /// is lost, their errors report it.
     private func note(_ record: Record, _ bytes: RawSpan, _ frame: ReceivedFrame) throws(WireError) {
-        if record.type == .transfer {
-            try transfers.take(record, bytes, of: frame, answering: connector.link)
+        guard let type = RecordType.ToClient(record.type) else {
+            throw WireError("a scheduler does not send records of type \(record.type) to a client")
         }
         var body = ByteReader(body: record, of: bytes)
-        if record.type == .accepted { accepted(try body.uint64("accepted")) }
-        if record.type == .backends {
-            for backend in try body.backendNames() { backends[backend.number] = backend.name }
-        }
-        if record.type == .memoryReport || record.type == .batchReport {
+        switch type {
+        case .transfer: try transfers.take(record, bytes, of: frame, answering: connector.link)
+        case .accepted: accepted(try body.uint64("accepted"))
+        case .started: session.started(try body.attempts().map(\.task.sequence))
+        case .backends: for backend in try body.backendNames() { backends[backend.number] = backend.name }
+        case .memoryReport, .batchReport:
             let (number, payload) = (try body.uint64("request"), try body.payload())
             let isAttached = payload.form == .attached && record.attachments == 1
             let report =
@@ -389,8 +390,10 @@ extension ClientLoop {
                 ? ReceivedBytes(frame.share(part: record.firstAttachment + 1)).whole.array
                 : bytes.copied(payload.inline)
             session.answered(number, with: report)
+        // This client never offers to run tasks itself.
+        case .function, .runInside: return
+        case .outcome: preconditionFailure("outcomes are handled by the caller")
         }
-        if record.type == .started { session.started(try body.attempts().map(\.task.sequence)) }
     }
 
     /// - Parameter transferred: the value, if it came in chunks.

@@ -39,6 +39,20 @@ extension RecordType {
         case store = 60
     }
 
+    /// Records from a scheduler to a client.
+    package enum ToClient: UInt8, RecordSubset {
+        case transfer = 13
+        case accepted = 17
+        case outcome = 18
+        case started = 20
+        case backends = 21
+        case runInside = 22
+        case memoryReport = 23
+        case batchReport = 24
+        /// The definition for a `runInside` that follows.
+        case function = 49
+    }
+
     /// Records from a scheduler to a worker.
     package enum OfScheduler: UInt8, RecordSubset {
         case function = 49

@@ -429,6 +429,7 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
     }
     check(RecordType.OfClient.self)
     check(RecordType.OfWorker.self)
+    check(RecordType.ToClient.self)
     check(RecordType.OfScheduler.self)
     check(RecordType.OfExecutor.self)
     check(RecordType.ToExecutor.self)

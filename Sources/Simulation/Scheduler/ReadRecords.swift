@@ -32,12 +32,35 @@ struct ReadRecords {
     }
 
     private mutating func read(_ record: Wire.Record, _ bytes: RawSpan) throws(WireError) {
+        if let type = RecordType.ToClient(record.type) { return try read(type, record, bytes) }
+        guard let type = RecordType.OfScheduler(record.type) else {
+            throw WireError("a scheduler does not send records of type \(record.type)")
+        }
+        try read(type, record, bytes)
+    }
+
+    private mutating func read(
+        _ type: RecordType.ToClient, _ record: Wire.Record, _ bytes: RawSpan
+    ) throws(WireError) {
         var body = ByteReader(body: record, of: bytes)
-        switch record.type {
+        switch type {
         case .accepted: records.append(.accepted(upTo: try body.uint64("accepted")))
         case .outcome: records.append(.outcome(try outcome(&body, record, bytes)))
         case .backends: records.append(.backends(try body.backendNames()))
         case .started: records += try body.attempts().map { .started($0) }
+        case .function: records.append(.function(try definition(&body)))
+        case .runInside:
+            let worker = SessionID(try body.uint64("worker"))
+            records.append(.runInside(try assignment(&body, record, bytes), on: worker))
+        case .transfer, .memoryReport, .batchReport: throw WireError("no client here asks for \(type)")
+        }
+    }
+
+    private mutating func read(
+        _ type: RecordType.OfScheduler, _ record: Wire.Record, _ bytes: RawSpan
+    ) throws(WireError) {
+        var body = ByteReader(body: record, of: bytes)
+        switch type {
         case .retract: records += try body.attempts().map { .retract($0) }
         case .stop: records += try body.attempts().map { .stop($0) }
         case .freeSlot: records += try body.attempts().map { .freeSlot($0) }
@@ -55,16 +78,9 @@ struct ReadRecords {
             let size = byteCount(sent.payload, record.firstAttachment)
             records.append(.value(sent.task, token, bytes: UInt32(size)))
         case .assign: records.append(.assign(try assignment(&body, record, bytes)))
-        case .runInside:
-            let worker = SessionID(try body.uint64("worker"))
-            records.append(.runInside(try assignment(&body, record, bytes), on: worker))
         // These workers keep no outcomes for another scheduler.
         case .recorded: return
-        case .defineFunction, .forgetFunction, .defineOptions, .submit, .cancel, .release, .setup, .want,
-            .blocked, .expect, .skip, .workerFinished, .workerStarted, .returned, .report, .greeting, .ready,
-            .failed, .shutdown, .devices, .forgetSegment, .memory, .memoryReport, .store, .transfer,
-            .batches, .batchReport, .holding, .disown:
-            throw WireError("a scheduler does not send records of type \(record.type)")
+        case .store, .disown: throw WireError("no worker here has a use for \(type)")
         }
     }
 
