@@ -69,7 +69,7 @@ struct Attempt: Sendable, BitwiseCopyable {
     var phase = AttemptPhase.free
     /// The run time that was expected when it was sent. It is included in the slot's backlog.
     var estimate = Interval.zero
-    var function: FunctionIndex
+    var function: FunctionRow
     var generation: UInt32
     var next = AttemptRow.none
     var previous = AttemptRow.none

@@ -5,7 +5,7 @@ package import TaskModel
 /// What the core needs to know about an attempt that the scheduler assigned.
 package struct AttemptOrder: Sendable, BitwiseCopyable {
     package var id: AttemptID
-    package var function: FunctionIndex
+    package var function: FunctionRow
     package var kind: ExecutorKind
     /// How long the attempt may be the first of its pipeline; nil for no timeout.
     package var timeout: Interval?
@@ -23,7 +23,7 @@ package struct AttemptOrder: Sendable, BitwiseCopyable {
     package var leader: AttemptID?
 
     package init(
-        id: AttemptID, function: FunctionIndex, kind: ExecutorKind, timeout: Interval?, grace: Interval,
+        id: AttemptID, function: FunctionRow, kind: ExecutorKind, timeout: Interval?, grace: Interval,
         rank: Int8 = 0, devices: UInt64 = 0, owner: ExecutorOwner? = nil, isCounted: Bool = false,
         leader: AttemptID? = nil
     ) {
@@ -54,7 +54,7 @@ package enum Event: Sendable, BitwiseCopyable {
     /// The first event. It starts the executors that must be ready before the worker joins.
     case workerStarted
     /// No attempt calls this function from `addFunction` any more, so its number can be used again.
-    case functionRemoved(FunctionIndex)
+    case functionRemoved(FunctionRow)
     /// The scheduler retracts the attempt, which is to be returned if it has not started.
     case retractRequested(AttemptHandle)
     /// The attempt is to be stopped, whether it is running or not.

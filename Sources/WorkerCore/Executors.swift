@@ -138,21 +138,21 @@ extension WorkerStateMachine {
 struct Estimates: ~Copyable {
     /// Negative if no run has been measured yet.
     private var means: [Int64] = []
-    private var free: [FunctionIndex] = []
+    private var free: [FunctionRow] = []
 
-    mutating func add() -> FunctionIndex {
+    mutating func add() -> FunctionRow {
         if let function = free.popLast() {
             means[Int(function.rawValue)] = -1
             return function
         }
         means.append(-1)
-        return FunctionIndex(UInt32(means.count - 1))
+        return FunctionRow(UInt32(means.count - 1))
     }
 
-    mutating func remove(_ function: FunctionIndex) { free.append(function) }
+    mutating func remove(_ function: FunctionRow) { free.append(function) }
 
     /// An unknown function may run for long, so its estimate is large enough that nothing is sent after it.
-    func estimate(_ function: FunctionIndex) -> Interval {
+    func estimate(_ function: FunctionRow) -> Interval {
         let mean = means[Int(function.rawValue)]
         return mean < 0 ? Limits.lookaheadTarget : Interval(nanoseconds: max(mean, 1_000))
     }
@@ -160,7 +160,7 @@ struct Estimates: ~Copyable {
     /// A run time far above the mean counts as four times the mean. On a busy machine, a task of
     /// microseconds is sometimes interrupted for milliseconds, which must not stop the lookahead. A real
     /// change is still learned within a few dozen runs.
-    mutating func learn(_ function: FunctionIndex, ran: Interval) {
+    mutating func learn(_ function: FunctionRow, ran: Interval) {
         let mean = means[Int(function.rawValue)]
         let sample = mean < 0 ? ran.nanoseconds : min(ran.nanoseconds, max(4 * mean, Self.outlierMin))
         means[Int(function.rawValue)] = mean < 0 ? sample : mean + (sample - mean) / 4

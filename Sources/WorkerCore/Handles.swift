@@ -1,5 +1,7 @@
 // Identifiers that the server and the core use for attempts, executors and functions.
 
+package import TaskModel
+
 /// Identifies an attempt that this worker holds. Indices are dense and reused; the generation distinguishes
 /// attempts that had the same index.
 package struct AttemptHandle: Hashable, Sendable, BitwiseCopyable {
@@ -35,8 +37,7 @@ package struct Seat: Hashable, Sendable, BitwiseCopyable {
 }
 
 /// Identifies a function of a session. The core keeps an estimate of its run time.
-package struct FunctionIndex: Hashable, Sendable, BitwiseCopyable {
-    package let rawValue: UInt32
+package typealias FunctionRow = Row<Definitions.Function>
 
-    package init(_ rawValue: UInt32) { self.rawValue = rawValue }
-}
+/// Identifies a client's session among the definitions.
+package typealias SessionRow = Row<Definitions.Session>

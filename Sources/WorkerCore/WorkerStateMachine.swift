@@ -70,7 +70,7 @@ package struct WorkerStateMachine: ~Copyable {
     package func kind(of executor: ExecutorIndex) -> ExecutorKind { executors[executor.int].kind }
 
     /// Registers a function whose run time is to be estimated.
-    package mutating func addFunction() -> FunctionIndex { estimates.add() }
+    package mutating func addFunction() -> FunctionRow { estimates.add() }
 
     // MARK: Attempts
 

@@ -33,7 +33,7 @@ struct KeptRecord {
     }
 }
 
-/// The records that define functions and initializers, stored at the places that the core's `Definitions`
+/// The records that define functions and initializers, stored in the rows that the core's `Definitions`
 /// assigns.
 struct KeptDefinitions: ~Copyable {
     /// Nil for function 0, where the arguments contain the callable, and for functions whose definition has
@@ -43,47 +43,47 @@ struct KeptDefinitions: ~Copyable {
     /// Sessions whose initializer ended an executor of this kind, with the error text for their attempts.
     private var broken: [SessionID: (kind: ExecutorKind, words: String)] = [:]
 
-    mutating func keep(_ record: KeptRecord, function place: Int) {
-        while functions.count <= place { functions.append(nil) }
-        functions[place] = record
+    mutating func keep(_ record: KeptRecord, function row: FunctionRow) {
+        while row >= functions.count { functions.append(nil) }
+        functions[Int(row)] = record
     }
 
-    mutating func keep(_ record: KeptRecord, setupOf place: Int) {
-        while setups.count <= place { setups.append([]) }
-        setups[place].append(record)
+    mutating func keep(_ record: KeptRecord, setupOf row: SessionRow) {
+        while row >= setups.count { setups.append([]) }
+        setups[Int(row)].append(record)
     }
 
     /// A new scheduler sends the initializers again, and executors must not run them again.
     mutating func expectSetupsAgain() {
-        for place in setups.indices {
-            for number in setups[place].indices { setups[place][number].isExpectedAgain = true }
+        for row in setups.indices {
+            for number in setups[row].indices { setups[row][number].isExpectedAgain = true }
         }
     }
 
     /// Whether this initializer repeats one that is kept.
-    mutating func wasExpected(_ setup: KeptRecord, of place: Int) -> Bool {
-        guard place < setups.count,
-            let number = setups[place].firstIndex(where: { $0.isExpectedAgain && $0.bytes == setup.bytes })
+    mutating func wasExpected(_ setup: KeptRecord, of row: SessionRow) -> Bool {
+        guard row < setups.count,
+            let number = setups[Int(row)].firstIndex(where: { $0.isExpectedAgain && $0.bytes == setup.bytes })
         else { return false }
-        setups[place][number].isExpectedAgain = false
+        setups[Int(row)][number].isExpectedAgain = false
         return true
     }
 
     func write(_ need: Definitions.Need, to output: inout ExecutorOutput) {
         switch need {
-        case .function(let place): if place < functions.count { functions[place]?.write(to: &output) }
-        case .setup(let session, let number): setups[session][number].write(to: &output)
+        case .function(let row): if row < functions.count { functions[Int(row)]?.write(to: &output) }
+        case .setup(let session, let number): setups[Int(session)][number].write(to: &output)
         }
     }
 
     /// Whether executors of this kind call the function. Function 0 is always a Python function.
-    func isCalled(_ place: Int, by kind: ExecutorKind) -> Bool {
-        guard place < functions.count, let definition = functions[place] else { return kind == .python }
+    func isCalled(_ row: FunctionRow, by kind: ExecutorKind) -> Bool {
+        guard row < functions.count, let definition = functions[Int(row)] else { return kind == .python }
         return definition.functionKind == kind
     }
 
-    mutating func dropFunction(_ place: Int) { if place < functions.count { functions[place] = nil } }
-    mutating func dropSession(_ place: Int) { if place < setups.count { setups[place] = [] } }
+    mutating func dropFunction(_ row: FunctionRow) { if row < functions.count { functions[Int(row)] = nil } }
+    mutating func dropSession(_ row: SessionRow) { if row < setups.count { setups[Int(row)] = [] } }
 
     // MARK: Broken sessions
 

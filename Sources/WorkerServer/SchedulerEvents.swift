@@ -223,12 +223,12 @@ extension WorkerLoop {
                     + "was not run; are scheduler and worker of one release?", parts: [])
             return
         }
-        let function = definitions.place(of: assignment.function, in: attempt.task.session) {
+        let function = definitions.row(of: assignment.function, in: attempt.task.session) {
             core.addFunction()
         }
         let milliseconds = Int64(assignment.timeoutMilliseconds)
         let order = AttemptOrder(
-            id: attempt, function: FunctionIndex(UInt32(function)), kind: assignment.kind,
+            id: attempt, function: function, kind: assignment.kind,
             timeout: milliseconds == 0 ? nil : .milliseconds(milliseconds),
             grace: .milliseconds(Int64(assignment.graceMilliseconds)), rank: assignment.rank,
             devices: assignment.devices, isCounted: assignment.isCounted,
@@ -262,14 +262,14 @@ extension WorkerLoop {
 
     private func define(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
         let (session, number) = try read(record, of: frame)
-        let place = definitions.place(of: number, in: SessionID(session)) { core.addFunction() }
-        definitions.define(place)
-        keptDefinitions.keep(KeptRecord(record, of: frame), function: place)
+        let row = definitions.row(of: number, in: SessionID(session)) { core.addFunction() }
+        definitions.define(row)
+        keptDefinitions.keep(KeptRecord(record, of: frame), function: row)
     }
 
     private func addSetup(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
         let (id, number) = try read(record, of: frame)
-        let function = definitions.place(of: number, in: SessionID(id)) { core.addFunction() }
+        let function = definitions.row(of: number, in: SessionID(id)) { core.addFunction() }
         let session = definitions.session(SessionID(id))
         let setup = KeptRecord(record, of: frame)
         if keptDefinitions.wasExpected(setup, of: session) { return }
@@ -313,12 +313,12 @@ extension WorkerLoop {
                 let body = process.output.tail.beginRecord(.forgetSession)
                 process.output.tail.uint64(session.rawValue)
                 process.output.tail.endRecord(body)
-            case .functionGone(let place):
-                keptDefinitions.dropFunction(place)
-                resultSizes.forget(place)
-                core.absorb(.functionRemoved(FunctionIndex(UInt32(place))), now: now, into: &actions)
-            case .sessionGone(let place):
-                keptDefinitions.dropSession(place)
+            case .functionGone(let row):
+                keptDefinitions.dropFunction(row)
+                resultSizes.forget(row)
+                core.absorb(.functionRemoved(row), now: now, into: &actions)
+            case .sessionGone(let row):
+                keptDefinitions.dropSession(row)
             }
         }
         removals.removeAll(keepingCapacity: true)

@@ -21,8 +21,7 @@ enum WorkerCommand: Sendable {
 struct AttemptPayload {
     var frame: ReceivedFrame?
     var record: Record
-    /// The place of its function in `Definitions`.
-    var function: Int
+    var function: FunctionRow
     /// The held values and the objects that it refers to, each in order.
     var values: [StoredValue] = []
     var objects: [StoredValue] = []
@@ -32,7 +31,7 @@ struct AttemptPayload {
     var handle: AttemptHandle?
 
     /// Drops the bytes, and returns what else has to be released.
-    mutating func release() -> (claim: ClaimID?, function: Int) {
+    mutating func release() -> (claim: ClaimID?, function: FunctionRow) {
         frame = nil
         if !values.isEmpty { values = [] }
         if !objects.isEmpty { objects = [] }

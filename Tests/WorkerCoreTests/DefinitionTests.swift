@@ -11,17 +11,17 @@ import WorkerCore
     private final class Worker {
         var definitions = Definitions(executors: 2)
         var functions: UInt32 = 0
-        var names: [Int: UInt32] = [:]
+        var names: [FunctionRow: UInt32] = [:]
         var known = [Set<UInt32>](repeating: [], count: 2)
         var setups = [0, 0]
         var sessions: Int { definitions.sessionCount }
 
-        func place(_ number: UInt32) -> Int {
+        func place(_ number: UInt32) -> FunctionRow {
             let next = functions
             var isNew = false
-            let place = definitions.place(of: number, in: DefinitionTests.session) {
+            let place = definitions.row(of: number, in: DefinitionTests.session) {
                 isNew = true
-                return FunctionIndex(next)
+                return FunctionRow(next)
             }
             if isNew { functions += 1 }
             names[place] = number

@@ -21,7 +21,7 @@ struct RandomDriver: ~Copyable {
     private var core: WorkerStateMachine
     private var now = Instant.origin
     private var actions: [Action] = []
-    private var functions: [FunctionIndex] = []
+    private var functions: [FunctionRow] = []
     private var held: [AttemptHandle: Held] = [:]
     private var lives: [Life] = []
     /// The attempts that were sent to each seat of each executor, and have not finished. The first one has

@@ -31,7 +31,7 @@ struct ScenarioWorld: ~Copyable {
     private var now = Instant.origin
     private var actions: [Action] = []
     private var names: [AttemptHandle: String] = [:]
-    private var functions: [String: FunctionIndex] = [:]
+    private var functions: [String: FunctionRow] = [:]
 
     init(_ line: String) throws {
         let command = Command(line)

@@ -7,8 +7,7 @@ import WorkerCore
 /// An attempt that a worker has, and what the scheduler has requested since.
 struct Carried {
     let assignment: Assignment
-    /// The place of its function among the worker's definitions.
-    let function: Int
+    let function: FunctionRow
     /// The position of the attempt in the order of arrival.
     let arrival: Int
     /// Whether it may run in processes that serve everyone.

@@ -3,35 +3,35 @@
 import TaskModel
 import WorkerCore
 
-/// The definitions at the places of the core's `Definitions`. In production, these are bytes.
+/// The definitions in the rows of the core's `Definitions`. In production, these are bytes.
 struct DefinitionNames {
-    fileprivate var functions: [Int: Definition] = [:]
-    /// The initializers, by the place of their session.
-    fileprivate var setups: [Int: [Definition]] = [:]
+    fileprivate var functions: [FunctionRow: Definition] = [:]
+    /// The initializers, by the row of their session.
+    fileprivate var setups: [SessionRow: [Definition]] = [:]
 }
 
 extension WorkerNode {
-    func place(of function: Definition) -> Int {
-        definitions.place(of: function.number, in: function.session) { core.addFunction() }
+    func row(of function: Definition) -> FunctionRow {
+        definitions.row(of: function.number, in: function.session) { core.addFunction() }
     }
 
     func define(_ function: Definition) {
-        let place = place(of: function)
-        definitions.define(place)
-        names.functions[place] = function
+        let row = row(of: function)
+        definitions.define(row)
+        names.functions[row] = function
     }
 
     func addSetup(_ function: Definition) {
-        let place = place(of: function)
+        let row = row(of: function)
         let session = definitions.session(function.session)
-        definitions.addSetup(calling: place, session: session)
+        definitions.addSetup(calling: row, session: session)
         names.setups[session, default: []].append(function)
     }
 
     /// The request that provides what an executor lacks; nil if the worker has not received the definition.
     func request(for need: Definitions.Need) -> ExecutorRequest? {
         switch need {
-        case .function(let place): names.functions[place].map { .define($0) }
+        case .function(let row): names.functions[row].map { .define($0) }
         case .setup(let session, let number): names.setups[session].map { .setUp($0[number]) }
         }
     }
@@ -45,11 +45,11 @@ extension WorkerNode {
                 executors[executor.int].write(.forgetFunction(Definition(session: session, number: number)))
             case .forgetSession(let session, let executor):
                 executors[executor.int].write(.forgetSession(session))
-            case .functionGone(let place):
-                names.functions[place] = nil
-                absorb(.functionRemoved(FunctionIndex(UInt32(place))), localNow)
-            case .sessionGone(let place):
-                names.setups[place] = nil
+            case .functionGone(let row):
+                names.functions[row] = nil
+                absorb(.functionRemoved(row), localNow)
+            case .sessionGone(let row):
+                names.setups[row] = nil
             }
         }
     }

@@ -318,10 +318,10 @@ final class WorkerNode: Node {
             return send(.finished(.lost(assignment.attempt, .initializerFailed)))
         }
         let spec = assignment.spec
-        let function = place(
+        let function = row(
             of: Definition(session: assignment.attempt.task.session, number: spec.function))
         let order = AttemptOrder(
-            id: assignment.attempt, function: FunctionIndex(UInt32(function)),
+            id: assignment.attempt, function: function,
             kind: assignment.isConversion ? .python : spec.kind, timeout: spec.timeout, grace: spec.grace,
             rank: assignment.rank, devices: assignment.devices,
             owner: world.setting.owner(of: assignment.attempt.task.session), isCounted: assignment.isCounted,

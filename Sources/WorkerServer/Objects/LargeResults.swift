@@ -9,24 +9,24 @@ import TaskModel
 import Wire
 import WorkerCore
 
-/// How large the next result of each function may be, by its place in `Definitions`.
+/// How large the next result of each function may be, by its row.
 struct ResultSizes {
     private var sizes: [Int] = []
 
     /// 0 unless it is likely to be an object.
-    func expected(of function: Int) -> Int { function < sizes.count ? sizes[function] : 0 }
+    func expected(of function: FunctionRow) -> Int { function < sizes.count ? sizes[Int(function)] : 0 }
 
     /// A larger result counts at once, and smaller ones slowly, since one function may return both.
     /// - Parameter bytes: 0 for a result that is no object.
-    mutating func learn(_ bytes: Int, of function: Int, objectBytesMin: Int) {
+    mutating func learn(_ bytes: Int, of function: FunctionRow, objectBytesMin: Int) {
         let size = max(bytes, expected(of: function) / 8 * 7)
         if size == 0, function >= sizes.count { return }
-        while sizes.count <= function { sizes.append(0) }
-        sizes[function] = size > objectBytesMin ? size : 0
+        while function >= sizes.count { sizes.append(0) }
+        sizes[Int(function)] = size > objectBytesMin ? size : 0
     }
 
-    mutating func forget(_ function: Int) {
-        if function < sizes.count { sizes[function] = 0 }
+    mutating func forget(_ function: FunctionRow) {
+        if function < sizes.count { sizes[Int(function)] = 0 }
     }
 }
 
@@ -34,7 +34,7 @@ extension WorkerLoop {
     /// Stores the value of an outcome and reports it, if it is large. Returns false if it is not.
     func storeResult(
         _ place: ValuePlace, of record: ExecutorRecord, _ head: OutcomeHead, _ process: ExecutorProcess,
-        function: Int
+        function: FunctionRow
     ) -> Bool {
         let bytes = place.byteCount(in: record)
         let isObject = storesValues && bytes > configuration.objects.objectBytesMin
@@ -71,7 +71,7 @@ extension WorkerLoop {
 
     /// Returns the attempts that were admitted with too little room, if their results would not fit. When
     /// they come back, they wait for it.
-    private func returnUnexpected(calling function: Int, resultBytes: Int) {
+    private func returnUnexpected(calling function: FunctionRow, resultBytes: Int) {
         guard core.attemptCount * resultBytes > store.freeBytes else { return }
         for payload in payloads where payload.function == function && payload.resultBytes < resultBytes / 2 {
             guard payload.frame != nil, let handle = payload.handle else { continue }
