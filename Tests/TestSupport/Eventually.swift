@@ -1,3 +1,5 @@
+import Foundation
+
 /// Something did not happen before its deadline.
 package struct NotInTime: Error, CustomStringConvertible {
     package let what: String
@@ -15,5 +17,16 @@ package func eventually(
     while try await !condition() {
         guard ContinuousClock.now < deadline else { throw NotInTime(what) }
         try await Task.sleep(for: .milliseconds(1))
+    }
+}
+
+/// The same for a synchronous test. It blocks the calling thread.
+package func eventually(
+    blocking what: String, within limit: Duration = .seconds(30), _ condition: () throws -> Bool
+) throws {
+    let deadline = ContinuousClock.now + limit
+    while try !condition() {
+        guard ContinuousClock.now < deadline else { throw NotInTime(what) }
+        Thread.sleep(forTimeInterval: 0.002)
     }
 }

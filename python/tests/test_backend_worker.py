@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import struct
-import time
 from collections.abc import Sequence
 from typing import Any
 
 import pytest
+from cluster_kit import eventually
 
 from isthmus import _attempt_records as records
 from isthmus import _limits as limits
@@ -176,9 +176,12 @@ def test_an_engine_goes_on_from_a_standby_to_the_leader() -> None:
     standby, leader = Scheduler({"code": "standby"}), Scheduler()
     channel = SchedulerChannel(lambda: searching(standby, leader), {"backend": "ray"})
     channel.tell(READY, 1, {})
-    deadline = time.monotonic() + 60
-    while not leader.hellos and time.monotonic() < deadline:
+
+    def hellos() -> object:
         channel.next(1, 0.01)
+        return leader.hellos
+
+    eventually(hellos, "the engine greets the leader")
     assert [hello.session for hello in leader.hellos] == [standby.hellos[0].session]
 
 

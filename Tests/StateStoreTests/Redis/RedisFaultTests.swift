@@ -2,6 +2,7 @@ import Posix
 import RedisStore
 import StateStore
 import TaskModel
+import TestSupport
 import Testing
 
 /// The rows of the table in docs/reliability.md: what happens when Redis fails.
@@ -63,7 +64,9 @@ import Testing
         leader.append(commits(0..<5))
         leader.store.replace(with: commits(100..<102))
         leader.append(commits(5..<10))
-        try poll("WAIT blocks") { try redis.ask("CLIENT", "LIST").text?.contains("flags=b") == true }
+        try eventually(blocking: "WAIT blocks") {
+            try redis.ask("CLIENT", "LIST").text?.contains("flags=b") == true
+        }
         try redis.ask("CLIENT", "KILL", "TYPE", "normal")
         try leader.wait("trouble") { $0.trouble != nil }
         #expect(leader.written == 0)
@@ -81,7 +84,7 @@ import Testing
         leader.store.replace(with: snapshot)
         leader.append(later)
         var seen: [Reply] = []
-        try poll("everything is stored") {
+        try eventually(blocking: "everything is stored") {
             let progress = try ["log", "draft"].map { try redis.ask("LLEN", redis.key($0)) }
             if progress != seen { try redis.ask("CLIENT", "KILL", "TYPE", "normal") }
             seen = progress
@@ -107,7 +110,9 @@ import Testing
         let leader = try Follower.leader(redis)
         let standby = try Follower(redis)
         try leader.write(commits(0..<5))
-        try poll("the replica has the commits") { try replica.meta("last") == redis.meta("last") }
+        try eventually(blocking: "the replica has the commits") {
+            try replica.meta("last") == redis.meta("last")
+        }
         try replica.ask("REPLICAOF", "NO", "ONE")
         try leader.write(commits(5..<10))
         try standby.wait("all commits") { $0.state == commits(0..<10) }

@@ -2,6 +2,7 @@ import Posix
 import RedisStore
 import StateStore
 import TaskModel
+import TestSupport
 import Testing
 
 /// Several stores with one state: who leads, who may write, and what standbys see.
@@ -14,7 +15,7 @@ import Testing
         redis.lease = .seconds(20)
         let standbys = [try Follower(redis), try Follower(redis)]
         leader = nil
-        try poll("a standby leads") {
+        try eventually(blocking: "a standby leads") {
             try standbys.contains { standby in
                 try standby.wait("the commits") { $0.state == commits(0..<10) }
                 return standby.epoch != nil
@@ -34,7 +35,7 @@ import Testing
         let leader = try Follower.leader(redis)
         let firstEnd = MonotonicClock.now + redis.lease
         let standby = try Follower(redis)
-        try poll("the first lease is over") { MonotonicClock.now > firstEnd }
+        try eventually(blocking: "the first lease is over") { MonotonicClock.now > firstEnd }
         try leader.write(commits(0..<1))
         try standby.wait("the commit") { $0.state == commits(0..<1) }
         #expect(leader.dismissals == [])
@@ -133,7 +134,9 @@ import Testing
         leader.store.replace(with: commits(100..<103))
         try leader.write(commits(17..<18))
         try current.wait("the commit after the snapshot") { $0.state.count == 18 }
-        try poll("the log is trimmed") { try redis.ask("LLEN", redis.key("log")) == .integer(1) }
+        try eventually(blocking: "the log is trimmed") {
+            try redis.ask("LLEN", redis.key("log")) == .integer(1)
+        }
         try leader.write(commits(18..<19))
         try current.wait("the last commit") { $0.state.count == 19 }
         try behind.wait("the snapshot") { $0.state == commits(100..<103) + commits(17..<19) }

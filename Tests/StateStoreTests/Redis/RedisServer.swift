@@ -9,15 +9,6 @@ import TestSupport
 
 let repository = URL(filePath: #filePath).appending(path: "../../../..").standardized.path
 
-/// Waits on the calling thread, for conditions that no descriptor announces.
-func poll(_ what: String, until condition: () throws -> Bool) throws {
-    let deadline = MonotonicClock.now + .seconds(30)
-    while try !condition() {
-        guard MonotonicClock.now < deadline else { throw NotInTime(what) }
-        usleep(2_000)
-    }
-}
-
 /// A real Redis server with a folder of its own. Tests command it through a Unix socket.
 final class RedisServer: StoreFixture {
     static let durable = ["--appendonly", "yes", "--appendfsync", "always"]
@@ -40,7 +31,7 @@ final class RedisServer: StoreFixture {
         self.options = options
         try makePrivateDirectory(folder)
         // These ports are below those that the system gives out. If one is taken, the server ends.
-        try poll("a free port") {
+        try eventually(blocking: "a free port") {
             port = Int.random(in: 20_000..<32_000)
             return try start()
         }
@@ -73,7 +64,7 @@ final class RedisServer: StoreFixture {
             descriptors: [0, 1, 2])
         processID = child.id
         process = consume child
-        try poll("Redis answers") { hasEnded(processID) || (try? ask("PING")) != nil }
+        try eventually(blocking: "Redis answers") { hasEnded(processID) || (try? ask("PING")) != nil }
         return !hasEnded(processID)
     }
 
@@ -115,7 +106,7 @@ final class RedisServer: StoreFixture {
 
     func makeReplica() throws -> RedisServer {
         let replica = try RedisServer(["--replicaof", "127.0.0.1", "\(port)"])
-        try poll("the replica is in sync") {
+        try eventually(blocking: "the replica is in sync") {
             try replica.ask("INFO", "replication").text?.contains("master_link_status:up") == true
         }
         return replica
@@ -125,7 +116,9 @@ final class RedisServer: StoreFixture {
     func failOver(to replica: RedisServer) throws {
         kill()
         try replica.ask("REPLICAOF", "NO", "ONE")
-        try poll("the port is free") { try replica.ask("CONFIG", "SET", "port", "\(port)") == .status("OK") }
+        try eventually(blocking: "the port is free") {
+            try replica.ask("CONFIG", "SET", "port", "\(port)") == .status("OK")
+        }
         replica.port = port
     }
 }
