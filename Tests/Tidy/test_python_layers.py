@@ -1,4 +1,4 @@
-"""The layers of the Python client: permitted imports, and access to private attributes."""
+"""The layers of the Python client, and access to private attributes in the client and the bridge."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 PACKAGE = Path(__file__).resolve().parents[2] / "python" / "src" / "isthmus"
+BRIDGE = Path(__file__).resolve().parents[2] / "bridge" / "src" / "isthmus_bridge"
 
 #: All modules from the lowest layer up. A module may only import earlier ones, even for type checkers.
 LAYERS = {
@@ -73,7 +74,16 @@ def is_own(node: ast.Attribute) -> bool:
     return isinstance(node.value, ast.Name) and node.value.id in {"self", "cls"}
 
 
-PRIVATE = {module: private_names(parsed(module)) for module in ORDER if source(module).exists()}
+TREES = {
+    path: ast.parse(path.read_text()) for root in (PACKAGE, BRIDGE) for path in sorted(root.rglob("*.py"))
+}
+PRIVATE = {path: private_names(tree) for path, tree in TREES.items()}
+PRIVATE_OF_PACKAGE = {
+    root: {name for path in TREES if path.is_relative_to(root) for name in PRIVATE[path]}
+    for root in (PACKAGE, BRIDGE)
+}
+#: Attributes of Dask's objects that have the same names as some of the bridge.
+OF_DASK = {"future._state", "client._run"}
 
 
 def test_each_module_is_in_a_layer() -> None:
@@ -91,12 +101,14 @@ def test_a_module_imports_only_earlier_ones(module: str) -> None:
     assert not later
 
 
-@pytest.mark.parametrize("module", ORDER)
-def test_private_attributes_are_used_only_by_their_module(module: str) -> None:
-    foreign = set().union(*PRIVATE.values()) - PRIVATE[module]
+@pytest.mark.parametrize("path", TREES, ids=lambda path: str(path).rpartition("/src/")[2])
+def test_private_attributes_are_used_only_by_their_module(path: Path) -> None:
+    root = PACKAGE if path.is_relative_to(PACKAGE) else BRIDGE
+    foreign = PRIVATE_OF_PACKAGE[root] - PRIVATE[path]
     touched = [
         f"line {node.lineno}: {ast.unparse(node)}"
-        for node in ast.walk(parsed(module))
+        for node in ast.walk(TREES[path])
         if isinstance(node, ast.Attribute) and node.attr in foreign and not is_own(node)
+        if not (root == BRIDGE and ast.unparse(node) in OF_DASK)
     ]
     assert not touched

@@ -120,13 +120,13 @@ class Watch:
 
     def _serve(self) -> None:
         backend = self._backend
-        while not backend._closed.wait(LOOK_SECONDS):
-            if not backend._health.is_ready:
+        while not backend.wait_closed(LOOK_SECONDS):
+            if not backend.is_connected:
                 continue
             try:
                 self._round()
             except Exception as error:
-                if not backend._closed.is_set():
+                if not backend.wait_closed(0):
                     backend.lost(f"{type(error).__name__}: {error}")
 
     def _round(self) -> None:
@@ -166,7 +166,7 @@ class Watch:
             children = self._children.get(worker)
             if children and int(pid) not in children:
                 dead.append((name, f"the process that ran it on {worker} died"))
-        if dead and not self._backend._closed.wait(REPLY_SECONDS):
+        if dead and not self._backend.wait_closed(REPLY_SECONDS):
             for name, words in dead:
                 if self._backend.has(name):
                     self._backend.given_up(name, words, may_have_run=True)

@@ -188,6 +188,15 @@ class GroupingBackend(Backend):
         now, groups = time.monotonic(), list(self._groups.values())
         return [group for group in groups if not group.has_begun and now - group.since > group.begun_seconds]
 
+    @property
+    def is_connected(self) -> bool:
+        """Whether the engine was reached, and has not been lost since."""
+        return self._health.is_ready
+
+    def wait_closed(self, seconds: float) -> bool:
+        """Wait for `close`, at most this long. Returns whether the backend is closed."""
+        return self._closed.wait(seconds)
+
     def _say(self, event: _Event) -> None:
         self._mail.append(event)
         self.notify()
