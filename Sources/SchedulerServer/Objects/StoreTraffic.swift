@@ -215,7 +215,8 @@ extension SchedulerLoop {
                     "it may wait for its values: the store of \(name) is in the middle of a transfer")
             } else if report.waiting > 0 {
                 details.append(
-                    "the object store of \(name) is full: \(report.waiting) attempts and transfers wait"
+                    "the object store of \(name) is full: \(report.waiting) attempts and transfers wait, "
+                        + "for running tasks or for the disk"
                 )
             }
         }
