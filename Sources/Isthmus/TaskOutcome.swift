@@ -123,7 +123,7 @@ struct ReceivedOutcome: Sendable {
     var choice: TaskOutcome.Choice? {
         switch head.choice.reason {
         case .onlyPossible: .onlyOption
-        case .wished: .requested
+        case .requested: .requested
         case .ruled: .byKind
         case .cheapest: .fastest
         case .exploration: .exploration

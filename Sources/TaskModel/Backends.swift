@@ -15,7 +15,7 @@ package enum BackendReason: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     /// No other backend could run the task.
     case onlyPossible = 0
     /// The client asked for it.
-    case wished = 1
+    case requested = 1
     /// The rule for this kind of work. Nothing was measured yet.
     case ruled = 2
     /// It had the least expected time.

@@ -133,8 +133,10 @@ def test_nodes_and_status_show_used_resources(cluster: Cluster, tmp_path: Path) 
         "--gpus", "0,GPU-6a2f", "--resource", "memory=2GB", "--label", "zone=a", "--label", "a=b", slots=4
     )
     client, gate = cluster.client(), tmp_path / "gate"
-    wishes = [{"gpu": 1}, {"gpu": 0.25, "cpu": 0.5, "memory": 10**9}]
-    futures = [client.options(resources=wish).submit(tasks.wait_for_file, str(gate), 1) for wish in wishes]
+    requests = [{"gpu": 1}, {"gpu": 0.25, "cpu": 0.5, "memory": 10**9}]
+    futures = [
+        client.options(resources=request).submit(tasks.wait_for_file, str(gate), 1) for request in requests
+    ]
     eventually(lambda: all(future.running() for future in futures), "both run")
     (node,) = cluster.nodes()
     offered = {"cpu": [4_000, 1_500], "memory": [2 * 10**9, 10**9], "gpu": [2_000, 1_250]}

@@ -119,7 +119,7 @@ struct ScenarioWorld: ~Copyable {
                 avoids: words(command, "avoids").map { label($0) }, isSpread: command.has("spread"))
             demand.kind = kind(command.value("kind"))
             demand.isNative = command.has("native")
-            demand.wish = command.value("wish").map { requirement($0) }
+            demand.requestedBase = command.value("requested").map { requirement($0) }
             scheduler.refine(requirement(try command.first()), demand)
         case "instead":
             let substitute = requirement(command.value("use") ?? "py")

@@ -13,7 +13,7 @@ struct VirtualBackends: ~Copyable {
         var overhead: Interval
     }
 
-    /// What tasks without a wish require, and those that may only run on one of the sites.
+    /// What tasks that ask for no engine require, and those that may only run on one of the sites.
     static let any = RequirementID(0)
     private static let onNative = RequirementID(1)
 

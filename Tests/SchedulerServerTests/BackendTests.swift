@@ -43,7 +43,7 @@ import Wire
             let head = try client.outcome().head
             choices[head.attempt.task.sequence] = head.choice
         }
-        #expect(choices == [1: BackendChoice(1, .wished), 2: BackendChoice(1, .ruled)])
+        #expect(choices == [1: BackendChoice(1, .requested), 2: BackendChoice(1, .ruled)])
         _ = try client.peer.next(.backends)
         try await cluster.stop()
     }

@@ -138,7 +138,7 @@ struct BackendProfile: BitwiseCopyable {
     /// Whether only the cluster's own workers may run the task.
     var isNative = false
     /// For tasks that were moved here because their engine was away: the base that names the engine.
-    var wish = RequirementID.none
+    var requestedBase = RequirementID.none
     /// The requirement that its tasks get when their engine has been away for too long; none if they are
     /// refused instead.
     var substitute = RequirementID.none

@@ -31,13 +31,14 @@ extension Scheduler {
         let possible = placement.backends(serving: task.requirement)
         if possible.isEmpty { return .none }
         // A task whose engine was away prefers it again when it is back.
-        let wish = profile.wish == .none ? Backends.native : backends.named(by: profile.wish)
-        if wish != Backends.native, possible.contains(wish), backends[wish].isUsable {
-            return take(wish, .wished, task, limit)
+        let requested =
+            profile.requestedBase == .none ? Backends.native : backends.named(by: profile.requestedBase)
+        if requested != Backends.native, possible.contains(requested), backends[requested].isUsable {
+            return take(requested, .requested, task, limit)
         }
         if possible.isSingle {
-            let isWish = profile.isNative || backends.named(by: task.requirement) != Backends.native
-            let reason: BackendReason = wish != 0 ? .fallback : isWish ? .wished : .onlyPossible
+            let isRequested = profile.isNative || backends.named(by: task.requirement) != Backends.native
+            let reason: BackendReason = requested != 0 ? .fallback : isRequested ? .requested : .onlyPossible
             return backends[possible.first].isUsable ? take(possible.first, reason, task, limit) : .none
         }
         let fit = fit(task.function, among: possible)
@@ -49,7 +50,7 @@ extension Scheduler {
             return take(options.contains(maker) ? maker : options.first, .onlyPossible, task, limit)
         }
         let worker = choose(task, limit, among: options, fit, profile.kind)
-        if wish != Backends.native {
+        if requested != Backends.native {
             backends.next.choice = BackendChoice(backends.next.choice.backend, .fallback)
         }
         return worker

@@ -34,10 +34,11 @@ extension Scheduler {
     private func placement(of task: TaskRow, beside backend: UInt8) -> BackendPlacement {
         let requirement = tasks[task].requirement
         let profile = backends.profile(requirement)
-        let isWished = profile.isNative || backends.named(by: requirement) != Backends.native
+        let isRequested = profile.isNative || backends.named(by: requirement) != Backends.native
         let isOnly = placement.backends(serving: requirement).isSingle
         let reason: BackendReason =
-            profile.wish != .none ? .fallback : isWished ? .wished : isOnly ? .onlyPossible : .cheapest
+            profile.requestedBase != .none
+            ? .fallback : isRequested ? .requested : isOnly ? .onlyPossible : .cheapest
         let expected = estimates.expected(tasks[task].function).wireMicroseconds
         return BackendPlacement(choice: BackendChoice(backend, reason), estimate: expected)
     }
@@ -88,7 +89,7 @@ extension Scheduler {
     /// arguments cannot be loaded there, or the engine refuses them.
     @inline(never) func isUnfit(_ task: TaskRow, _ report: AttemptReport) -> Bool {
         let backend = workers[report.worker.row].backend
-        if backends.placement(of: task).choice.reason == .wished { return false }
+        if backends.placement(of: task).choice.reason == .requested { return false }
         switch (report.status, report.reason) {
         case (.exception, .functionNotLoadable):
             break

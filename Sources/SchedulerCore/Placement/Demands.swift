@@ -25,7 +25,7 @@ package struct Demand: Hashable, Sendable {
     /// requirement from the base, which has a substitute.
     package var isStrict = false
     /// For tasks whose engine is away: the base that names this engine.
-    package var wish: RequirementID?
+    package var requestedBase: RequirementID?
     /// For tasks that have turned out to be too large for some object stores.
     package var store: StoreDemand?
 
@@ -135,7 +135,8 @@ extension Scheduler {
         backends.define(
             requirement,
             BackendProfile(
-                base: demand.base, kind: demand.kind, isNative: demand.isNative, wish: demand.wish ?? .none))
+                base: demand.base, kind: demand.kind, isNative: demand.isNative,
+                requestedBase: demand.requestedBase ?? .none))
         if demand.resources != .plain { placement.index(demand.resources.scarcest) }
         placement.serve(requirement, demands)
         for worker in workers.rows.indices where workers.rows[worker].isOpen { refresh(WorkerRow(worker)) }

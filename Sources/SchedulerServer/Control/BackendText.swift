@@ -80,7 +80,7 @@ extension BackendReason {
     var text: String {
         switch self {
         case .onlyPossible: "no other backend can run it"
-        case .wished: "its client asks for it"
+        case .requested: "its client asks for it"
         case .ruled: "it suits this kind of work, and the function had not been measured yet"
         case .cheapest: "it had the least expected time"
         case .exploration: "to measure how long the function takes there"

@@ -80,16 +80,16 @@ extension SchedulerLoop {
 
     /// The requirement of a task that asks for an engine.
     /// - Parameter base: what it would require without that.
-    mutating func wished(
+    mutating func internRequested(
         _ demand: Demand, insteadOf base: RequirementID, _ placement: PlacementRequest
     ) throws(SubmitRefusal) -> RequirementID {
         var (asked, other) = (demand, demand)
         other.base = base
-        other.wish = demand.base
+        other.requestedBase = demand.base
         other.kind = placement.kind
         // Conversions of pickled values have the base requirement, and may always run elsewhere.
         var plain = Demand(base: base)
-        plain.wish = demand.base
+        plain.requestedBase = demand.base
         absorb(.backend(.substituteDefined(demand.base, try intern(plain))))
         asked.isStrict = !placement.fallback
         asked.kind = placement.kind

@@ -66,7 +66,7 @@ extension SchedulerLoop {
         demand.avoids = try numbers(of: placement.avoids)
         let requirement =
             asked == base
-            ? try intern(chosen(demand, placement)) : try wished(demand, insteadOf: base, placement)
+            ? try intern(chosen(demand, placement)) : try internRequested(demand, insteadOf: base, placement)
         client.refinements[key] = requirement
         return requirement
     }

@@ -35,7 +35,7 @@ extension Auditor {
             world.coverage.count(.fellBack)
             request.backend = 0
         } else if engine > 0 {
-            world.coverage.count(request.backend > 0 ? .engineWished : .engineChosen)
+            world.coverage.count(request.backend > 0 ? .engineRequested : .engineChosen)
         }
         return request
     }
@@ -91,7 +91,7 @@ extension Auditor {
         let asked = task.spec.request.backend
         let isTrue =
             switch choice.reason {
-            case .wished: asked == engine
+            case .requested: asked == engine
             case .fallback: asked != 0 && asked != engine
             case .onlyPossible: asked == 0 || asked == Engine.none
             case .ruled, .cheapest, .othersBusy: asked == 0 && task.spec.kind == .python

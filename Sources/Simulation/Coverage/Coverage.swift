@@ -35,7 +35,7 @@ enum Trial: UInt8, CaseIterable, BitwiseCopyable {
     /// A client returned to a restarted scheduler, which still had its session.
     case clientReturned
     /// Another engine got a task that asked for it, or that the scheduler gave it by choice or to measure it.
-    case engineWished, engineChosen, engineExplored
+    case engineRequested, engineChosen, engineExplored
     /// An engine was away, and its tasks ran elsewhere or were refused.
     case fellBack, engineRefused
     /// The scheduler had chosen an engine that cannot load the function.
