@@ -133,7 +133,7 @@ final class WorkerPeer {
     let slots: UInt32
     let memoryLimit: UInt64
     /// Identifies the worker's process, which may open several sessions in succession.
-    let life: UInt64?
+    let processToken: UInt64?
     /// The resources that its attempts share.
     let resources: Resources
     let gpuNames: [String]
@@ -186,7 +186,7 @@ final class WorkerPeer {
         labels = hello.fields["labels"]?.string ?? ""
         gpuNames = WorkerPeer.names(hello.fields["gpus"]?.string)
         memoryLimit = hello.fields["memory"]?.unsigned ?? 0
-        life = hello.fields["life"]?.unsigned
+        processToken = hello.fields["life"]?.unsigned
         lastHeard = now
     }
 

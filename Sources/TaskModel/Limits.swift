@@ -172,7 +172,7 @@ package enum Limits {
 
     /// Not every attempt is recorded. A restarted scheduler therefore numbers the attempts of each task
     /// from the next multiple of this, which is more attempts than a task usually has, and easy to read.
-    package static let attemptsPerLife: UInt32 = 1_000
+    package static let attemptsPerEpoch: UInt32 = 1_000
     /// An attempt that is lost with its executor is repeated this often. Then the task is considered poison
     /// and fails.
     package static let executorCrashesMax = 2

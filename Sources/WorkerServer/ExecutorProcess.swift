@@ -15,7 +15,7 @@ final class ExecutorProcess {
     let index: ExecutorIndex
     /// A number that distinguishes the events of this process from late ones of earlier processes of the
     /// same executor.
-    let life: UInt32
+    let generation: UInt32
     let socket: FileDescriptor
     private var child: ChildProcess
     private let standardOutput: FileDescriptor
@@ -43,10 +43,10 @@ final class ExecutorProcess {
     let startedAt: Instant
 
     init(
-        _ index: ExecutorIndex, life: UInt32, _ commandLine: ExecutorCommandLine, now: Instant
+        _ index: ExecutorIndex, generation: UInt32, _ commandLine: ExecutorCommandLine, now: Instant
     ) throws(PosixError) {
         self.index = index
-        self.life = life
+        self.generation = generation
         startedAt = now
         standardOutput = try FileDescriptor.memoryFile("isthmus stdout")
         standardError = try FileDescriptor.memoryFile("isthmus stderr")

@@ -14,7 +14,7 @@ extension WorkerLoop {
         // last lines.
         var environment =
             PythonEnvironment.cleanEnvironment().filter {
-                !$0.hasPrefix("SWIFT_BACKTRACE=") && !$0.hasPrefix(Self.lifeVariable + "=")
+                !$0.hasPrefix("SWIFT_BACKTRACE=") && !$0.hasPrefix(Self.generationVariable + "=")
                     && !$0.hasPrefix(Self.schedulerVariable + "=")
             }
             + ["SWIFT_BACKTRACE=enable=no"]
@@ -60,14 +60,14 @@ extension WorkerLoop {
         guard let commandLine = commandLines[core.kind(of: executor)] else {
             preconditionFailure("the core starts only what the worker offers")
         }
-        lives &+= 1
+        generations &+= 1
         while processes.count <= executor.int { processes.append(nil) }
         definitions.started(executor)
         do {
             let marked = ExecutorCommandLine(
                 arguments: commandLine.arguments,
-                environment: commandLine.environment + [lifeMark(lives)])
-            let process = try ExecutorProcess(executor, life: lives, marked, now: now)
+                environment: commandLine.environment + [generationMark(generations)])
+            let process = try ExecutorProcess(executor, generation: generations, marked, now: now)
             processes[executor.int] = process
             try poller.watch(process.socket.rawValue, token: Token.socket(process))
             try poller.watch(process.endDescriptor, token: Token.end(process))
@@ -262,7 +262,7 @@ extension WorkerLoop {
             Field("host", .string(hostName())),
             Field("pid", .unsigned(UInt64(processID()))),
             Field("name", .string(configuration.name)),
-            Field("life", .unsigned(life)),
+            Field("life", .unsigned(processToken)),
             Field("transport", .string(String(configuration.scheduler.prefix { $0 != ":" }))),
             Field("object_memory", .unsigned(UInt64(configuration.objects.memoryMax))),
         ]

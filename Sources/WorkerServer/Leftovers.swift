@@ -8,11 +8,13 @@ import Posix
 /// Each executor marks its descendants with an environment variable. This distinguishes the processes of
 /// running executors from those of dead ones.
 extension WorkerLoop {
-    static let lifeVariable = "ISTHMUS_EXECUTOR_LIFE"
+    static let generationVariable = "ISTHMUS_EXECUTOR_LIFE"
 
-    func lifeMark(_ life: UInt32) -> String { "\(Self.lifeVariable)=\(lifeName(life))" }
+    func generationMark(_ generation: UInt32) -> String {
+        "\(Self.generationVariable)=\(generationName(generation))"
+    }
 
-    private func lifeName(_ life: UInt32) -> String { "\(processID()).\(life)" }
+    private func generationName(_ generation: UInt32) -> String { "\(processID()).\(generation)" }
 
     func adoptOrphans() {
         guard configuration.adoptsOrphans else { return }
@@ -29,9 +31,9 @@ extension WorkerLoop {
         guard !left.isEmpty else { return }
         var living: Set<String> = []
         for case let process? in processes where process.status == nil {
-            living.insert(lifeName(process.life))
+            living.insert(generationName(process.generation))
         }
-        for orphan in left where !living.contains(orphan.life) { end(orphan.process) }
+        for orphan in left where !living.contains(orphan.generation) { end(orphan.process) }
     }
 
     /// Ends all orphans. Called when no executor is running any more.
@@ -51,12 +53,12 @@ extension WorkerLoop {
 
     /// The orphans that were started by executors. Others were started by this process before it became a
     /// worker.
-    private func leftByExecutors() -> [(process: Int32, life: String)] {
+    private func leftByExecutors() -> [(process: Int32, generation: String)] {
         Orphans.alive().compactMap { process in
-            guard let life = Orphans.value(of: Self.lifeVariable, in: process),
-                life.hasPrefix("\(processID()).")
+            guard let generation = Orphans.value(of: Self.generationVariable, in: process),
+                generation.hasPrefix("\(processID()).")
             else { return nil }
-            return (process, life)
+            return (process, generation)
         }
     }
 

@@ -66,9 +66,9 @@ final class WorkerLoop {
     var connector: Connector?
     var commandLines: [ExecutorKind: ExecutorCommandLine] = [:]
     var processes: [ExecutorProcess?]
-    var lives: UInt32 = 0
+    var generations: UInt32 = 0
     /// Identifies this process across sessions, so that the scheduler recognises a worker that rejoins.
-    let life = randomUInt64()
+    let processToken = randomUInt64()
     var payloads: [AttemptPayload] = []
     var definitions: Definitions
     var keptDefinitions = KeptDefinitions()
@@ -200,7 +200,9 @@ final class WorkerLoop {
         // The connector and the mailbox are checked in every turn anyway.
         if event.token >= Token.firstOfLoop { return }
         let place = Token.place(event.token)
-        guard let process = processes[place], process.life == Token.life(event.token) else { return }
+        guard let process = processes[place], process.generation == Token.generation(event.token) else {
+            return
+        }
         if Token.isEnd(event.token) {
             absorbEnd(of: process)
         } else {
@@ -285,10 +287,10 @@ enum Token {
     static let firstOfLoop = UInt64.max - 2
 
     static func socket(_ process: ExecutorProcess) -> UInt64 {
-        UInt64(process.life) << 20 | UInt64(process.index.rawValue) << 1
+        UInt64(process.generation) << 20 | UInt64(process.index.rawValue) << 1
     }
     static func end(_ process: ExecutorProcess) -> UInt64 { socket(process) | 1 }
     static func place(_ token: UInt64) -> Int { Int(token >> 1 & 0xffff) }
-    static func life(_ token: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: token >> 20) }
+    static func generation(_ token: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: token >> 20) }
     static func isEnd(_ token: UInt64) -> Bool { token & 1 == 1 }
 }

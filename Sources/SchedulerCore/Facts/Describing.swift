@@ -47,7 +47,7 @@ extension Scheduler {
     private func dispatched(_ task: TaskHandle) -> UInt32 {
         let row = tasks[task.row]
         let attempt = attemptsBeforeAdoption[task] ?? row.attempt
-        if row.flags.contains(.idempotent) { return attempt - attempt % Limits.attemptsPerLife }
+        if row.flags.contains(.idempotent) { return attempt - attempt % Limits.attemptsPerEpoch }
         switch row.phase {
         case .recording, .assigned, .inside: return attempt
         case .waiting: return pause(of: task.row) == .forWorker || row.flags.contains(.started) ? attempt : 0

@@ -15,7 +15,7 @@ package enum Fact: Hashable, Sendable, BitwiseCopyable {
     case sessionClosed(SessionID)
     case submitted(Submission)
     /// An attempt is about to be sent to a worker. For idempotent tasks, only one attempt in
-    /// `Limits.attemptsPerLife` is recorded, and it is sent without waiting for the store.
+    /// `Limits.attemptsPerEpoch` is recorded, and it is sent without waiting for the store.
     case dispatched(TaskID, attempt: UInt32)
     /// The task will end as cancelled, whatever its current attempt still reports.
     case cancelled(TaskID)

@@ -36,7 +36,7 @@ extension Scheduler {
         keep(.restarted, .restarted, into: &actions)
         awaitsRestart = true
         self.awaitsWorkers = awaitsWorkers
-        beginNextLife()
+        skipAttemptNumbers()
         let waiting = waitingTasks().filter { pause(of: $0) == nil }
         unserved.restored = Set(waiting.map { tasks[$0].requirement })
         unserved.restoredUntil = now + settings.restoredGrace
@@ -94,7 +94,7 @@ extension Scheduler {
             guard let session = sessions.find(id) else { return }
             _ = release(session, first: first, count: count, into: &actions)
         case .restarted:
-            beginNextLife()
+            skipAttemptNumbers()
         }
     }
 
@@ -141,11 +141,12 @@ extension Scheduler {
 
     // MARK: Continuing after a restart
 
-    /// Attempts without a record had numbers below the next multiple of `Limits.attemptsPerLife`.
-    private mutating func beginNextLife() {
+    /// Attempts without a record had numbers below the next multiple of `Limits.attemptsPerEpoch`.
+    private mutating func skipAttemptNumbers() {
         for row in tasks.rows.indices where tasks.rows[row].phase.name == .waiting {
             let task = TaskRow(row)
-            tasks[task].attempt = (tasks[task].attempt / Limits.attemptsPerLife + 1) * Limits.attemptsPerLife
+            tasks[task].attempt =
+                (tasks[task].attempt / Limits.attemptsPerEpoch + 1) * Limits.attemptsPerEpoch
         }
     }
 

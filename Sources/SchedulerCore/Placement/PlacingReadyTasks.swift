@@ -143,7 +143,7 @@ extension Scheduler {
     }
 
     /// Starts a new attempt. For idempotent tasks, most attempts are not recorded, so the store only knows
-    /// their approximate number; see `beginNextLife`.
+    /// their approximate number; see `skipAttemptNumbers`.
     mutating func beginAttempt(_ task: TaskRow, into actions: inout [Action]) {
         if !attemptsBeforeAdoption.isEmpty,
             let last = attemptsBeforeAdoption.removeValue(forKey: tasks.handle(task))
@@ -152,7 +152,7 @@ extension Scheduler {
         }
         tasks[task].attempt += 1
         let attempt = tasks[task].attempt
-        guard attempt % Limits.attemptsPerLife == 0 else { return }
+        guard attempt % Limits.attemptsPerEpoch == 0 else { return }
         let flags = tasks[task].flags
         guard flags.contains(.idempotent), !flags.contains(.conversion) else { return }
         let entry = Action.Entry.dispatched(tasks.handle(task))

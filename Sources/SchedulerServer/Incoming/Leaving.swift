@@ -79,8 +79,8 @@ extension SchedulerLoop {
         worker.isClosed = true
         let lost = departure != .closed
         let departure = departure == .gone && hasRejoined(worker) ? .silent : departure
-        if departure == .gone, let life = worker.life { departed.keep(worker.handle, of: life) }
-        if !hasRejoined(worker) { recordLeaving(worker.life) }
+        if departure == .gone, let token = worker.processToken { departed.keep(worker.handle, of: token) }
+        if !hasRejoined(worker) { recordLeaving(worker.processToken) }
         if let since = worker.link.interruptedAt { absorb(.workerCutOff(worker.handle, since: since)) }
         if lost { counters.workersLost &+= 1 }
         absorb(.workerLeft(worker.handle, departure))

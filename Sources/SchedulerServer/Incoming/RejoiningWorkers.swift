@@ -17,7 +17,7 @@ struct Blame {
 extension SchedulerLoop {
     /// Clears the blame for the death of a worker if the process that has just joined is that worker.
     mutating func clearBlameIfRejoined(_ hello: Hello) {
-        guard let life = hello.fields["life"]?.unsigned, let worker = departed[life] else { return }
+        guard let token = hello.fields["life"]?.unsigned, let worker = departed[token] else { return }
         absorb(.workerRejoined(worker))
         for (task, blamed) in blames where blamed.contains(where: { $0.worker == worker }) {
             blames[task] = blamed.filter { $0.worker != worker }
@@ -30,9 +30,9 @@ extension SchedulerLoop {
     /// Whether the process of this worker has already joined with another session, and so abandoned this one
     /// itself.
     func hasRejoined(_ worker: WorkerPeer) -> Bool {
-        guard let life = worker.life else { return false }
+        guard let token = worker.processToken else { return false }
         return peers.allWorkers().contains {
-            $0 !== worker && $0.life == life && $0.about.connectedAt >= worker.about.connectedAt
+            $0 !== worker && $0.processToken == token && $0.about.connectedAt >= worker.about.connectedAt
         }
     }
 }

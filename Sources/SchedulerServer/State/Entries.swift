@@ -42,7 +42,7 @@ enum EntryKind: UInt8 {
     case restarted = 14
     /// u64 epoch: the beginning of a snapshot by this leader.
     case snapshot = 15
-    /// u64 life of the worker's process.
+    /// u64 token of the worker's process.
     case workerJoined = 16
     case workerLeft = 17
 

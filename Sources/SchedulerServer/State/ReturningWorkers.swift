@@ -17,7 +17,7 @@ struct ReturningPeers {
     var absentClients: [(client: ClientPeer, until: Instant)] = []
     /// New clients, and the last fact of the turn that has opened their sessions; nil during that turn.
     var unwelcomed: [(client: ClientPeer, fact: UInt64?)] = []
-    /// The lives of the workers that the store knows, and of those among them that are not back yet.
+    /// The process tokens of the workers that the store knows, and of those that are not back yet.
     var recordedWorkers: Set<UInt64> = []
     var awaitedWorkers: Set<UInt64> = []
     var workersDue = Instant.distantFuture
@@ -44,21 +44,21 @@ extension SchedulerLoop {
     /// Engines keep no work for a new scheduler. A worker in this process ends with it, but outlives a leader
     /// that only loses its lease.
     mutating func recordJoining(of worker: WorkerPeer, _ hello: Hello) {
-        guard state.isDurable, let life = worker.life, worker.about.backend.isEmpty,
+        guard state.isDurable, let token = worker.processToken, worker.about.backend.isEmpty,
             hello.fields["transport"]?.string != "inproc" || state.store.lease != nil,
-            returning.recordedWorkers.insert(life).inserted
+            returning.recordedWorkers.insert(token).inserted
         else { return }
-        state.writer.write(.workerJoined, .scheduler, life)
+        state.writer.write(.workerJoined, .scheduler, token)
     }
 
-    mutating func recordLeaving(_ life: UInt64?) {
-        guard let life, returning.recordedWorkers.remove(life) != nil else { return }
-        state.writer.write(.workerLeft, .scheduler, life)
+    mutating func recordLeaving(_ token: UInt64?) {
+        guard let token, returning.recordedWorkers.remove(token) != nil else { return }
+        state.writer.write(.workerLeft, .scheduler, token)
     }
 
     /// The worker has said what it has, or has joined with nothing.
     mutating func stopAwaiting(_ worker: WorkerPeer) {
-        guard let life = worker.life, returning.awaitedWorkers.remove(life) != nil else { return }
+        guard let token = worker.processToken, returning.awaitedWorkers.remove(token) != nil else { return }
         if returning.awaitedWorkers.isEmpty { returning.workersDue = now }
     }
 
@@ -66,7 +66,7 @@ extension SchedulerLoop {
         returning.workersDue = .distantFuture
         let missing = returning.awaitedWorkers.sorted()
         returning.awaitedWorkers = []
-        for life in missing { recordLeaving(life) }
+        for token in missing { recordLeaving(token) }
         if !missing.isEmpty {
             logger.warning(
                 "workers of the previous scheduler have not returned; their tasks run elsewhere",
@@ -153,7 +153,7 @@ extension SchedulerLoop {
     private mutating func adopt(_ attempt: AttemptID, devices: UInt64, of worker: WorkerPeer) -> Bool {
         guard let epoch = worker.returnsFrom, let task = core.task(attempt.task) else { return false }
         // A scheduler that had given up the worker may have computed the dependencies again.
-        let isAwaited = worker.life.map { returning.awaitedWorkers.contains($0) } ?? false
+        let isAwaited = worker.processToken.map { returning.awaitedWorkers.contains($0) } ?? false
         let survivor = SurvivingAttempt(
             task: task, attempt: attempt.number, worker: worker.handle, devices: devices,
             wasKnown: isAwaited && epoch >= leadership.previousEpoch)

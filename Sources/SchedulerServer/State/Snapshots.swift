@@ -31,7 +31,7 @@ extension SchedulerLoop {
     package func snapshot() -> [[UInt8]] {
         let writer = CommitWriter(configuration)
         writer.write(.snapshot, .scheduler, leadership.epoch.rawValue)
-        for life in returning.recordedWorkers.sorted() { writer.write(.workerJoined, .scheduler, life) }
+        for token in returning.recordedWorkers.sorted() { writer.write(.workerJoined, .scheduler, token) }
         let clients = peers.allClients().filter(\.isDurable)
         for client in clients.sorted(by: { $0.about.session.rawValue < $1.about.session.rawValue }) {
             write(client, writer)

@@ -15,7 +15,7 @@ final class ClientNode: Node {
         var isCancelled = false
     }
 
-    private(set) var life = 0
+    private(set) var generation = 0
     private(set) var isRunning = false
     var connector: Connector?
     /// Set until the client knows whether a restarted scheduler has its session.
@@ -49,14 +49,14 @@ final class ClientNode: Node {
         connector?.vanish(closing: world.setting.has(.patientClients), world: world)
         abandonSession()
         isRunning = false
-        life += 1
+        generation += 1
         connector = nil
         inbox.removeAll()
         lostConnections.removeAll()
         events.removeAll()
         cancelTurn()
         let delay = world.random.interval(.milliseconds(50), .seconds(3))
-        world.queue.plan(.clientStarts(client: index, life: life), at: world.now + delay)
+        world.queue.plan(.clientStarts(client: index, generation: generation), at: world.now + delay)
     }
 
     private func join(_ now: Instant) {
@@ -68,7 +68,7 @@ final class ClientNode: Node {
         unfinished = 0
         hasReleasedAll = false
         hasStoppedEndless = false
-        connector = Connector(id, node: index, life: life, policy: world.setting.policy, now: now)
+        connector = Connector(id, node: index, generation: generation, policy: world.setting.policy, now: now)
         world.auditor.opened(id)
         world.note(nil, at: index) { "client \(index) begins session \(id)" }
     }
@@ -98,7 +98,7 @@ final class ClientNode: Node {
         abandonSession()
         connector = nil
         isRunning = false
-        life += 1
+        generation += 1
         cancelTurn()
     }
 
@@ -183,7 +183,7 @@ final class ClientNode: Node {
     private func planAct() {
         let mean = world.isHealed ? .milliseconds(100) : world.setting.tempo
         let pause = world.random.interval(.microseconds(1), mean * 2)
-        world.queue.plan(.clientActs(client: index, life: life), at: world.now + pause)
+        world.queue.plan(.clientActs(client: index, generation: generation), at: world.now + pause)
     }
 
     func act() {

@@ -59,7 +59,7 @@ extension World {
     /// Whether the process of this run still exists and has not been told to stop it.
     func isRunning(_ parent: ParentRun) -> Bool {
         worker(parent.executor.worker)?.executor(parent.executor)?
-            .isRunning(parent.run, of: parent.executor.life) ?? false
+            .isRunning(parent.run, of: parent.executor.generation) ?? false
     }
 }
 

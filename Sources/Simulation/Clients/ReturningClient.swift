@@ -28,7 +28,8 @@ extension ClientNode {
         restartAt = .distantFuture
         world.scheduler.returns(session.id)
         world.note(nil, at: index) { "client \(index) comes back with session \(session.id)" }
-        connector = Connector(session.id, node: index, life: life, policy: world.setting.policy, now: now)
+        connector = Connector(
+            session.id, node: index, generation: generation, policy: world.setting.policy, now: now)
     }
 
     /// The scheduler has sent a welcome.

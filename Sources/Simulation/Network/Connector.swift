@@ -21,13 +21,13 @@ final class Connector {
     /// The incarnation of a client's session, which the scheduler has sent.
     private(set) var incarnation: UInt64?
     private let node: Int
-    private let life: Int
+    private let generation: Int
     private var events: [Event] = []
     private var history = ConnectionHistory()
 
-    init(_ id: SessionID, node: Int, life: Int, policy: SessionPolicy, now: Instant) {
+    init(_ id: SessionID, node: Int, generation: Int, policy: SessionPolicy, now: Instant) {
         self.node = node
-        self.life = life
+        self.generation = generation
         link = Link(Session(id, side: .connecting, epoch: Epoch(0), policy: policy, now: now))
         link.absorb(.opened, now: now)
     }
@@ -131,7 +131,8 @@ final class Connector {
             connection = nil
         case .sendHello(let received):
             let hello = Frame.Kind.hello(
-                epoch: link.session.epoch, received: received, begun: link.session.begun, life: life)
+                epoch: link.session.epoch, received: received, begun: link.session.begun,
+                generation: generation)
             send(Frame(session: id, kind: hello), world)
         case .transmit(let number): send(link.dataFrame(number), world)
         case .sendAcknowledge(let last): send(link.acknowledgement(last), world)

@@ -6,8 +6,8 @@ import Wire
 
 struct Frame {
     enum Kind: BitwiseCopyable {
-        /// `life`: the number of the node's process.
-        case hello(epoch: Epoch, received: UInt64, begun: UInt64, life: Int)
+        /// `generation`: the number of the node's process.
+        case hello(epoch: Epoch, received: UInt64, begun: UInt64, generation: Int)
         /// `incarnation`: that of a client's session, which may come from the store.
         case welcome(
             epoch: Epoch, received: UInt64, begun: UInt64, incarnation: UInt64, heartbeat: Interval,

@@ -70,5 +70,5 @@ class Node {
 /// One process of a node.
 struct NodeProcess: Hashable, BitwiseCopyable {
     let node: Int
-    let life: Int
+    let generation: Int
 }

@@ -13,13 +13,13 @@ enum SimulatedEvent {
     /// The running attempt of an executor ends by itself.
     case runEnds(ExecutorAddress, run: UInt64)
     /// A client decides what to do next.
-    case clientActs(client: Int, life: Int)
-    case clientStarts(client: Int, life: Int)
+    case clientActs(client: Int, generation: Int)
+    case clientStarts(client: Int, generation: Int)
     /// A client cancels a task at a time that it has chosen before.
     case clientCancels(TaskID, client: Int, alsoRunning: Bool)
     /// The function of an attempt ends that a client runs inside another one.
     case innerEnds(AttemptID, client: Int)
-    case workerStarts(worker: Int, life: Int)
+    case workerStarts(worker: Int, generation: Int)
     /// The store has everything up to this record.
     case stored(upTo: UInt64)
     /// A fault is injected.
@@ -29,9 +29,9 @@ enum SimulatedEvent {
 /// One process of an executor, which belongs to one process of a worker.
 struct ExecutorAddress: BitwiseCopyable {
     let worker: Int
-    let workerLife: Int
+    let workerGeneration: Int
     let place: Int
-    let life: Int
+    let generation: Int
 }
 
 /// What a worker writes to an executor's socket.
@@ -68,9 +68,9 @@ extension SimulatedEvent {
         case .toExecutor(let address, let request): (5, address.fingerprint ^ request.fingerprint)
         case .fromExecutor(let address, let message): (6, address.fingerprint ^ message.fingerprint)
         case .runEnds(let address, let run): (7, address.fingerprint ^ run << 40)
-        case .clientActs(let client, let life): (8, UInt64(client) << 16 ^ UInt64(life))
-        case .clientStarts(let client, let life): (9, UInt64(client) << 16 ^ UInt64(life))
-        case .workerStarts(let worker, let life): (10, UInt64(worker) << 16 ^ UInt64(life))
+        case .clientActs(let client, let generation): (8, UInt64(client) << 16 ^ UInt64(generation))
+        case .clientStarts(let client, let generation): (9, UInt64(client) << 16 ^ UInt64(generation))
+        case .workerStarts(let worker, let generation): (10, UInt64(worker) << 16 ^ UInt64(generation))
         case .stored(let number): (11, number)
         case .fault: (12, 0)
         case .innerEnds(let attempt, let client): (14, attempt.fingerprint ^ UInt64(client))
@@ -82,7 +82,7 @@ extension SimulatedEvent {
 
 extension ExecutorAddress {
     fileprivate var fingerprint: UInt64 {
-        UInt64(worker) << 24 ^ UInt64(workerLife) << 16 ^ UInt64(place) << 8 ^ UInt64(life)
+        UInt64(worker) << 24 ^ UInt64(workerGeneration) << 16 ^ UInt64(place) << 8 ^ UInt64(generation)
     }
 }
 

@@ -99,10 +99,10 @@ final class World {
         }
         for worker in workers {
             let lateness = setting.lateness[worker.index - 1]
-            begin(.workerStarts(worker: worker.index, life: 0), after: lateness)
+            begin(.workerStarts(worker: worker.index, generation: 0), after: lateness)
         }
         for client in clients {
-            begin(.clientStarts(client: client.index, life: 0), after: setting.theme.start)
+            begin(.clientStarts(client: client.index, generation: 0), after: setting.theme.start)
         }
         planFault()
     }
@@ -273,23 +273,23 @@ final class World {
         case .connectionLost(let connection):
             loseConnection(connection)
         case .toExecutor(let address, let request):
-            workers[address.worker - 1].executor(address)?.take(request, of: address.life)
+            workers[address.worker - 1].executor(address)?.take(request, of: address.generation)
         case .fromExecutor(let address, let message):
-            workers[address.worker - 1].executor(address)?.received(message, of: address.life)
+            workers[address.worker - 1].executor(address)?.received(message, of: address.generation)
         case .runEnds(let address, let run):
-            workers[address.worker - 1].executor(address)?.runEnds(run, of: address.life)
-        case .clientActs(let index, let life):
+            workers[address.worker - 1].executor(address)?.runEnds(run, of: address.generation)
+        case .clientActs(let index, let generation):
             let client = client(index)
-            if client.isRunning, client.life == life { client.act() }
-        case .clientStarts(let index, let life):
-            if client(index).life == life, !isClosing { client(index).start() }
+            if client.isRunning, client.generation == generation { client.act() }
+        case .clientStarts(let index, let generation):
+            if client(index).generation == generation, !isClosing { client(index).start() }
         case .clientCancels(let task, let index, let alsoRunning):
             client(index).cancel(task, alsoRunning: alsoRunning)
         case .innerEnds(let attempt, let index): client(index).innerEnds(attempt)
-        case .workerStarts(let index, let life):
+        case .workerStarts(let index, let generation):
             let worker = workers[index - 1]
             let isGone = engineGone > 0 && worker.offer.engine == engineGone
-            if worker.life == life, !isGone { worker.start() }
+            if worker.generation == generation, !isGone { worker.start() }
         case .stored(let number):
             scheduler.stored(upTo: number)
         case .fault:

@@ -116,9 +116,10 @@ final class SchedulerNode: Node {
     /// Encodes a frame when it is written for the first time, because its definitions depend on the frames
     /// before it.
     func written(_ frame: Frame, by node: Int) {
-        if case .hello(_, _, _, let life) = frame.kind, peers[frame.session] == nil {
+        if case .hello(_, _, _, let generation) = frame.kind, peers[frame.session] == nil {
             peers[frame.session] = Peer(
-                process: NodeProcess(node: node, life: life), frames: WrittenFrames(frame.session))
+                process: NodeProcess(node: node, generation: generation), frames: WrittenFrames(frame.session)
+            )
         }
         guard case .data(let number, _, _) = frame.kind, let peer = peers[frame.session] else { return }
         let isClient = !world.isWorker(peer.process.node)
@@ -180,7 +181,7 @@ final class SchedulerNode: Node {
         hello.role = .worker
         hello.fields = offer.amounts.fields(besides: Amounts(cpus: offer.slots))
         hello.fields.append(Field("slots", .unsigned(UInt64(offer.slots))))
-        hello.fields.append(Field("life", .unsigned(UInt64(process.node) << 32 | UInt64(process.life))))
+        hello.fields.append(Field("life", .unsigned(UInt64(process.node) << 32 | UInt64(process.generation))))
         if offer.engine > 0 { hello.fields.append(Field("backend", .string(Engine.name(offer.engine)))) }
         if offer.python { hello.fields.append(Field("python", .string("3.11"))) }
         if offer.swift { hello.fields.append(Field("swift", .string(WrittenFrames.functionName))) }

@@ -12,8 +12,8 @@ final class VirtualExecutor {
     unowned let worker: WorkerNode
     let place: Int
     let kind: ExecutorKind
-    private let workerLife: Int
-    private var life = 0
+    private let workerGeneration: Int
+    private var generation = 0
     private(set) var phase = Phase.absent
     /// What each seat is running.
     var seats: [VirtualRun?]
@@ -29,7 +29,7 @@ final class VirtualExecutor {
     var queue: [ExecutorRequest] = []
     var known = KnownToExecutor()
     /// What was written and not read yet, also to earlier processes in this place.
-    private var inSocket: [(life: Int, request: ExecutorRequest)] = []
+    private var inSocket: [(generation: Int, request: ExecutorRequest)] = []
     /// The session whose initializer has crashed the process, or hangs in it.
     var initializing: SessionID?
     /// The latest attempts whose values are small enough to be passed on.
@@ -66,7 +66,7 @@ final class VirtualExecutor {
         self.worker = worker
         self.kind = kind
         self.place = place
-        workerLife = worker.life
+        workerGeneration = worker.generation
         seats = Array(repeating: nil, count: worker.offer.kinds[kind]?.capacity ?? 0)
         unanswered = Array(repeating: 0, count: seats.count)
     }
@@ -84,8 +84,8 @@ final class VirtualExecutor {
         runNext()
     }
     var state: String { isHung ? "hung" : "\(phase)" }
-    func isRunning(_ run: UInt64, of life: Int) -> Bool {
-        life == self.life && phase == .ready && seats.contains { $0?.number == run }
+    func isRunning(_ run: UInt64, of generation: Int) -> Bool {
+        generation == self.generation && phase == .ready && seats.contains { $0?.number == run }
     }
     var isBusy: Bool { seats.contains { $0 != nil } }
 
@@ -96,14 +96,15 @@ final class VirtualExecutor {
     }
 
     var address: ExecutorAddress {
-        ExecutorAddress(worker: worker.index, workerLife: workerLife, place: place, life: life)
+        ExecutorAddress(
+            worker: worker.index, workerGeneration: workerGeneration, place: place, generation: generation)
     }
 
     // MARK: Start and end
 
     func start() {
         judgeStart()
-        life += 1
+        generation += 1
         written.removeAll()
         returned.removeAll()
         // The new process has a new socket.
@@ -239,7 +240,7 @@ final class VirtualExecutor {
         guard phase != .dead else { return neverBegins(request) }
         lastRequest = max(
             lastRequest, world.now + world.random.interval(.microseconds(5), world.setting.socketDelay))
-        inSocket.append((life, request))
+        inSocket.append((generation, request))
         world.queue.plan(.toExecutor(address, request), at: lastRequest)
     }
 
@@ -262,8 +263,8 @@ final class VirtualExecutor {
     }
 
     /// A message has arrived at the worker.
-    func received(_ message: ExecutorMessage, of life: Int) {
-        guard life == self.life else { return }
+    func received(_ message: ExecutorMessage, of generation: Int) {
+        guard generation == self.generation else { return }
         if case .ready = message {
             guard phase == .starting else { return }
             phase = .ready
@@ -275,13 +276,13 @@ final class VirtualExecutor {
     }
 
     /// Reads the oldest request in the socket. Pauses postpone the events, and may change their order.
-    func take(_ planned: ExecutorRequest, of life: Int) {
-        let isAlive = life == self.life && phase == .ready
+    func take(_ planned: ExecutorRequest, of generation: Int) {
+        let isAlive = generation == self.generation && phase == .ready
         if isAlive, pausedUntil > world.now {
             lastRequest = max(lastRequest, pausedUntil)
             return world.queue.plan(.toExecutor(address, planned), at: pausedUntil)
         }
-        guard let oldest = inSocket.firstIndex(where: { $0.life == life }) else { return }
+        guard let oldest = inSocket.firstIndex(where: { $0.generation == generation }) else { return }
         let request = inSocket.remove(at: oldest).request
         guard isAlive else { return neverBegins(request) }
         switch request {
@@ -307,8 +308,8 @@ final class VirtualExecutor {
         }
     }
 
-    func runEnds(_ number: UInt64, of life: Int) {
-        guard life == self.life, phase == .ready else { return }
+    func runEnds(_ number: UInt64, of generation: Int) {
+        guard generation == self.generation, phase == .ready else { return }
         if let seat = seats.firstIndex(where: { $0?.number == number }) { runEnds(in: seat) }
     }
 }

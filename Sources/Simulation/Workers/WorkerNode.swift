@@ -17,7 +17,7 @@ final class WorkerNode: Node {
 
     let offer: WorkerOffer
     /// The number of the worker's current process.
-    private(set) var life = 0
+    private(set) var generation = 0
     /// How long the next crash lasts; nil for a random time.
     var absence: Interval?
     var stage = Stage.absent
@@ -111,7 +111,7 @@ final class WorkerNode: Node {
     private func end() {
         for executor in executors { executor.vanish() }
         stage = .absent
-        life += 1
+        generation += 1
         connector = nil
         executors.removeAll()
         events.removeAll()
@@ -123,11 +123,11 @@ final class WorkerNode: Node {
         cancelTurn()
         let delay = absence ?? world.random.interval(.milliseconds(50), world.setting.theme.absence)
         absence = nil
-        world.queue.plan(.workerStarts(worker: index, life: life), at: world.now + delay)
+        world.queue.plan(.workerStarts(worker: index, generation: generation), at: world.now + delay)
     }
 
     func executor(_ address: ExecutorAddress) -> VirtualExecutor? {
-        guard address.workerLife == life, address.place < executors.count else { return nil }
+        guard address.workerGeneration == generation, address.place < executors.count else { return nil }
         return executors[address.place]
     }
 
@@ -195,7 +195,7 @@ final class WorkerNode: Node {
         restartAt = .distantFuture
         repetitions = Repetitions()
         let id = world.newSession()
-        connector = Connector(id, node: index, life: life, policy: world.setting.policy, now: now)
+        connector = Connector(id, node: index, generation: generation, policy: world.setting.policy, now: now)
         world.note(nil, at: index) { "worker \(index) joins as \(id)" }
     }
 
