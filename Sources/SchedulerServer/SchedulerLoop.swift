@@ -114,11 +114,11 @@ package struct SchedulerLoop: ~Copyable {
     private static var storeBit: Int { 1 }
     static var stateBit: Int { 2 }
 
-    /// Runs until a requested stop is complete, or this scheduler is void. The caller has let the acceptor
+    /// Runs until a requested stop is complete, or this scheduler is retired. The caller has let the acceptor
     /// watch the mailbox and the store of the state, which outlive it.
     mutating func run() throws(PosixError) {
         if let objects { try acceptor.watch(objects.store.pollDescriptor, bit: Self.storeBit) }
-        while !stop.isDone, !isVoid {
+        while !stop.isDone, !isRetired {
             turn(at: MonotonicClock.now)
             now = MonotonicClock.now
             let wakeUp = wakeUp
@@ -158,14 +158,14 @@ package struct SchedulerLoop: ~Copyable {
         returning.hasNews = false
         settle()
         if hasObjects { tendObjects() }
-        guard !isVoid else { return }
+        guard !isRetired else { return }
         removeClosedPeers()
         if let objects = objectsInUse { objects.hasNews = false }
         core.decide(now: now, into: &actions)
         settle()
         if hasObjects { tendObjects() }
         if state.isDurable {
-            guard !isVoid else { return }
+            guard !isRetired else { return }
             if actions.isEmpty { storeSnapshotIfWanted() }
             if actions.isEmpty { welcomeRecordedClients() }
             if now >= returning.confirmationDue { confirmOutcomes() }
@@ -179,7 +179,7 @@ package struct SchedulerLoop: ~Copyable {
     }
 
     private mutating func endTurnOfStandby() {
-        if mayHaveRequests, !isVoid { takeRequests() }
+        if mayHaveRequests, !isRetired { takeRequests() }
         followBatches()
         if signal.isRaised { stop = .done }
         acceptor.flush(now: now)
@@ -187,7 +187,7 @@ package struct SchedulerLoop: ~Copyable {
 
     /// When the next turn is due.
     package var wakeUp: Instant {
-        if leadership.hasNews || isVoid { return .origin }
+        if leadership.hasNews || isRetired { return .origin }
         guard isLeader else { return min(acceptor.wakeUp, stop.wakeUp) }
         var wakeUp = min(acceptor.wakeUp, core.wakeUp ?? .distantFuture)
         wakeUp = min(wakeUp, stop.wakeUp, meters.wakeUp, min(acceptDue, returning.wakeUp))
@@ -201,7 +201,7 @@ package struct SchedulerLoop: ~Copyable {
         while true {
             runActions()
             if state.commit() { takeStateEvents() }
-            guard state.recordedUpTo > recordedUpTo, !isVoid else { return }
+            guard state.recordedUpTo > recordedUpTo, !isRetired else { return }
             recordedUpTo = state.recordedUpTo
             absorb(.recorded(upTo: recordedUpTo))
         }

@@ -1,10 +1,10 @@
 // A scheduler begins as a standby: it reads the commits of its store, and sends peers elsewhere. When the
 // store gives it the lead, it goes on from what it has read.
 //
-//     standby ──▶ leader ──▶ void
+//     standby ──▶ leader ──▶ retired
 //        └────────────────────▲
 //
-// A leader that is deposed has changed its tables in ways that the store may not have. So it is void: its
+// A leader that is deposed has changed its tables in ways that the store may not have. So it is retired: its
 // service drops it, and starts a new standby on the same store.
 
 import Logging
@@ -15,7 +15,7 @@ import TaskModel
 import Wire
 
 struct Leadership {
-    enum Role { case standby, leader, void }
+    enum Role { case standby, leader, retired }
 
     var role = Role.standby
     /// Its own epoch, which is 0 for a standby, and that of the last leader that has written to the store.
@@ -41,7 +41,7 @@ extension SchedulerLoop {
     package var isLeader: Bool { leadership.role == .leader }
 
     /// Whether this scheduler has to be replaced by a new one.
-    package var isVoid: Bool { leadership.role == .void }
+    package var isRetired: Bool { leadership.role == .retired }
 
     /// Why the store cannot be used. No new scheduler can go on from it.
     package var failure: String? { leadership.failure }
@@ -50,7 +50,7 @@ extension SchedulerLoop {
         if let epoch = leadership.offered.take() { lead(epoch) }
         var bytesRead = 0
         // A standby answers peers and operators between large parts of the state.
-        while !isVoid, bytesRead < Limits.commitBytesPerTurnMax {
+        while !isRetired, bytesRead < Limits.commitBytesPerTurnMax {
             guard let event = state.store.next(now: now) else {
                 leadership.hasNews = false
                 return
@@ -88,11 +88,11 @@ extension SchedulerLoop {
             }
         case .deposed(let reason):
             logger.warning("scheduler is deposed and becomes a standby", metadata: ["why": "\(reason)"])
-            becomeVoid()
-        case .reset: becomeVoid()
+            retire()
+        case .reset: retire()
         case .failed(let failure):
             leadership.failure = failure
-            becomeVoid()
+            retire()
         }
     }
 
@@ -119,8 +119,8 @@ extension SchedulerLoop {
             ])
     }
 
-    private mutating func becomeVoid() {
-        leadership.role = .void
+    private mutating func retire() {
+        leadership.role = .retired
         actions.removeAll()
         acceptor.standBy(now: now)
     }

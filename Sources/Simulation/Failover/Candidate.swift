@@ -121,7 +121,7 @@ final class Candidate {
         channel.outbox = []
         for (bytes, peer) in frames { world.attempt { try connections[Int(peer)].deliver(bytes) } }
         if crashes { return crash(for: world.upTo(.seconds(6))) }
-        if loop.isVoid {
+        if loop.isRetired {
             loop = Self.loop(configuration, acceptor, store, localNow)
             loop.observer = world.auditor
         } else if loop.isLeader, world.random.happens(100) {
