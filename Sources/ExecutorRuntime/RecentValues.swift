@@ -54,16 +54,16 @@ struct RecentValues: ~Copyable {
 }
 
 extension ReceivedAttempt {
-    /// Inserts the value of the leader into an attempt that follows it; nil if that value is not available.
+    /// Inserts the value of its predecessor into a follower; nil if that value is not available.
     func complete(with recent: borrowing RecentValues) -> ReceivedAttempt? {
-        guard let leader = assignment.leader else { return self }
-        guard let value = recent.value(of: leader.attempt) else { return nil }
+        guard let predecessor = assignment.predecessor else { return self }
+        guard let value = recent.value(of: predecessor.attempt) else { return nil }
         let view = PayloadView(
             codec: value.codec, form: .inline, buffers: 0, inlineStart: record.body.count,
             inlineCount: value.bytes.count)
         var dependencies = dependencies
-        dependencies[leader.dependency] = ReceivedPayload(
-            view: view, firstAttachment: dependencies[leader.dependency].firstAttachment)
+        dependencies[predecessor.dependency] = ReceivedPayload(
+            view: view, firstAttachment: dependencies[predecessor.dependency].firstAttachment)
         let whole = ReceivedRecord(
             type: record.type, flags: record.flags, body: record.body + value.bytes,
             attachments: record.attachments)

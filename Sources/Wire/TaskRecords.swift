@@ -113,18 +113,18 @@ package struct Assignment: Hashable, Sendable, BitwiseCopyable {
     /// one cpu, or the worker has fewer cpus than slots.
     package var isCounted: Bool
     /// The attempt that this one follows in the same executor, which passes on the value.
-    package var leader: Leader?
+    package var predecessor: Predecessor?
     /// The offset of the payloads: first the arguments, then one payload per dependency.
     package var payloadsStart: Int
 
     package static let hasDevices: UInt8 = 1
     package static let isCounted: UInt8 = 2
-    package static let hasLeader: UInt8 = 4
+    package static let hasPredecessor: UInt8 = 4
 
     /// The attempt in front of a follower in a chain.
-    package struct Leader: Hashable, Sendable, BitwiseCopyable {
+    package struct Predecessor: Hashable, Sendable, BitwiseCopyable {
         package var attempt: AttemptID
-        /// The index of the dependency whose value the leader produces. Its payload is empty.
+        /// The index of the dependency whose value the predecessor produces. Its payload is empty.
         package var dependency: Int
 
         package init(attempt: AttemptID, dependency: Int) {
@@ -136,15 +136,15 @@ package struct Assignment: Hashable, Sendable, BitwiseCopyable {
     /// The flags of the `assign` record.
     package var flags: UInt8 {
         (devices == 0 ? 0 : Self.hasDevices) | (isCounted ? Self.isCounted : 0)
-            | (leader == nil ? 0 : Self.hasLeader)
+            | (predecessor == nil ? 0 : Self.hasPredecessor)
     }
 
     package init(
         attempt: AttemptID, function: UInt32, kind: ExecutorKind, resultCodec: Codec, mode: ExecutionMode,
         rank: Int8 = 0, timeoutMilliseconds: UInt32, graceMilliseconds: UInt32, dependencies: Int,
-        devices: UInt64 = 0, isCounted: Bool = false, leader: Leader? = nil
+        devices: UInt64 = 0, isCounted: Bool = false, predecessor: Predecessor? = nil
     ) {
-        self.leader = leader
+        self.predecessor = predecessor
         self.devices = devices
         self.isCounted = isCounted
         self.rank = rank
@@ -184,15 +184,15 @@ package struct Assignment: Hashable, Sendable, BitwiseCopyable {
             devices = try body.uint64("devices")
             guard devices != 0 else { throw WireError("an attempt with devices names none") }
         }
-        leader = nil
-        if flags & Self.hasLeader != 0 {
+        predecessor = nil
+        if flags & Self.hasPredecessor != 0 {
             let task = TaskID(session: session, sequence: try body.uint64("followed sequence"))
             let attempt = AttemptID(task: task, number: try body.uint32("followed attempt"))
             let dependency = Int(try body.uint32("handed on dependency"))
             guard dependency < dependencies else {
                 throw WireError("dependency \(dependency) of \(dependencies) is handed on")
             }
-            leader = Leader(attempt: attempt, dependency: dependency)
+            predecessor = Predecessor(attempt: attempt, dependency: dependency)
         }
         payloadsStart = body.offset
     }
@@ -210,10 +210,10 @@ extension ByteWriter {
         )
         packed(fields)
         if assignment.devices != 0 { uint64(assignment.devices) }
-        if let leader = assignment.leader {
-            uint64(leader.attempt.task.sequence)
-            uint32(leader.attempt.number)
-            uint32(UInt32(leader.dependency))
+        if let predecessor = assignment.predecessor {
+            uint64(predecessor.attempt.task.sequence)
+            uint32(predecessor.attempt.number)
+            uint32(UInt32(predecessor.dependency))
         }
     }
 }

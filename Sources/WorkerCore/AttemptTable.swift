@@ -14,7 +14,7 @@ enum AttemptPhase: Sendable, BitwiseCopyable {
     case free
     /// Not sent yet. Exits: sent, running, free.
     case queued
-    /// Not sent yet, and can only be sent after its leader. Exits: sent, running, free.
+    /// Not sent yet, and can only be sent after its predecessor. Exits: sent, running, free.
     case following
     /// In the pipeline of a slot, after another attempt. Exits: running, queued (returned by the executor),
     /// free.
@@ -86,7 +86,7 @@ struct Attempt: Sendable, BitwiseCopyable {
     var overtaken: UInt8 = 0
 
     /// The attempt whose value it needs, and after which it has to run in the same executor.
-    var leader: AttemptHandle?
+    var predecessor: AttemptHandle?
     /// Whether an attempt that needs its value was sent after it.
     var isFollowed = false
 

@@ -44,10 +44,10 @@ extension WorkerStateMachine {
     /// Whether an attempt needs the value of another one, directly or through those between them. All others
     /// behind a waiting attempt must not wait with it, because they occupy slots that its tasks may need.
     private func follows(_ index: AttemptRow, _ head: AttemptRow) -> Bool {
-        var leader = attempts[index].leader
-        while let handle = leader, let next = attempts.index(handle) {
+        var predecessor = attempts[index].predecessor
+        while let handle = predecessor, let next = attempts.index(handle) {
             if next == head { return true }
-            leader = attempts[next].leader
+            predecessor = attempts[next].predecessor
         }
         return false
     }

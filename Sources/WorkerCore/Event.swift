@@ -20,14 +20,14 @@ package struct AttemptOrder: Sendable, BitwiseCopyable {
     /// Whether it takes more than a slot and one cpu, or this worker has fewer cpus than slots.
     package var isCounted: Bool
     /// The attempt whose value it needs, and after which it has to run in the same executor.
-    package var leader: AttemptID?
+    package var predecessor: AttemptID?
 
     package init(
         id: AttemptID, function: FunctionRow, kind: ExecutorKind, timeout: Interval?, grace: Interval,
         rank: Int8 = 0, devices: UInt64 = 0, owner: ExecutorOwner? = nil, isCounted: Bool = false,
-        leader: AttemptID? = nil
+        predecessor: AttemptID? = nil
     ) {
-        self.leader = leader
+        self.predecessor = predecessor
         self.rank = rank
         self.devices = devices
         self.owner = owner

@@ -225,7 +225,7 @@ extension WorkerStateMachine {
         switch attempts[index].request {
         case .none, .steal:
             // A follower depends on a value that only its previous executor had.
-            if attempts[index].leader == nil {
+            if attempts[index].predecessor == nil {
                 requeue(index)
             } else {
                 returnUnstarted(index, into: &actions)

@@ -107,7 +107,7 @@ extension WorkerStateMachine {
             case .queued:
                 unqueue(index)
                 conclude(index, .lost, .initializerFailed, because: executor, into: &actions)
-            // A follower is returned when its leader is gone.
+            // A follower is returned when its predecessor is gone.
             case .free, .following, .sent, .running, .stopping, .killed:
                 break
             }

@@ -123,8 +123,8 @@ extension WorkerStateMachine {
         var count = 0
         while index != .none {
             let attempt = attempts[index]
-            guard case .following = attempt.phase, attempt.leader != nil, attempt.request == .none else {
-                preconditionFailure("a follower waits for its leader")
+            guard case .following = attempt.phase, attempt.predecessor != nil, attempt.request == .none else {
+                preconditionFailure("a follower waits for its predecessor")
             }
             count += 1
             index = attempt.next

@@ -20,7 +20,7 @@ package struct WorkerStateMachine: ~Copyable {
     var estimates = Estimates()
     /// The attempts that were not sent to an executor yet.
     var queues = KindTable(repeating: AttemptList())
-    /// Attempts that wait until their leader is sent; see `Chains.swift`.
+    /// Attempts that wait until their predecessor is sent; see `Chains.swift`.
     var followers = AttemptList()
     /// Tasks that may have ended a process which also ran others; see `Suspects.swift`.
     var suspects: [TaskID] = []
@@ -80,15 +80,15 @@ package struct WorkerStateMachine: ~Copyable {
     package func id(of handle: AttemptHandle) -> AttemptID? { attempts.index(handle).map { attempts[$0].id } }
 
     /// Accepts an attempt; `decide` sends it to an executor. Returns nil if the attempt is already here, if
-    /// there are too many, or if its leader is not here. The caller must then return the attempt to the
+    /// there are too many, or if its predecessor is not here. The caller must then return the attempt to the
     /// scheduler.
     package mutating func admit(_ order: AttemptOrder) -> AttemptHandle? {
         guard attempts.count < Limits.attemptsPerWorkerMax, attempts.find(order.id) == nil else { return nil }
-        if let id = order.leader {
-            guard let leader = attempts.find(id) else { return nil }
+        if let id = order.predecessor {
+            guard let predecessor = attempts.find(id) else { return nil }
             let index = insert(order)
             attempts[index].phase = .following
-            attempts[index].leader = attempts.handle(leader)
+            attempts[index].predecessor = attempts.handle(predecessor)
             attempts.append(index, to: &followers)
             return attempts.handle(index)
         }

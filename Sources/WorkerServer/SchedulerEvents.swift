@@ -232,7 +232,7 @@ extension WorkerLoop {
             timeout: milliseconds == 0 ? nil : .milliseconds(milliseconds),
             grace: .milliseconds(Int64(assignment.graceMilliseconds)), rank: assignment.rank,
             devices: assignment.devices, isCounted: assignment.isCounted,
-            leader: assignment.leader?.attempt)
+            predecessor: assignment.predecessor?.attempt)
         let payload = AttemptPayload(frame: frame, record: record, function: function, values: values)
         if try !waitForStore(order, payload) { admit(order, payload) }
     }

@@ -223,7 +223,7 @@ package struct VirtualCluster: ~Copyable {
         for (value, route) in supplied {
             switch route {
             case .reference: if let object = works[value]?.object { attempt.objects.append(object) }
-            case .fromAttempt: attempt.leader = value
+            case .fromAttempt: attempt.predecessor = value
             case .ahead, .withTask: bytes += UInt64(works[value]?.bytes ?? 0)
             }
         }

@@ -6,7 +6,7 @@ struct VirtualAttempt {
     let number: UInt32
     var rank: Int8 = 0
     /// The task that it follows, whose value the executor passes on.
-    var leader: TaskHandle?
+    var predecessor: TaskHandle?
     /// The objects that must be in the worker's store before it can start.
     var objects: [ObjectID] = []
     var overtaken: UInt8 = 0
@@ -43,10 +43,10 @@ package struct VirtualWorker {
 
     /// Returns false if the attempt has to be returned, because the one that it follows is gone.
     mutating func take(_ attempt: VirtualAttempt) -> Bool {
-        if let leader = attempt.leader {
-            guard present.contains(leader) else { return false }
+        if let predecessor = attempt.predecessor {
+            guard present.contains(predecessor) else { return false }
             present.insert(attempt.task)
-            followers[leader, default: []].append(attempt)
+            followers[predecessor, default: []].append(attempt)
             return true
         }
         present.insert(attempt.task)

@@ -87,11 +87,11 @@ import Wire
         let rank: Int8
         let devices: UInt64
         let isCounted: Bool
-        let leader: LeaderValue?
+        let predecessor: PredecessorValue?
         /// Only in `runInside`.
         let worker: UInt64?
 
-        struct LeaderValue: Decodable, Sendable {
+        struct PredecessorValue: Decodable, Sendable {
             let sequence: UInt64
             let attempt: UInt32
             let dependency: Int
@@ -99,7 +99,7 @@ import Wire
 
         enum CodingKeys: String, CodingKey {
             case session, sequence, attempt, function, kind, resultCodec, mode, arguments, dependencies
-            case rank, devices, leader, worker
+            case rank, devices, predecessor, worker
             case isCounted = "counted"
             case timeoutMilliseconds = "timeout_ms"
             case graceMilliseconds = "grace_ms"
@@ -117,9 +117,9 @@ import Wire
                 mode: modes[mode]!, rank: rank, timeoutMilliseconds: timeoutMilliseconds,
                 graceMilliseconds: graceMilliseconds, dependencies: dependencies.count, devices: devices,
                 isCounted: isCounted,
-                leader: leader.map {
+                predecessor: predecessor.map {
                     let task = TaskID(session: SessionID(session), sequence: $0.sequence)
-                    return Assignment.Leader(
+                    return Assignment.Predecessor(
                         attempt: AttemptID(task: task, number: $0.attempt), dependency: $0.dependency)
                 })
         }

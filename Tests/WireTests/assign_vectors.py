@@ -21,7 +21,7 @@ PLAIN: dict[str, Json] = {
     "rank": 0,
     "devices": 0,
     "counted": False,
-    "leader": None,
+    "predecessor": None,
 }
 
 
@@ -57,7 +57,7 @@ def assignments() -> list[Json]:
     }
     owner = joined | {"attempt": 3, "devices": 0x8000_0000_0000_0005, "counted": True}
     following = plain | {
-        "leader": {"sequence": 4, "attempt": 2, "dependency": 1},
+        "predecessor": {"sequence": 4, "attempt": 2, "dependency": 1},
         "dependencies": [inline("neutral", b"\x2a"), NOTHING],
     }
     referring = plain | {"dependencies": [REFERENCE, inline("raw", b"small"), REFERENCE]}

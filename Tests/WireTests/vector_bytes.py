@@ -215,9 +215,9 @@ def assign(v: Json) -> bytes:
     )
     if v["devices"]:
         out += struct.pack("<Q", v["devices"])
-    if v["leader"]:
-        leader = v["leader"]
-        out += struct.pack("<QII", leader["sequence"], leader["attempt"], leader["dependency"])
+    if v["predecessor"]:
+        predecessor = v["predecessor"]
+        out += struct.pack("<QII", predecessor["sequence"], predecessor["attempt"], predecessor["dependency"])
     return out + payload(v["arguments"]) + b"".join(payload(d) for d in v["dependencies"])
 
 

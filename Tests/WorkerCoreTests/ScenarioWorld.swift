@@ -125,7 +125,7 @@ struct ScenarioWorld: ~Copyable {
                 .reduce(0) { $0 | 1 << $1 },
             owner: command.has("owned") ? .session(try id(name).task.session) : nil,
             isCounted: command.has("counted"),
-            leader: try command.value("behind").map { try id($0) })
+            predecessor: try command.value("behind").map { try id($0) })
         guard let handle = core.admit(order) else { throw ScenarioError("\(name) is held already") }
         names[handle] = name
     }

@@ -308,7 +308,7 @@ def test_a_worker_reads_attempts(case: Case) -> None:
     assert (found.function, found.kind) == (value["function"], KINDS[value["kind"]])
     assert (found.result_codec, found.rank) == (CODECS[value["resultCodec"]], value["rank"])
     assert (found.timeout, found.grace) == (value["timeout_ms"], value["grace_ms"])
-    assert found.follows == (value["leader"] is not None)
+    assert found.follows == (value["predecessor"] is not None)
     assert found.arguments == read_payload(value["arguments"])
     assert found.values == list(map(read_payload, value["dependencies"]))
 

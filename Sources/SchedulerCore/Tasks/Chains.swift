@@ -157,7 +157,7 @@ extension Scheduler {
     }
 
     /// The task that this one follows in a chain; nil if it follows none.
-    package func leader(of task: TaskHandle) -> TaskHandle? {
+    package func predecessor(of task: TaskHandle) -> TaskHandle? {
         guard isLive(task), case .following = tasks[task.row].phase else { return nil }
         return firstMissing(task.row)
     }

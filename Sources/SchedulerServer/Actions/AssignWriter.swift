@@ -29,7 +29,7 @@ extension SchedulerLoop {
             }
             plan = planned
         }
-        let leader = leader()
+        let predecessor = predecessor()
         introduce(entry.function, of: client, to: worker)
         if !client.setups.isEmpty { setUp(client, function.kind, on: worker) }
 
@@ -38,7 +38,7 @@ extension SchedulerLoop {
             kind: function.kind, resultCodec: resultCodec(function, options, client), mode: options.mode,
             rank: rank, timeoutMilliseconds: options.timeoutMilliseconds,
             graceMilliseconds: options.graceMilliseconds, dependencies: supplied.count,
-            devices: core.devices(of: task), isCounted: isCounted, leader: leader)
+            devices: core.devices(of: task), isCounted: isCounted, predecessor: predecessor)
         let needsWholeValue = worker.store != nil && !client.usesObjects ? Record.needsWholeValue : 0
         worker.link.beginRecord(.assign, flags: assignment.flags | flags | needsWholeValue)
         write(assignment, of: task, plan, over: worker.link, at: worker)
@@ -102,12 +102,12 @@ extension SchedulerLoop {
 
     /// The attempt that will produce a missing value, if one of the dependencies is not complete yet. The
     /// worker passes that value on to the new attempt.
-    private func leader() -> Assignment.Leader? {
+    private func predecessor() -> Assignment.Predecessor? {
         for (position, value) in supplied.enumerated() {
             guard case .fromAttempt = value.route else { continue }
             let entry = tasks[value.task]
             let attempt = AttemptID(task: entry.id, number: entry.attempt)
-            return Assignment.Leader(attempt: attempt, dependency: position)
+            return Assignment.Predecessor(attempt: attempt, dependency: position)
         }
         return nil
     }

@@ -67,7 +67,7 @@ extension SchedulerLoop {
             }
             return refuse(dispatch, bytes: bytes, in: "any worker that can run it")
         }
-        // Its leader would not wait for it.
+        // Its predecessor would not wait for it.
         if dispatch.supplied.contains(where: { $0.route == .fromAttempt }) { return giveBack(dispatch) }
         let claim = objects.store.claim(needed, mayWait: true, now: now)
         objects.uses[claim] = .dispatch(dispatch)

@@ -117,8 +117,8 @@ extension SchedulerLoop {
     /// Whether the task got a value in a chain that is not committed yet. The core would drop its outcome,
     /// and run it again.
     private func followsUncommitted(_ task: TaskHandle, _ objects: ObjectTables) -> Bool {
-        guard !objects.uncommitted.isEmpty, let leader = core.leader(of: task) else { return false }
-        return objects.uncommitted.contains { $0.attempt.report.task == leader }
+        guard !objects.uncommitted.isEmpty, let predecessor = core.predecessor(of: task) else { return false }
+        return objects.uncommitted.contains { $0.attempt.report.task == predecessor }
     }
 
     private func protection(ofValueOf task: TaskHandle) -> Protection {

@@ -51,7 +51,7 @@ final class Auditor {
         var isInside = false
         var lastInnerRun: UInt32 = 0
         /// The attempt whose value is passed on to the current one.
-        var leader: AttemptID?
+        var predecessor: AttemptID?
         var mayHaveStarted = false
         var startReported = false
         var startReportedAt = Instant.origin
@@ -92,7 +92,8 @@ final class Auditor {
         var definition = Definition(session: SessionID(0), number: 0)
         var isMeasured = false
         var isCrowded = false
-        /// A worker may report the start of a follower whose leader has failed. It can still be cancelled.
+        /// A worker may report the start of a follower whose predecessor has failed. It can still be
+        /// cancelled.
         var wasCancelledAsFollower = false
         /// Whether the client has asked for the value.
         var isWanted = false

@@ -47,7 +47,7 @@ extension Auditor {
         task.definition = Definition(session: task.id.session, number: assignment.spec.function)
         guard !world.setting.engines.isEmpty else { return }
         let measurement = Measurement(function: task.definition, engine: engine)
-        task.isMeasured = assignment.leader != nil || measured.contains(measurement)
+        task.isMeasured = assignment.predecessor != nil || measured.contains(measurement)
         task.isCrowded = false
         guard engine > 0, task.spec.isIdempotent, let most = engines[Int(engine)].attemptsMax else { return }
         // Conversions may have ended without a report.

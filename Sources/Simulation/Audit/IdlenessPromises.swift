@@ -9,7 +9,7 @@ extension Auditor {
     /// An attempt is about to be sent.
     func judgeIdleness(_ assignment: Assignment) {
         let id = assignment.attempt.task
-        guard world.isUndisturbed, !isInternal(id), assignment.leader == nil, let task = task(id),
+        guard world.isUndisturbed, !isInternal(id), assignment.predecessor == nil, let task = task(id),
             let ready = readySince(task)
         else { return }
         judge(task, waitingSince: ready, atMost: .milliseconds(10))

@@ -29,7 +29,7 @@ extension Auditor {
             task.isCrowded = false
             task.engine = self.worker(worker)?.offer.engine ?? 0
             task.attempt = assignment.attempt.number
-            task.leader = nil
+            task.predecessor = nil
             task.startReported = false
             task.startSeen = false
             task.mayHaveStarted = true

@@ -77,7 +77,7 @@ extension VirtualExecutor {
     func judgeWaitingAside(_ assignment: Assignment, in seat: Int) {
         guard aside.contains(seat), let before = asideRuns[seat] else { return }
         asideRuns[seat]?.attempts.insert(assignment.attempt)
-        if let leader = assignment.leader, before.attempts.contains(leader) { return }
+        if let predecessor = assignment.predecessor, before.attempts.contains(predecessor) { return }
         let wait = world.now - max(before.since, pausedUntil)
         if wait > world.setting.socketDelay + .milliseconds(1) {
             world.complain(

@@ -37,7 +37,7 @@ extension Auditor {
         _ = update(id) { task in
             settleLoss(&task)
             guard task.due == nil else { return }
-            if task.leader != nil { task.wasCancelledAsFollower = true }
+            if task.predecessor != nil { task.wasCancelledAsFollower = true }
             if alsoRunning {
                 // Its client stops it, and the scheduler does not wait for that.
                 if task.isInside { task.due = .cancelled(task.attempt) }
@@ -101,9 +101,9 @@ extension Auditor {
         }
         if isDropped(id.session) { complain("an attempt leaves for a session that is closed", id) }
         checkInputs(assignment)
-        if let leader = assignment.leader {
-            checkLeader(leader, of: id, at: worker)
-            _ = update(leader.task) { $0.isFollowed = true }
+        if let predecessor = assignment.predecessor {
+            checkPredecessor(predecessor, of: id, at: worker)
+            _ = update(predecessor.task) { $0.isFollowed = true }
         }
         if assignment.isConversion { worker.conversions += 1 }
         guard !isInternal(id) else { return }
@@ -114,7 +114,7 @@ extension Auditor {
             task.holder = worker
             noteChoice(assignment, worker, of: &task)
             task.attempt = assignment.attempt.number
-            task.leader = assignment.leader
+            task.predecessor = assignment.predecessor
             task.startReported = false
             task.startSeen = false
             task.sentAt = world.now
@@ -191,9 +191,9 @@ extension Auditor {
             complain("a conversion does not have exactly one input", id)
         }
         for input in assignment.inputs {
-            if let leader = assignment.leader, leader.task == input.task {
-                if input.value != .handedOn, input.value != Token(of: leader) {
-                    complain("an attempt is handed another value than that of \(leader)", id)
+            if let predecessor = assignment.predecessor, predecessor.task == input.task {
+                if input.value != .handedOn, input.value != Token(of: predecessor) {
+                    complain("an attempt is handed another value than that of \(predecessor)", id)
                 }
                 continue
             }
@@ -217,27 +217,28 @@ extension Auditor {
     }
 
     /// Checks that an attempt which follows another one is sent to the same worker.
-    private func checkLeader(_ leader: AttemptID, of id: TaskID, at worker: Worker) {
-        guard let task = task(leader.task), task.holder === worker, task.attempt == leader.number else {
-            return complain("an attempt follows \(leader), which its worker does not have", id)
+    private func checkPredecessor(_ predecessor: AttemptID, of id: TaskID, at worker: Worker) {
+        guard let task = task(predecessor.task), task.holder === worker, task.attempt == predecessor.number
+        else {
+            return complain("an attempt follows \(predecessor), which its worker does not have", id)
         }
     }
 
     /// Whether the value that was passed on to the current attempt is the one that counts. The worker
     /// reports the attempt that produced it first.
     func hasCommittedInput(_ id: TaskID) -> Bool {
-        guard let leader = task(id)?.leader else { return true }
-        guard let due = task(leader.task)?.due else { return false }
-        return due.status == .value && due.attempt == leader.number
+        guard let predecessor = task(id)?.predecessor else { return true }
+        guard let due = task(predecessor.task)?.due else { return false }
+        return due.status == .value && due.attempt == predecessor.number
     }
 
     /// Whether a task further up in the chain may have exceeded its deadline. Then only the scheduler knows
     /// whether the value that was passed on counts.
     func mayFollowExpiredTask(_ task: Task) -> Bool {
-        var leader = task.leader
-        while let id = leader?.task, let followed = self.task(id) {
+        var predecessor = task.predecessor
+        while let id = predecessor?.task, let followed = self.task(id) {
             if mayHaveExpired(followed) { return true }
-            leader = followed.leader
+            predecessor = followed.predecessor
         }
         return false
     }

@@ -83,7 +83,7 @@ extension Auditor {
 extension Auditor.Task {
     /// Workers will not report these attempts any more.
     fileprivate mutating func forgetAttempts() {
-        leader = nil
+        predecessor = nil
         startSeen = false
         isFollowed = false
         (exceptions, crashes, losses, returns, departures) = (0, 0, 0, 0, 0)

@@ -24,7 +24,7 @@ struct Carried {
 
     /// Whether only the urgency determines when the attempt is sent.
     fileprivate var isPlain: Bool {
-        assignment.leader == nil && !assignment.isConversion && assignment.devices == 0 && isShared
+        assignment.predecessor == nil && !assignment.isConversion && assignment.devices == 0 && isShared
     }
 }
 
@@ -67,7 +67,9 @@ extension WorkerNode {
             complain("runs what it was told to stop", id)
         }
         if sent.hasBegun { complain("runs again what an executor had begun", id) }
-        if let leader = sent.assignment.leader, core.find(leader) == nil || executor.written[leader] == nil {
+        if let predecessor = sent.assignment.predecessor,
+            core.find(predecessor) == nil || executor.written[predecessor] == nil
+        {
             complain("sends an attempt behind one that is not there", id)
         }
         carried[Int(handle.index)]?.isSent = true

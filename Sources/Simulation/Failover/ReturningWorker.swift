@@ -6,7 +6,7 @@ import Wire
 final class ReturningWorker: FailoverPeer {
     private final class Attempt {
         let head: Wire.Assignment
-        /// Nil for the value that comes from the leader of its chain.
+        /// Nil for the value that comes from its predecessor in a chain.
         var inputs: [UInt64?]
         var isRunning = false
 
@@ -164,7 +164,7 @@ final class ReturningWorker: FailoverPeer {
             return Attempt(head, inputs: Array(values[1...]))
         }
         let (head, task) = (attempt.head, attempt.id.task)
-        world.note("worker \(life) gets \(attempt.id)" + (head.leader == nil ? "" : " in a chain"))
+        world.note("worker \(life) gets \(attempt.id)" + (head.predecessor == nil ? "" : " in a chain"))
         world.expect(!awaitsAdoption, "a worker gets a task before the answer to its `holding`", task)
         world.expect(
             functions.contains(TaskID(session: task.session, sequence: UInt64(head.function))),
@@ -175,7 +175,7 @@ final class ReturningWorker: FailoverPeer {
             !world.workers.contains { $0.has(task, in: link.epoch) },
             "a task is assigned while a worker of the same leader has it", task)
         attempts.append(attempt)
-        if let leader = head.leader, !attempts.contains(where: { $0.id == leader.attempt }) {
+        if let predecessor = head.predecessor, !attempts.contains(where: { $0.id == predecessor.attempt }) {
             giveBack(attempt)
         }
     }
@@ -187,8 +187,8 @@ final class ReturningWorker: FailoverPeer {
         for follower in followers(of: attempt) { giveBack(follower) }
     }
 
-    private func followers(of leader: Attempt) -> [Attempt] {
-        attempts.filter { $0.head.leader?.attempt == leader.id && $0.inputs.contains(nil) }
+    private func followers(of predecessor: Attempt) -> [Attempt] {
+        attempts.filter { $0.head.predecessor?.attempt == predecessor.id && $0.inputs.contains(nil) }
     }
 
     private func write(_ type: RecordType, _ attempt: AttemptID) {
@@ -235,7 +235,7 @@ final class ReturningWorker: FailoverPeer {
         link.write(.workerFinished) { $0.raw(body) }
         attempts.removeAll { $0 === attempt }
         for follower in followers(of: attempt) {
-            guard let value, let position = follower.head.leader?.dependency else {
+            guard let value, let position = follower.head.predecessor?.dependency else {
                 giveBack(follower)
                 continue
             }

@@ -167,7 +167,7 @@ struct Assignment {
     let devices: UInt64
     let isCounted: Bool
     /// The attempt that this one follows. Its value is the input `handedOn`.
-    var leader: AttemptID?
+    var predecessor: AttemptID?
     /// The version of its function.
     var version: UInt32 = 0
     /// The session of the worker that received the attempt.

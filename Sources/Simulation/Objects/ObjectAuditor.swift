@@ -39,7 +39,7 @@ final class ObjectAuditor {
     var isConversionLost = false
     private var freed: Set<ObjectID> = []
     /// For an attempt of a chain, the one whose value it got.
-    private var leaders: [AttemptID: AttemptID] = [:]
+    private var predecessors: [AttemptID: AttemptID] = [:]
     private var lastRuns: [TaskID: (attempt: AttemptID, worker: SessionID)] = [:]
     private var assigned: [TaskID: [SessionID]] = [:]
     /// For a broadcast: the round in which each store got the object, and how often it has served it.
@@ -97,7 +97,7 @@ final class ObjectAuditor {
             "\(id) is a Swift task, and gets a pickle", id.task)
         world.expect(attempt.head.resultCodec == task.codec, "\(id) has the wrong codec", id.task)
         if attempt.objects.isEmpty, task.inputs.contains(where: { $0.object != nil }) { world.count(.staged) }
-        leaders[id] = attempt.head.leader?.attempt
+        predecessors[id] = attempt.head.predecessor?.attempt
         checkRepetition(id, of: task, on: line)
         return task
     }
@@ -108,7 +108,7 @@ final class ObjectAuditor {
         world.expect(task.isIdempotent, "a task that is not idempotent runs twice", task.id)
         if oversized[last.attempt] != nil { return world.count(.tooLarge) }
         // An attempt is void if it has used the value of an attempt that is void.
-        let isHarmed = sequence(first: last.attempt) { self.leaders[$0] }.contains {
+        let isHarmed = sequence(first: last.attempt) { self.predecessors[$0] }.contains {
             harmed.contains(ObjectID(task: $0.task, attempt: $0.number)) || oversized[$0] != nil
         }
         world.expect(
@@ -142,8 +142,8 @@ final class ObjectAuditor {
             let head = try sent.read { body, _ in
                 try Wire.Assignment(decoding: &body, flags: sent.record.flags)
             }
-            let leader = head.leader.map { ", after \($0.attempt)" } ?? ""
-            world.note("the scheduler assigns \(head.attempt) to \(session)\(leader)")
+            let predecessor = head.predecessor.map { ", after \($0.attempt)" } ?? ""
+            world.note("the scheduler assigns \(head.attempt) to \(session)\(predecessor)")
             assigned[head.attempt.task, default: []].append(session)
         case .outcome:
             let (head, detail) = try sent.read { body, bytes -> (OutcomeHead, String) in

@@ -10,7 +10,8 @@ final class StoreWorker {
         enum State { case waiting, queued, running }
 
         let head: Wire.Assignment
-        /// The arguments, and then the inputs. Nil for those that are in the store, or come from the leader.
+        /// The arguments, and then the inputs. Nil for those that are in the store, or come from the
+        /// predecessor.
         var payloads: [StoredValue?] = []
         var objects: [(position: Int, object: SizedObject)] = []
         /// The identity of its function's definition.
@@ -18,11 +19,11 @@ final class StoreWorker {
         var state = State.waiting
         var claim: ClaimID?
         var resultBytes = 0
-        var awaitsLeader: Bool
+        var awaitsPredecessor: Bool
 
         init(_ head: Wire.Assignment) {
             self.head = head
-            awaitsLeader = head.leader != nil
+            awaitsPredecessor = head.predecessor != nil
         }
 
         var id: AttemptID { head.attempt }

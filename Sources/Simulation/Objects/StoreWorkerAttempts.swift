@@ -109,8 +109,8 @@ extension StoreWorker {
 
     func admit(_ attempt: Attempt) {
         attempt.state = .queued
-        guard let leader = attempt.head.leader else { return }
-        if !attempts.contains(where: { $0.id == leader.attempt && $0.state != .waiting }) {
+        guard let predecessor = attempt.head.predecessor else { return }
+        if !attempts.contains(where: { $0.id == predecessor.attempt && $0.state != .waiting }) {
             giveBack(attempt)
         }
     }
@@ -133,8 +133,8 @@ extension StoreWorker {
         store.local.release(claim, now: world.now)
     }
 
-    private func followers(of leader: Attempt) -> [Attempt] {
-        attempts.filter { $0.head.leader?.attempt == leader.id && $0.state == .queued }
+    private func followers(of predecessor: Attempt) -> [Attempt] {
+        attempts.filter { $0.head.predecessor?.attempt == predecessor.id && $0.state == .queued }
     }
 
     private func write(_ type: RecordType, _ attempt: AttemptID, flags: UInt8 = 0) {
@@ -149,7 +149,7 @@ extension StoreWorker {
 
     func startAttempts() {
         while attempts.count(where: { $0.state == .running }) < slots,
-            let attempt = attempts.first(where: { $0.state == .queued && !$0.awaitsLeader })
+            let attempt = attempts.first(where: { $0.state == .queued && !$0.awaitsPredecessor })
         {
             start(attempt)
         }
@@ -185,8 +185,8 @@ extension StoreWorker {
         report(value, of: attempt, isObject: isObject, time)
         remove(attempt)
         for follower in followers(of: attempt) {
-            guard let position = follower.head.leader?.dependency else { continue }
-            (follower.payloads[1 + position], follower.awaitsLeader) = (value, false)
+            guard let position = follower.head.predecessor?.dependency else { continue }
+            (follower.payloads[1 + position], follower.awaitsPredecessor) = (value, false)
             world.count(.followed)
             start(follower)
         }

@@ -75,7 +75,7 @@ extension Assignment {
         hash.add(20 << 56 ^ attempt.fingerprint)
         hash.add(devices)
         hash.add(UInt64(bitPattern: Int64(rank)) << 8 ^ (isConversion ? 1 : 0) ^ (isCounted ? 2 : 0))
-        hash.add(leader?.fingerprint ?? 0)
+        hash.add(predecessor?.fingerprint ?? 0)
         for input in inputs {
             hash.add(input.value.bits)
             hash.add(input.reference?.sequence ?? 0)

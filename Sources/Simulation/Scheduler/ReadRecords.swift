@@ -156,7 +156,7 @@ struct ReadRecords {
         spec.function = isConversion ? Workload.conversionFunction : head.function
         return Assignment(
             attempt: head.attempt, spec: spec, isConversion: isConversion, inputs: inputs, rank: head.rank,
-            devices: head.devices, isCounted: head.isCounted, leader: head.leader?.attempt)
+            devices: head.devices, isCounted: head.isCounted, predecessor: head.predecessor?.attempt)
     }
 
     private func input(
@@ -165,10 +165,10 @@ struct ReadRecords {
     ) throws(WireError) -> Assignment.Input {
         switch payload.form {
         case .nothing:
-            guard let leader = head.leader, leader.dependency == position else {
+            guard let predecessor = head.predecessor, predecessor.dependency == position else {
                 throw WireError("\(head.attempt.task) is assigned without the value of a dependency")
             }
-            return Assignment.Input(task: leader.attempt.task, value: .handedOn)
+            return Assignment.Input(task: predecessor.attempt.task, value: .handedOn)
         case .reference:
             var reader = ByteReader(bytes, at: payload.inlineStart)
             let task = try ObjectReference(decoding: &reader).task

@@ -19,7 +19,7 @@ extension SchedulerNode {
 
     /// An attempt is sent in a second turn.
     func judgeDelay(_ assignment: Assignment, to session: SessionID) {
-        guard assignment.leader == nil, let worker = world.auditor.worker(session),
+        guard assignment.predecessor == nil, let worker = world.auditor.worker(session),
             worker.held + store.dispatchesPending < worker.offer.slots
         else { return }
         world.complain(

@@ -54,10 +54,10 @@ extension VirtualExecutor {
         if let run = seats[seat] { world.auditor.steppedAside(run.assignment, on: worker.index) }
     }
 
-    /// A follower was sent while the answer of its leader was on its way, so the additional slot goes on.
+    /// A follower was sent while its predecessor's answer was on its way, so the additional slot goes on.
     func stayAside(_ follower: Assignment) {
-        guard let leader = follower.leader, let seat = written[follower.attempt] else { return }
-        if aside.insert(seat).inserted { asideRuns[seat] = (world.now, [leader]) }
+        guard let predecessor = follower.predecessor, let seat = written[follower.attempt] else { return }
+        if aside.insert(seat).inserted { asideRuns[seat] = (world.now, [predecessor]) }
     }
 
     // MARK: Beginning
@@ -172,14 +172,14 @@ extension VirtualExecutor {
     /// Adds the value that is passed on from the attempt which this one follows; nil if the value is not
     /// here.
     private func complete(_ assignment: Assignment) -> Assignment? {
-        guard let leader = assignment.leader else { return assignment }
-        guard recent.contains(leader) else {
+        guard let predecessor = assignment.predecessor else { return assignment }
+        guard recent.contains(predecessor) else {
             world.coverage.count(.followerReturned)
             return nil
         }
         var whole = assignment
-        for position in whole.inputs.indices where whole.inputs[position].task == leader.task {
-            whole.inputs[position].value = Token(of: leader)
+        for position in whole.inputs.indices where whole.inputs[position].task == predecessor.task {
+            whole.inputs[position].value = Token(of: predecessor)
         }
         world.coverage.count(.followerRan)
         return whole

@@ -325,7 +325,7 @@ final class WorkerNode: Node {
             kind: assignment.isConversion ? .python : spec.kind, timeout: spec.timeout, grace: spec.grace,
             rank: assignment.rank, devices: assignment.devices,
             owner: world.setting.owner(of: assignment.attempt.task.session), isCounted: assignment.isCounted,
-            leader: assignment.leader)
+            predecessor: assignment.predecessor)
         guard let handle = core.admit(order) else { return send(.returned(assignment.attempt)) }
         while carried.count <= handle.index { carried.append(nil) }
         definitions.retain(function)

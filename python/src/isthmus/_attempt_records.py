@@ -20,13 +20,13 @@ _SESSION_FUNCTION = Struct("<QI")
 #: Session, sequence, attempt, function, kind, result codec, mode, rank, timeout, grace, dependencies.
 _ASSIGN = Struct("<QQIIBBBbIII")
 _DEVICES = Struct("<Q")
-_LEADER = Struct("<QII")
+_PREDECESSOR = Struct("<QII")
 _OUTCOME = Struct("<QQIBBBBIIQII")
 _PART = Struct("<B7x")
 _PAYLOAD = Struct("<BBHI")
 
 _HAS_DEVICES = 1
-_HAS_LEADER = 4
+_HAS_PREDECESSOR = 4
 _VALUE_IS_HELD = 1
 #: Flags of `wire.BLOCKED`.
 _GOES_ON = 1
@@ -98,9 +98,9 @@ def decode_assign(data: wire.Bytes, record: wire.Record, attachments: Sequence[w
     offset = record.start + _ASSIGN.size
     if record.flags & _HAS_DEVICES:
         offset += _DEVICES.size
-    follows = bool(record.flags & _HAS_LEADER)
+    follows = bool(record.flags & _HAS_PREDECESSOR)
     if follows:
-        offset += _LEADER.size
+        offset += _PREDECESSOR.size
     arguments, offset, used = wire.decode_payload(data, offset, attachments, 0)
     values: list[wire.Payload | Reference] = []
     for _ in range(count):
