@@ -57,7 +57,7 @@ extension Store {
         queue.insert(key, at: queue.firstIndex { claims[$0]?.transfer == nil } ?? queue.count)
     }
 
-    /// - Returns: when the first claim that waits loses its patience.
+    /// - Returns: when the first waiting claim times out.
     mutating func grantClaims(now: Instant, into actions: inout [StoreAction]) -> Instant {
         var (position, patienceEnd) = (0, Instant.distantFuture)
         while position < queue.count, let claim = claims[queue[position]] {

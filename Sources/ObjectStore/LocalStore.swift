@@ -167,7 +167,7 @@ package final class LocalStore {
     /// Negative while the store is over its bound.
     package var freeBytes: Int { settings.memoryMax - core.memoryBytes }
     /// Whether claims wait for room, or the store is over its bound. It is up to date after `turn`.
-    package var isCrowded: Bool { core.waitingClaims > 0 || freeBytes < 0 }
+    package var lacksRoom: Bool { core.waitingClaims > 0 || freeBytes < 0 }
 
     // MARK: Turns
 

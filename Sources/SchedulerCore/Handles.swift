@@ -52,7 +52,7 @@ package struct RequirementID: TableIndex, Comparable {
 }
 
 /// Identifies a function for the estimation of run times. The server assigns small dense numbers from 0. It
-/// may reuse a number after `forgetFunction`.
+/// may reuse a number after `Event.functionForgotten`.
 package struct FunctionKey: TableIndex {
     package let rawValue: UInt32
 

@@ -8,7 +8,7 @@ struct NeutralMapWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
 
     mutating func encode<T: Encodable>(_ value: T, forKey key: Key) throws {
         // Most values are scalars, for which no coding path has to be built.
-        let scalar = NeutralNode.scalar(value).map { NeutralNode.Slot.leaf($0) }
+        let scalar = NeutralNode.scalar(value).map { NeutralNode.Child.leaf($0) }
         node.insert(try scalar ?? NeutralNode.form(value, at: node.path + [key], node.dependencies), for: key)
     }
 

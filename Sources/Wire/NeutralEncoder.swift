@@ -88,11 +88,11 @@ final class NeutralNode {
     enum Content {
         case unset
         case leaf(NeutralValue)
-        case list([Slot])
-        case map([(key: NeutralValue, slot: Slot)])
+        case list([Child])
+        case map([(key: NeutralValue, child: Child)])
     }
     /// Most values are scalars, which need no node of their own.
-    enum Slot {
+    enum Child {
         case leaf(NeutralValue)
         case node(NeutralNode)
 
@@ -122,16 +122,16 @@ final class NeutralNode {
         switch content {
         case .unset: return .map([])
         case .leaf(let value): return value
-        case .list(let slots):
+        case .list(let children):
             var elements: [NeutralValue] = []
-            elements.reserveCapacity(slots.count)
-            for slot in slots { elements.append(try slot.resolved(depth: depth + 1)) }
+            elements.reserveCapacity(children.count)
+            for child in children { elements.append(try child.resolved(depth: depth + 1)) }
             return .array(elements)
         case .map(let entries):
             var pairs: [NeutralPair] = []
             pairs.reserveCapacity(entries.count)
             for entry in entries {
-                pairs.append(NeutralPair(entry.key, try entry.slot.resolved(depth: depth + 1)))
+                pairs.append(NeutralPair(entry.key, try entry.child.resolved(depth: depth + 1)))
             }
             return .map(pairs)
         }
@@ -139,7 +139,7 @@ final class NeutralNode {
 
     static func form<T: Encodable>(
         _ value: T, at path: [any CodingKey], _ dependencies: NeutralDependencies
-    ) throws -> Slot {
+    ) throws -> Child {
         if let scalar = scalar(value) { return .leaf(scalar) }
         if let own = value as? any NeutralRepresentable {
             do {
@@ -189,27 +189,27 @@ extension NeutralNode: Encoder {
 
     func singleValueContainer() -> any SingleValueEncodingContainer { NeutralScalarWriter(node: self) }
 
-    func append(_ slot: Slot) {
+    func append(_ child: Child) {
         switch content {
-        case .list(var slots):
+        case .list(var children):
             // Release the old storage first; otherwise each append would copy it.
             content = .unset
-            slots.append(slot)
-            content = .list(slots)
+            children.append(child)
+            content = .list(children)
         case .unset, .leaf, .map: preconditionFailure("a list is written into what is no list")
         }
     }
 
-    func insert(_ slot: Slot, for key: some CodingKey) {
+    func insert(_ child: Child, for key: some CodingKey) {
         // A dictionary with integer keys must have integer keys in Python too.
         let key = key.intValue.map { NeutralValue.int(Int64($0)) } ?? .string(key.stringValue)
         switch content {
         case .map(var entries):
             content = .unset
             if let known = entries.firstIndex(where: { entries.count < 16 && $0.key == key }) {
-                entries[known].slot = slot
+                entries[known].child = child
             } else {
-                entries.append((key, slot))
+                entries.append((key, child))
             }
             content = .map(entries)
         case .unset, .leaf, .list: preconditionFailure("a map is written into what is no map")
@@ -218,7 +218,7 @@ extension NeutralNode: Encoder {
 
     var count: Int {
         switch content {
-        case .list(let slots): slots.count
+        case .list(let children): children.count
         case .map(let entries): entries.count
         case .unset, .leaf: 0
         }

@@ -47,7 +47,9 @@ extension Scheduler {
                 return worker
             }
         }
-        if stored.isInUse, !stored.postponed.isEmpty, let worker = takeTurn(of: task, limit) { return worker }
+        if stored.isInUse, !stored.postponed.isEmpty, let worker = nextWorkerAfterFullStore(of: task, limit) {
+            return worker
+        }
         if strategy.followsValues, task.producers != .none || task.source != .none {
             let worker = chooseByValues(task, limit)
             if worker != .none { return worker }
@@ -70,9 +72,9 @@ extension Scheduler {
         return placement.leastLoaded(requirement, limit)
     }
 
-    /// A task that a full store has sent back tries the workers in turn. The full one would seem to be the
-    /// least loaded every time.
-    private mutating func takeTurn(of task: TaskRecord, _ limit: LoadLimit) -> WorkerRow? {
+    /// A task that was returned because a store was full tries the workers in turn. The full one would seem
+    /// to be the least loaded every time.
+    private mutating func nextWorkerAfterFullStore(of task: TaskRecord, _ limit: LoadLimit) -> WorkerRow? {
         guard demands.isPlain(task.requirement),
             let handle = self.task(sessions.handle(task.session), sequence: task.sequence),
             stored.postponed[handle.row] != nil

@@ -1,7 +1,7 @@
 // What a placement strategy can see.
 //
-// Strategies are functions of this view. They choose a worker but change nothing. `Scheduler.choose` records
-// the consequences of a choice (turns, reservations, bytes that are being sent).
+// Strategies are functions of this view. They choose a worker but change nothing. `Scheduler.chooseWorker`
+// records the consequences of a choice (turns, reservations, bytes that are being sent).
 
 import TaskModel
 

@@ -61,7 +61,7 @@ struct StoredValues {
     var uploading: Set<TaskRow> = []
     /// Missing values that somebody needs; see `Recomputation.swift`.
     var needed: [TaskHandle] = []
-    /// For a task that a full store has sent back, the last such worker.
+    /// For a task that was returned because a store was full, the last such worker.
     var postponed: [TaskRow: WorkerHandle] = [:]
     /// Ancestors that have lost a descendant, and whether a call is going through them.
     var orphans: [TaskRow] = []

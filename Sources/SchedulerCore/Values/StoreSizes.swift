@@ -41,7 +41,7 @@ extension Scheduler {
             && tasks[task.row].flags.isDisjoint(with: .unwanted)
     }
 
-    /// Takes an attempt back, and places its task again with a requirement that asks for a larger store.
+    /// Drops an attempt, and places its task again with a requirement that asks for a larger store.
     mutating func outgrow(
         _ task: TaskHandle, _ attempt: UInt32, _ worker: WorkerHandle, _ requirement: RequirementID,
         now: Instant, into actions: inout [Action]

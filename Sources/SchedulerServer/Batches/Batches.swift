@@ -75,7 +75,7 @@ struct BatchTable {
     var shrunk: [ClientPeer] = []
     var answers: [DelayedAnswer] = []
 
-    /// Whether there has ever been anything of the above.
+    /// Whether any batch or attached task has ever existed.
     var isInUse = false
 }
 
@@ -92,7 +92,7 @@ extension SchedulerLoop {
             return close(client, departure)
         }
         leaveToBatch(client)
-        // A session whose opening is not written yet says so there.
+        // If the session's opening is not stored yet, that entry will contain the change.
         let session = client.about.session
         if state.sessions.contains(session) { state.writer.write(.clientLeft, session) }
         awaitReturn(of: client)

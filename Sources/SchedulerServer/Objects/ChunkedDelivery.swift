@@ -1,7 +1,7 @@
 // Sends values to a client in chunks, one value after the other. The outcome follows the last chunk.
 //
 // A value is pinned in the scheduler's store while it is sent, and a few more are fetched ahead. A slow or
-// stopped client must not keep that room from others: if the store is crowded, its claims are released after
+// stopped client must not keep that room from others: if the store lacks room, its claims are released after
 // `deliveryPatience`. The transfer goes on at the same position when the client has answered and the value is
 // back.
 
@@ -36,7 +36,7 @@ struct ClientDeliveries {
     /// The tasks of both.
     var sequences: Set<UInt64> = []
     var window = ChunkWindow()
-    /// After it has given way, the client claims nothing in a crowded store until then.
+    /// After it has given way, the client claims nothing in a store that lacks room until then.
     var restsUntil = Instant.origin
 }
 
@@ -54,16 +54,16 @@ extension SchedulerLoop {
         if let objects { objects.deliveriesDue = .origin }
     }
 
-    /// - Parameter isCrowded: whether others wait for room in the store.
-    mutating func tendDeliveries(isCrowded: Bool, _ objects: ObjectTables) {
+    /// - Parameter lacksRoom: whether others wait for room in the store.
+    mutating func tendDeliveries(lacksRoom: Bool, _ objects: ObjectTables) {
         objects.deliveriesDue = .distantFuture
         for client in objects.receivers {
             for delivery in client.deliveries.active where client.isClosed || core.isReleased(delivery.task) {
                 abandon(delivery, to: client, objects)
             }
             if client.isClosed { continue }
-            if isCrowded { giveWay(client, objects) }
-            if isCrowded, now < client.deliveries.restsUntil {
+            if lacksRoom { giveWay(client, objects) }
+            if lacksRoom, now < client.deliveries.restsUntil {
                 objects.deliveriesDue = min(objects.deliveriesDue, client.deliveries.restsUntil)
             } else if client.deliveries.window.hasRoom {
                 claimValues(for: client, objects)
@@ -126,7 +126,7 @@ extension SchedulerLoop {
         for delivery in client.deliveries.active where delivery.claim == nil {
             guard let object = objects[delivery.task].value?.object else {
                 end(delivery, to: client, objects)
-                tell(.wanted(delivery.task))
+                absorbValueEvent(.wanted(delivery.task))
                 continue
             }
             let isAhead = claimed > 0 && delivery.offered == nil

@@ -13,7 +13,7 @@ extension SchedulerLoop {
     mutating func fetchValue(of task: TaskHandle, for client: ClientPeer, _ objects: ObjectTables) {
         if client.takesChunks { return queueDelivery(of: task, to: client, objects) }
         objects[task].isDeliveryOwed = true
-        guard let reference = objects[task].value else { return tell(.wanted(task)) }
+        guard let reference = objects[task].value else { return absorbValueEvent(.wanted(task)) }
         objects.uses[objects.store.claim([reference.object], mayWait: true, now: now)] = .delivery(task)
     }
 

@@ -15,7 +15,7 @@ extension SchedulerLoop {
             let requirement = try? intern(demand)
         else { return false }
         hasObjects = true
-        tell(.outgrew(task, attempt: attempt, at: worker.handle, requirement))
+        absorbValueEvent(.outgrew(task, attempt: attempt, at: worker.handle, requirement))
         return true
     }
 

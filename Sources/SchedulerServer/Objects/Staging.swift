@@ -56,7 +56,9 @@ extension SchedulerLoop {
                 "was not run: its large arguments were lost with the store that held them; submit it again"
             return end(dispatch, .lost, .valueLost, why)
         }
-        guard let needed = neededObjects(of: dispatch, at: worker, objects) else { return giveBack(dispatch) }
+        guard let needed = neededObjects(of: dispatch, at: worker, objects) else {
+            return returnUnsent(dispatch)
+        }
         if order != nil, let store = worker.store {
             let bytes = Set(needed).reduce(0) { $0 + $1.bytes }
             if bytes <= store.memoryMax { return write(dispatch, to: worker) }
@@ -68,7 +70,7 @@ extension SchedulerLoop {
             return refuse(dispatch, bytes: bytes, in: "any worker that can run it")
         }
         // Its predecessor would not wait for it.
-        if dispatch.supplied.contains(where: { $0.route == .fromAttempt }) { return giveBack(dispatch) }
+        if dispatch.supplied.contains(where: { $0.route == .fromAttempt }) { return returnUnsent(dispatch) }
         let claim = objects.store.claim(needed, mayWait: true, now: now)
         objects.uses[claim] = .dispatch(dispatch)
         objects.staged[dispatch.attempt] = claim
@@ -95,7 +97,7 @@ extension SchedulerLoop {
         // A value may have been lost or replaced meanwhile.
         guard let needed = neededObjects(of: dispatch, at: worker, objects),
             needed.allSatisfy({ objects.store.isInMemory($0.id) })
-        else { return giveBack(dispatch) }
+        else { return returnUnsent(dispatch) }
         for value in dispatch.supplied where value.route != .withTask {
             guard let reference = storedValue(of: value.task),
                 worker.sentObjects.insert(tasks[value.task].id).inserted
@@ -109,7 +111,7 @@ extension SchedulerLoop {
         objects.staged[dispatch.attempt] = nil
         guard isCurrent(dispatch) else { return }
         switch failure {
-        case .unavailable, .noRoom: giveBack(dispatch)
+        case .unavailable, .noRoom: returnUnsent(dispatch)
         case .tooLarge(let bytes): refuse(dispatch, bytes: bytes, in: "the scheduler, which passes them on")
         case .noMemory(let bytes):
             end(
@@ -118,18 +120,18 @@ extension SchedulerLoop {
         }
     }
 
-    /// Takes back an attempt that its worker does not have. Returns false if it was sent.
+    /// Drops a staged attempt and reports it as returned. Returns false if it was sent.
     mutating func recall(_ task: TaskHandle, attempt: UInt32) -> Bool {
         guard let objects = objectsInUse,
             let claim = objects.staged.removeValue(forKey: AttemptID(task: tasks[task].id, number: attempt)),
             case .dispatch(let dispatch) = objects.uses.removeValue(forKey: claim)
         else { return false }
         objects.store.release(claim, now: now)
-        giveBack(dispatch)
+        returnUnsent(dispatch)
         return true
     }
 
-    /// Takes back all attempts that wait here for a worker, the newest first.
+    /// Does the same for all attempts that wait here for a worker, the newest first.
     mutating func recallStaged(for worker: WorkerPeer, _ objects: ObjectTables) {
         for claim in objects.staged.values.sorted(by: { $0.rawValue > $1.rawValue }) {
             guard case .dispatch(let dispatch) = objects.uses[claim], dispatch.worker == worker.handle,
@@ -172,7 +174,7 @@ extension SchedulerLoop {
     // MARK: Attempts that are not sent
 
     /// The core places the task again, and first has missing values computed.
-    private mutating func giveBack(_ dispatch: Dispatch) {
+    private mutating func returnUnsent(_ dispatch: Dispatch) {
         if let objects { objects.hasNews = true }
         guard dispatch.order == nil else {
             return absorb(
@@ -196,7 +198,7 @@ extension SchedulerLoop {
     ) {
         guard let worker = peers.worker(dispatch.worker) else { return }
         if let objects { objects.hasNews = true }
-        // For a task inside another one, `lost` would mean that it is given back.
+        // For a task inside another one, `lost` would mean that it is returned.
         endUnsent(
             dispatch.task, dispatch.attempt.number, at: worker, isInside: dispatch.order == nil,
             dispatch.order == nil ? .refused : status, reason, why)

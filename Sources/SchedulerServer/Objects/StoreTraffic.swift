@@ -70,9 +70,9 @@ extension SchedulerLoop {
             objects.actions.removeAll(keepingCapacity: true)
             for action in pending { run(action, objects) }
             if now >= objects.store.wakeUp { objects.store.turn(now: now) }
-            let isCrowded = objects.store.isCrowded
+            let lacksRoom = objects.store.lacksRoom
             while let output = objects.store.nextOutput() { take(output, objects) }
-            tendDeliveries(isCrowded: isCrowded, objects)
+            tendDeliveries(lacksRoom: lacksRoom, objects)
             if !objects.uncommitted.isEmpty { commitProtected(objects) }
             if !objects.unsettledPuts.isEmpty { deliverSettledPuts(objects) }
             settle()
@@ -84,10 +84,10 @@ extension SchedulerLoop {
         case .command(let command, let store): send(.command(command), to: store)
         case .addHolder(let id, let store):
             guard let task = task(withValue: id), let worker = core.worker(store) else { return }
-            tell(.copied(task, to: worker))
+            absorbValueEvent(.copied(task, to: worker))
         case .removeHolder(let id, let store):
             guard let task = task(withValue: id), let worker = core.worker(store) else { return }
-            tell(.evicted(task, from: worker))
+            absorbValueEvent(.evicted(task, from: worker))
         case .reportLoss(let id): lose(id, objects)
         }
     }
@@ -133,13 +133,13 @@ extension SchedulerLoop {
         if ofValue != nil {
             objects[task].value = nil
             counters.valuesLost &+= 1
-            tell(.lost(task))
+            absorbValueEvent(.lost(task))
         } else if objects[task].arguments?.object.id == id {
             objects[task].areArgumentsLost = true
         }
     }
 
-    mutating func tell(_ event: ValueEvent) {
+    mutating func absorbValueEvent(_ event: ValueEvent) {
         if let objects { objects.hasNews = true }
         absorb(.value(event))
     }

@@ -224,7 +224,7 @@ extension SchedulerLoop {
         objects[task].valueBytes = reference.object.bytes
         objects[task].recomputationFailure = nil
         for store in objects.directory.holders(of: reference.object.id) {
-            if let worker = core.worker(store) { tell(.copied(task, to: worker)) }
+            if let worker = core.worker(store) { absorbValueEvent(.copied(task, to: worker)) }
         }
     }
 

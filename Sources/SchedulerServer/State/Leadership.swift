@@ -21,7 +21,7 @@ struct Leadership {
     /// Its own epoch, which is 0 for a standby, and that of the last leader that has written to the store.
     var epoch = Epoch(0)
     var previousEpoch = Epoch(0)
-    /// Why the store does not work at present, and why it never will.
+    /// A temporary error of the store, and a permanent one.
     var trouble: String?
     var failure: String?
     var troubledAt = Instant.origin
@@ -31,7 +31,7 @@ struct Leadership {
     var hasSkipped = false
     /// No snapshot is taken before this time. Its pause would delay the peers that look for this leader.
     var settlesAt = Instant.origin
-    /// The lead that the store has given it, until the turn in which it is taken.
+    /// The epoch that the store has granted. The next turn begins to lead with it.
     var offered: Epoch?
     /// Whether the store may have further events.
     var hasNews = true
