@@ -82,8 +82,8 @@ PRIVATE_OF_PACKAGE = {
     root: {name for path in TREES if path.is_relative_to(root) for name in PRIVATE[path]}
     for root in (PACKAGE, BRIDGE)
 }
-#: Attributes of Dask's objects that have the same names as some of the bridge.
-OF_DASK = {"future._state", "client._run"}
+#: Attributes of objects of Dask and pandas that have the same names as some of the bridge.
+OF_LIBRARIES = {"future._state", "client._run", "template._values"}
 
 
 def test_each_module_is_in_a_layer() -> None:
@@ -109,6 +109,6 @@ def test_private_attributes_are_used_only_by_their_module(path: Path) -> None:
         f"line {node.lineno}: {ast.unparse(node)}"
         for node in ast.walk(TREES[path])
         if isinstance(node, ast.Attribute) and node.attr in foreign and not is_own(node)
-        if not (root == BRIDGE and ast.unparse(node) in OF_DASK)
+        if not (root == BRIDGE and ast.unparse(node) in OF_LIBRARIES)
     ]
     assert not touched
