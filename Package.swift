@@ -198,6 +198,7 @@ let package = Package(
         tests("ZeroMQTests", ["ZeroMQ", "Posix", "TaskModel", "TestSupport"]),
         tests("SessionTransportTests", ["SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
         tests("SessionCoreTests", ["SessionCore", "TaskModel"], exclude: ["Scenarios"]),
+        tests("ObjectStoreTests", ["ObjectCore", "ObjectStore", "TaskModel"]),
         tests("WorkerCoreTests", ["WorkerCore", "TaskModel"], exclude: ["Scenarios"]),
         tests(
             "WorkerServerTests",

@@ -7,6 +7,10 @@ import TaskModel
 final class TestState: Sendable {
     struct Content {
         var commits: [[UInt8]] = []
+        /// All commits, also those that a snapshot has replaced. A standby reads these.
+        var appended: [[UInt8]] = []
+        /// When the scheduler last asked for events.
+        var lastTurn = Instant.origin
         /// Commits are not confirmed while this is set.
         var isStalled = false
         /// Is reset by the next snapshot.
@@ -48,6 +52,7 @@ final class TestStore: CommitStore {
 
     func next(now: Instant) -> StateEvent? {
         state.wakeup.drain()
+        state.content.withLock { $0.lastTurn = now }
         if let event = events.popFirst() { return event }
         guard confirmed < appended, !state.current.isStalled else { return nil }
         confirmed = appended
@@ -55,7 +60,10 @@ final class TestStore: CommitStore {
     }
 
     func append(_ commit: [UInt8]) {
-        state.content.withLock { $0.commits.append(commit) }
+        state.content.withLock { content in
+            content.commits.append(commit)
+            content.appended.append(commit)
+        }
         appended += 1
     }
 

@@ -72,6 +72,17 @@ import Testing
         for length in closed.indices { try expectRefusal(of: Array(closed[..<length]), damagedAt: length) }
     }
 
+    @Test func aRecordIsOnlyValidAtItsOwnPlace() throws {
+        let records = all.indices.map { offsets[$0]..<offsets[$0 + 1] }
+        for place in records {
+            for other in records where other != place {
+                var bytes = closed
+                bytes.replaceSubrange(place, with: closed[other])
+                try expectRefusal(of: bytes, damagedAt: place.lowerBound)
+            }
+        }
+    }
+
     @Test func aTornRecordAfterTheSealIsDroppedSilently() throws {
         try fixture.write(segment, closed)
         let leader = try Follower.leader(fixture)

@@ -122,6 +122,17 @@ import WorkerCore
         #expect(worker.send(1, to: 0))
     }
 
+    @Test func aFunctionThatIsDefinedAgainHasAPlaceThatLasts() {
+        let worker = Worker()
+        worker.define(1)
+        worker.definitions.forget(1, in: Self.session)
+        worker.tell()
+        worker.define(1)
+        let defined = worker.place(1)
+        worker.define(2)
+        #expect(worker.place(1) == defined)
+    }
+
     @Test func anInitializerRunsOncePerProcess() {
         let worker = Worker()
         worker.define(1)

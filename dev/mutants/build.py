@@ -13,14 +13,15 @@ from schemata import combine
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / ".build/mutants"
-#: The test targets that look for what the simulator does not find.
-TESTS = [
-    "SessionCoreTests",
-    "WorkerCoreTests",
-    "SchedulerCoreTests",
-    "SchedulerServerTests",
-    "StateStoreTests",
-]
+#: The test targets that look for what the simulator does not find, with the modules that they test.
+TESTS = {
+    "SessionCoreTests": {"SessionCore"},
+    "WorkerCoreTests": {"WorkerCore"},
+    "SchedulerCoreTests": {"SchedulerCore"},
+    "SchedulerServerTests": {"SchedulerCore", "SchedulerServer", "ObjectStore"},
+    "ObjectStoreTests": {"ObjectCore", "ObjectStore"},
+    "StateStoreTests": {"StateStore", "RedisStore"},
+}
 #: Added to the manifest of this repository. Everything that the simulator and these tests do not need is
 #: left out.
 MANIFEST = """
