@@ -102,20 +102,9 @@ package struct JournalSimulator {
 
     /// A damaged journal is read in full or refused. Its repair gives the commits before the damage.
     private mutating func readDamaged() throws(Violation) {
-        let names = ((try? disk.list()) ?? []).filter { $0.hasPrefix("segment") }
-        let name = names.max { ($0.count, $0) < ($1.count, $1) } ?? ""
+        let name = try newestSegment()
         var random = random
-        disk.damage(name) { bytes in
-            let place = random.below(bytes.count)
-            switch random.below(3) {
-            case 0: bytes[place] ^= UInt8(random.number(1...255))
-            case 1: bytes.removeLast(bytes.count - place)
-            default:
-                // A misdirected write.
-                let block = Array(bytes[random.below(bytes.count)...].prefix(min(16, bytes.count - place)))
-                bytes.replaceSubrange(place..<place + block.count, with: block)
-            }
-        }
+        disk.damage(name) { Self.damage(&$0, &random) }
         guard try !recover().leads else { return }
         try check(failure?.contains("\(name) is damaged at offset") == true, "unclear: \(failure ?? "")")
         let intact = read
@@ -130,6 +119,47 @@ package struct JournalSimulator {
         try check(try recover().leads, "the repair fails")
         options.repairs = false
         try check(try recover().leads, "the repair does not last")
+    }
+
+    private func newestSegment() throws(Violation) -> String {
+        let names: [String]
+        do {
+            names = try disk.list().filter { $0.hasPrefix("segment") }
+        } catch {
+            throw violation("a sound disk fails: \(error)")
+        }
+        guard let name = names.max(by: { ($0.count, $0) < ($1.count, $1) }) else {
+            throw violation("there is no segment")
+        }
+        return name
+    }
+
+    private static func damage(_ bytes: inout [UInt8], _ random: inout RandomNumbers) {
+        func misdirect(_ block: ArraySlice<UInt8>, to place: Int) {
+            let block = block.prefix(bytes.count - place)
+            bytes.replaceSubrange(place..<place + block.count, with: block)
+        }
+        let (place, records) = (random.below(bytes.count), Self.records(in: bytes))
+        switch random.below(5) {
+        case 0: bytes[place] ^= UInt8(random.number(1...255))
+        case 1: bytes.removeLast(bytes.count - place)
+        case 2: misdirect(bytes[random.below(bytes.count)...].prefix(16), to: place)
+        // Each record is intact, but not at its place.
+        case 3: misdirect(bytes[random.element(of: records)], to: random.element(of: records).lowerBound)
+        default: bytes.removeSubrange(random.element(of: records))
+        }
+    }
+
+    /// Two headers precede the records. Each record begins with its length and its checksum.
+    private static func records(in segment: [UInt8]) -> [Range<Int>] {
+        var (records, start) = ([Range<Int>](), 128)
+        while start + 16 < segment.count {
+            let length = segment.number(at: start)
+            guard length > 0, length <= segment.count - start - 16 else { break }
+            records.append(start..<start + 16 + Int(length))
+            start += 16 + Int(length)
+        }
+        return records
     }
 
     private mutating func open() -> Journal {
@@ -190,7 +220,10 @@ package struct JournalSimulator {
     }
 
     private func check(_ holds: Bool, _ broken: @autoclosure () -> String) throws(Violation) {
-        guard !holds else { return }
-        throw Violation(description: "seed \(seed), disk operation \(disk.operations): \(broken())")
+        if !holds { throw violation(broken()) }
+    }
+
+    private func violation(_ broken: String) -> Violation {
+        Violation(description: "seed \(seed), disk operation \(disk.operations): \(broken)")
     }
 }
