@@ -178,6 +178,16 @@ final class Candidate {
         store.cutUntil = max(store.cutUntil, world.now + time)
     }
 
+    /// The answers of the store come late for a while, and then it cannot be reached.
+    func congest(thenPartitionFor time: Interval) {
+        world.note("scheduler \(number) gets late answers")
+        store.lag = world.upTo(.seconds(1))
+        world.plan(within: FailoverSetting.lease) { [unowned self] in
+            store.lag = .zero
+            partition(for: time)
+        }
+    }
+
     // MARK: Checks
 
     private func checkInvariants() {
@@ -188,12 +198,20 @@ final class Candidate {
 
     func compareWithReplay() {
         guard store.isSettled, store.epoch == world.redis.epoch else { return }
-        let reader = FinishedStore(world.redis.state)
-        var standby = Self.loop(configuration, Self.acceptor(QueuedChannel()), reader, localNow)
-        standby.turn(at: localNow)
-        world.expect(standby.failure == nil, standby.failure ?? "")
+        let (auditor, acceptor) = (world.auditor, Self.acceptor(QueuedChannel()))
+        let replayed: [[UInt8]]
+        do {
+            replayed = try FinishedStore.replay(world.redis.state, configuration, acceptor, now: localNow)
+        } catch {
+            return world.expect(false, "\(error)")
+        }
         world.count(.replayCompared)
-        let difference = StoredEntry.difference(live: loop.snapshot(), replayed: standby.snapshot())
+        if let difference = StoredState(replayed).difference(from: auditor.state) {
+            world.expect(false, "a standby \(difference.what)", difference.task)
+        }
+        let difference = StoredEntry.difference(live: loop.snapshot(), replayed: replayed) {
+            auditor.tasks[$0]?.isIdempotent == false
+        }
         world.expect(difference == nil, "the replay differs from the leader: \(difference ?? "")")
     }
 

@@ -105,9 +105,19 @@ final class DurableClient: FailoverPeer {
             world.note("client gets \(end.task): \(end.status) \(end.reason) \(end.value ?? 0)")
             guard let task = world.auditor.tasks[end.task] else { throw WireError("an unknown outcome") }
             task.told = task.told ?? end
-        case .started, .batchReport: return
+        case .started:
+            for attempt in try received.read({ body, _ in try body.attempts() }) where world.isOdd() {
+                if let task = held.first(where: { $0.id == attempt.task }) { cancel(task) }
+            }
+        case .batchReport: return
         case let type: throw WireError("a client gets a record of type \(type)")
         }
+    }
+
+    /// Call it when all is quiet.
+    func checkAccepted() {
+        guard !hasLeft, accepted < tasks.count else { return }
+        world.expect(false, "a client is never told that its task is accepted", tasks[Int(accepted)].id)
     }
 
     func leave() {
@@ -168,12 +178,12 @@ final class DurableClient: FailoverPeer {
 
     private func send(_ task: FailoverTask) {
         let isCall = task.original == nil && !task.isPut
-        if isCall { define(for: task) }
+        if isCall { define(function: task.function, options: task.options) }
         let flags = isCall ? 0 : task.isPut ? Wire.Submission.isValue : Wire.Submission.isAttached
         link.write(.submit, flags: flags) { writer in
             writer.submissionHead(
                 sequence: task.id.sequence, function: isCall ? task.function : 0,
-                options: task.options.number,
+                options: task.options,
                 kind: .python, parent: nil, dependencies: task.inputs.map(\.id.sequence))
             guard let original = task.original else { return writer.number(task.label) }
             writer.payloadHeader(.raw, .inline, count: 16)
@@ -181,17 +191,17 @@ final class DurableClient: FailoverPeer {
         }
     }
 
-    private func define(for task: FailoverTask) {
-        if functionsSent.insert(task.function).inserted {
+    private func define(function: UInt32, options number: UInt32) {
+        if functionsSent.insert(function).inserted {
             var digest = [UInt8](repeating: 0, count: FunctionDefinition.digestBytes)
-            digest[0] = UInt8(task.function)
+            digest[0] = UInt8(function)
             link.write(.defineFunction) { writer in
-                writer.functionHead(function: task.function, kind: .python, digest: digest)
+                writer.functionHead(function: function, kind: .python, digest: digest)
                 writer.inlinePayload(.neutral, [0xa1, 0x66])
             }
         }
-        let (number, fields) = task.options
         guard number != 0, optionsSent.insert(number).inserted else { return }
+        let fields = FailoverTask.fields(ofOptions: number)
         link.write(.defineOptions) { writer in
             writer.uint32(number)
             writer.uint32(UInt32(fields.count))
@@ -202,7 +212,7 @@ final class DurableClient: FailoverPeer {
     // MARK: Interfering
 
     func interfere() {
-        switch world.random.below(12) {
+        switch world.random.below(13) {
         case 0:
             world.count(.functionForgotten)
             link.write(.forgetFunction) { $0.uint32(function) }
@@ -214,6 +224,9 @@ final class DurableClient: FailoverPeer {
         case 4: if world.isOdd() { forgetBatch(world.random.element(of: Self.batchNames)) }
         case 5: if world.random.happens(batch == nil ? 200 : 700) { leave() }
         case 6, 7: if !held.isEmpty, world.setting.oddness > 0 { cancel(world.random.element(of: held)) }
+        case 8:
+            world.count(.definedAhead)
+            define(function: function, options: UInt32(world.random.below(8)))
         case _: if !held.isEmpty { release(world.random.element(of: held)) }
         }
     }

@@ -24,7 +24,7 @@ final class FailoverAuditor {
     private var ordered: [FailoverTask] = []
     /// By the value that they return.
     private(set) var runs: [UInt64: (task: FailoverTask, inputs: [UInt64])] = [:]
-    var storedWorkers: Set<UInt64> = []
+    var state = StoredState([[UInt8]]())
     var storedEpoch: UInt64 = 0
     private var terms: [UInt64: Term] = [:]
     /// The sessions of workers that a new leader has to wait for, with the epoch of their `holding`.
@@ -42,7 +42,7 @@ final class FailoverAuditor {
 
     func add(_ task: FailoverTask) {
         world.note(
-            "client submits \(task.id), options \(task.options.number), inputs \(task.inputs.map(\.id))"
+            "client submits \(task.id), options \(task.options), inputs \(task.inputs.map(\.id))"
                 + (task.isPut ? ", a put" : task.original.map { ", attached to \($0.id)" } ?? ""))
         tasks[task.id] = task
         ordered.append(task)
@@ -54,7 +54,7 @@ final class FailoverAuditor {
     }
 
     func begins(_ epoch: UInt64) {
-        terms[epoch] = Term(since: world.now, previousEpoch: storedEpoch, workers: storedWorkers)
+        terms[epoch] = Term(since: world.now, previousEpoch: storedEpoch, workers: state.workers)
     }
 
     // MARK: Workers
@@ -94,7 +94,7 @@ final class FailoverAuditor {
         let hasValues = task.inputs.allSatisfy { $0.endedIn ?? .max < epoch && $0.end?.value != nil }
         let isKnown = from >= term.previousEpoch || task.inputs.isEmpty
         world.expect(
-            !(isOrphan && hasValues && isKnown && task.assignments == 1),
+            !(isOrphan && hasValues && isKnown && task.assignments.count == 1),
             "an attempt that could go on is disowned", task.id)
     }
 
@@ -114,18 +114,39 @@ final class FailoverAuditor {
                 try Wire.Assignment(decoding: &body, flags: received.record.flags)
             }
             guard let task = tasks[head.attempt.task] else { throw WireError("an unknown task is assigned") }
-            task.assignments += 1
-            world.expect(
-                task.isIdempotent || task.isDispatchStored || !task.client.isDurable,
-                "a task that must not start twice is sent before its dispatch is stored", task.id)
-            world.expect(
-                task.endedIn ?? .max >= epoch, "a task runs again although its outcome is stored", task.id)
+            assigns(task, attempt: head.attempt.number, epoch: epoch)
         case .disown:
             for attempt in try received.read({ body, _ in try body.attempts() }) {
                 disowned(attempt, of: session, epoch: epoch)
             }
         case _: return
         }
+    }
+
+    private func assigns(_ task: FailoverTask, attempt: UInt32, epoch: UInt64) {
+        world.expect(
+            task.endedIn ?? .max >= epoch, "a task runs again although its outcome is stored", task.id)
+        if task.isIdempotent {
+            // A task that was not stored is submitted again, and its attempts are numbered from 1 again.
+            let first = min(task.submittedIn ?? epoch, epoch)
+            let isStored = task.submittedIn ?? .max <= epoch
+            world.expect(
+                !task.assignments.contains {
+                    $0.attempt == attempt && ($0.epoch == epoch || isStored && $0.epoch >= first)
+                }, "two attempts have the same number", task.id)
+        } else if task.client.isDurable {
+            world.expect(
+                !task.mayBeHeld || epoch != world.redis.epoch,
+                "a task that must not start twice is sent again, and was not returned", task.id)
+            // The successor of a deposed leader may have ended the task, and left it out of a snapshot.
+            let isStored =
+                epoch == world.redis.epoch
+                ? state[task.id]?.dispatched == UInt64(attempt) : task.isDispatchStored
+            world.expect(
+                isStored, "a task that must not start twice is sent before its dispatch is stored", task.id)
+        }
+        task.assignments.append((attempt, epoch))
+        task.mayBeHeld = true
     }
 
     private func sends(_ end: FailoverTask.End) {

@@ -44,7 +44,10 @@ final class FailoverTask {
     var end: End?
     var (isDispatchStored, isReleaseStored) = (false, false)
     var retainedAt: Instant?
-    var (assignments, starts) = (0, 0)
+    var assignments: [(attempt: UInt32, epoch: UInt64)] = []
+    /// Whether an attempt was sent that no worker has returned.
+    var mayBeHeld = false
+    var starts = 0
 
     init(_ id: TaskID, of client: DurableClient, label: UInt64, function: UInt32, inputs: [FailoverTask]) {
         self.id = id
@@ -54,12 +57,14 @@ final class FailoverTask {
         self.inputs = inputs
     }
 
-    var options: (number: UInt32, fields: [Field]) {
+    /// The number of its options, which has one bit for each.
+    var options: UInt32 { (isIdempotent ? 0 : 1) + (usesGPU ? 2 : 0) + (isInvalid ? 4 : 0) }
+
+    static func fields(ofOptions number: UInt32) -> [Field] {
         let all = [
-            (!isIdempotent, Field("idempotent", .flag(false))),
-            (usesGPU, Field("resource.gpu", .unsigned(1_000))),
-            (isInvalid, Field("nonsense", .flag(true), matters: true)),
+            Field("idempotent", .flag(false)), Field("resource.gpu", .unsigned(1_000)),
+            Field("nonsense", .flag(true), matters: true),
         ]
-        return (all.reduce(UInt32(0)) { $0 * 2 + ($1.0 ? 1 : 0) }, all.filter(\.0).map(\.1))
+        return all.indices.filter { number >> $0 & 1 == 1 }.map { all[$0] }
     }
 }

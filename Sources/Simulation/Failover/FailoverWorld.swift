@@ -6,22 +6,11 @@
 
 import TaskModel
 
-final class FailoverWorld {
+final class FailoverWorld: SmallWorld<FailoverSituation> {
     /// Far more events than a run has that ends.
     private static let stepsMax = 300_000
 
-    let options: SimulationOptions
     let setting: FailoverSetting
-    var random: RandomNumbers
-    var hash = TraceHash()
-    private(set) var now = Instant.origin
-    private(set) var steps = 0
-    private(set) var violation: Violation?
-    private(set) var situations = Tally<FailoverSituation>()
-    /// Nil unless the run is traced.
-    private(set) var story: [String]?
-    private var queue = EventQueue<() -> Void>()
-
     private(set) lazy var auditor = FailoverAuditor(world: self)
     private(set) lazy var redis = SimulatedRedis(world: self)
     private(set) var schedulers: [Candidate] = []
@@ -30,40 +19,27 @@ final class FailoverWorld {
     private var lastNumber: UInt64 = 0
     /// How many of the next leaders are hit soon after they have taken over.
     private var aftershocks = 0
+    /// Whether the next start of a task that must not start twice is followed by faults.
+    private var isAiming = false
 
     init(_ options: SimulationOptions, isTraced: Bool) {
-        self.options = options
         var random = RandomNumbers(seed: options.seed)
-        setting = FailoverSetting(options, &random)
-        self.random = random
-        story = isTraced ? [] : nil
+        let setting = FailoverSetting(options, &random)
+        self.setting = setting
+        let stepsMax = Self.stepsMax * max(1, setting.workers / 8)
+        super.init(options, random: random, stepsMax: stepsMax, isTraced: isTraced)
     }
 
     // MARK: For the nodes
 
-    func plan(at instant: Instant, _ event: @escaping () -> Void) { queue.plan(event, at: instant) }
-    func plan(after time: Interval, _ event: @escaping () -> Void) { plan(at: now + time, event) }
     func plan(within time: Interval, _ event: @escaping () -> Void) { plan(after: upTo(time), event) }
     func upTo(_ time: Interval) -> Interval { random.interval(.microseconds(1), time) }
-    func count(_ situation: FailoverSituation) { situations.count(situation) }
     func isOdd() -> Bool { random.happens(setting.oddness) }
 
     /// A number that nothing else in this run has.
     func newNumber() -> UInt64 {
         lastNumber += 1
         return lastNumber
-    }
-
-    func note(_ text: @autoclosure () -> String) {
-        if story != nil, violation == nil { story?.append("\(now.nanoseconds / 1_000) us: \(text())") }
-    }
-
-    func expect(_ holds: Bool, _ promise: @autoclosure () -> String, _ task: TaskID? = nil) {
-        if !holds, violation == nil { violation = Violation(promise: promise(), task: task) }
-    }
-
-    func attempt(_ body: () throws -> Void) {
-        do { try body() } catch { expect(false, "the scheduler sends what makes no sense: \(error)") }
     }
 
     var leader: Candidate? { schedulers.first { $0.store.epoch == redis.epoch } }
@@ -79,6 +55,17 @@ final class FailoverWorld {
         plan(within: time) { [unowned self] in
             count(.takeoverOfTakeover)
             if let leader { hit(leader) }
+        }
+    }
+
+    /// Faults at random times seldom hit both the leader and the worker of such a task.
+    func startsUnrepeatable(on worker: ReturningWorker) {
+        guard isAiming else { return }
+        isAiming = false
+        plan(within: setting.runTimeMax) { [unowned self] in
+            if let leader { hit(leader) }
+            guard !worker.isDead, random.happens(700) else { return }
+            if random.happens(500) { replace(worker) } else { worker.cutOff(for: upTo(.seconds(15))) }
         }
     }
 
@@ -118,27 +105,19 @@ final class FailoverWorld {
         let faults = options.faults == .none ? 0 : options.faults == .light ? 1 : random.number(1...4)
         for _ in 0..<faults { plan(within: length) { [unowned self] in injectFault() } }
         aftershocks = options.faults == .heavy ? random.below(4) : 0
-        run(for: length + .seconds(30))
+        isAiming = options.faults == .heavy && random.happens(500)
+        run(for: length)
+        isAiming = false
+        run(for: .seconds(30))
         aftershocks = 0
         run(for: length + .seconds(30))
         // One slot may have to run all tasks.
         for _ in 0..<50 where auditor.openTask != nil { run(for: .seconds(20)) }
         let open = auditor.openTask
         expect(open == nil, "a task does not end, or its client is not told", open?.id)
+        for client in clients { client.checkAccepted() }
         leader?.compareWithReplay()
         while clients.count(where: { !$0.hasLeft }) < 2 { addClient() }
-    }
-
-    private func run(for time: Interval) {
-        let end = now + time
-        while violation == nil, queue.nextInstant <= end, let (instant, event) = queue.takeNext() {
-            now = max(now, instant)
-            steps += 1
-            hash.add(UInt64(now.nanoseconds))
-            expect(steps < Self.stepsMax * max(1, setting.workers / 8), "the run does not end")
-            event()
-        }
-        now = end
     }
 
     // MARK: What happens in a wave
@@ -164,10 +143,7 @@ final class FailoverWorld {
         switch random.below(10) {
         case 0...4: if let leader { hit(leader) }
         case 5: hit(random.element(of: schedulers))
-        case 6:
-            let index = random.below(workers.count)
-            workers[index].die()
-            workers.append(ReturningWorker(world: self))
+        case 6: replace(random.element(of: workers))
         case 7, 8:
             random.element(of: workers).cutOff(for: upTo(.seconds(random.element(of: [1, 10]))))
             if random.happens(500) {
@@ -177,13 +153,19 @@ final class FailoverWorld {
         }
     }
 
+    private func replace(_ worker: ReturningWorker) {
+        worker.die()
+        workers.append(ReturningWorker(world: self))
+    }
+
     private func hit(_ scheduler: Candidate) {
         let time = upTo(.seconds(6))
-        switch random.below(6) {
+        switch random.below(7) {
         case 0, 1: scheduler.crash(for: time)
         case 2: scheduler.crashesInTurn(before: now + .seconds(5))
         case 3: scheduler.pause(for: time)
         case 4: scheduler.partition(for: time)
+        case 5: scheduler.congest(thenPartitionFor: time)
         case _: scheduler.stepDown(for: time)
         }
     }

@@ -129,7 +129,12 @@ final class ReturningWorker: FailoverPeer {
                 }
             }
         case .disown: disown(try received.read { body, _ in try body.attempts() })
-        case .recorded: unrecorded.removeAll { $0.frame <= body.number(at: 0) }
+        case .recorded:
+            let last = body.number(at: 0)
+            for report in unrecorded where report.frame <= last {
+                world.auditor.forgets(FailoverTask.End(report.body[...]))
+            }
+            unrecorded.removeAll { $0.frame <= last }
         case .forgetSession:
             let session = SessionID(body.number(at: 0))
             attempts.removeAll { $0.id.task.session == session }
@@ -183,6 +188,7 @@ final class ReturningWorker: FailoverPeer {
     private func giveBack(_ attempt: Attempt) {
         world.note("worker \(life) returns \(attempt.id)")
         attempts.removeAll { $0 === attempt }
+        world.auditor.tasks[attempt.id.task]?.mayBeHeld = false
         write(.returned, attempt.id)
         for follower in followers(of: attempt) { giveBack(follower) }
     }
@@ -208,6 +214,9 @@ final class ReturningWorker: FailoverPeer {
             attempt.isRunning = true
             world.note("worker \(life) starts \(attempt.id)")
             let value = world.auditor.starts(attempt.head, inputs: attempt.inputs.compactMap { $0 })
+            if world.auditor.tasks[attempt.id.task]?.isIdempotent == false {
+                world.startsUnrepeatable(on: self)
+            }
             if world.random.happens(500) { write(.workerStarted, attempt.id) }
             world.plan(within: world.setting.runTimeMax) { [self] in
                 guard attempts.contains(where: { $0 === attempt }) else { return }

@@ -48,6 +48,7 @@ final class SimulatedRedis {
     func replace(with snapshot: [[UInt8]], _ epoch: UInt64) {
         guard epoch == self.epoch else { return }
         world.count(.snapshot)
+        world.auditor.stored(snapshot: snapshot)
         self.snapshot = (snapshot, commits.count)
     }
 }
@@ -64,6 +65,8 @@ final class LeasedStore: CommitStore {
     private(set) var epoch: UInt64?
     /// Nothing is sent or received before the first instant, and nothing at all happens before the second.
     var (cutUntil, pausedUntil) = (Instant.origin, Instant.origin)
+    /// How much longer than usual answers take.
+    var lag = Interval.zero
 
     private unowned let world: FailoverWorld
     private let clock: Clock
@@ -208,7 +211,7 @@ final class LeasedStore: CommitStore {
         world.plan(at: lastRequest) { [self, term] in
             guard world.now <= arrivesUntil ?? .distantFuture else { return world.count(.writeLost) }
             let answer = work()
-            lastAnswer = max(lastAnswer, max(world.now, cutUntil, pausedUntil) + world.upTo(delayMax))
+            lastAnswer = max(lastAnswer, max(world.now + lag, cutUntil, pausedUntil) + world.upTo(delayMax))
             world.plan(at: lastAnswer) { [self] in if term == self.term, arrivesUntil == nil { then(answer) }
             }
         }

@@ -1,12 +1,13 @@
 // The promises about what is stored. A task is submitted and ended at most once. Its outcome has a reason,
 // and was computed from the stored values of its dependencies. A result is only dropped when nobody is owed
-// it.
+// it. A snapshot means the same as what it replaces, and a worker keeps an outcome until it is stored.
 
 import TaskModel
 import Wire
 
 extension FailoverAuditor {
     func stored(_ entry: StoredEntry) {
+        state.apply(entry)
         let content = entry.content
         guard let client = clients[entry.session] else { return storedWithoutSession(entry) }
         world.expect(client.isDurable, "the store has a session without durability")
@@ -20,8 +21,7 @@ extension FailoverAuditor {
         case .submittedAndEnded: submitted(task(at: 0))
         case .dispatched: if let task = task(at: 0) { task.isDispatchStored = true }
         case .ended:
-            let start = 12 + Int(content.number(at: 8, bytes: 4)) + Wire.Record.headerBytes
-            let end = FailoverTask.End(content[start...])
+            let end = FailoverTask.End(content[entry.outcomeStart...])
             guard let task = tasks[end.task] else {
                 return world.expect(false, "an unknown task ends", end.task)
             }
@@ -39,14 +39,28 @@ extension FailoverAuditor {
         }
     }
 
+    func stored(snapshot: [[UInt8]]) {
+        let new = StoredState(snapshot)
+        let difference = new.difference(from: state) { id in
+            tasks[id].map { !$0.isIdempotent && !$0.mayBeHeld } ?? false
+        }
+        if let difference { world.expect(false, "a snapshot \(difference.what)", difference.task) }
+        state = new
+    }
+
+    /// A worker was told that it need not repeat this outcome.
+    func forgets(_ end: FailoverTask.End) {
+        // A new leader ignores it, because only the previous one knew why it had the attempt stopped.
+        guard end.status != .cancelled, let stored = state[end.task] else { return }
+        world.expect(stored.end != nil, "a worker is told to forget an outcome that is not stored", end.task)
+    }
+
     private func storedWithoutSession(_ entry: StoredEntry) {
-        let number = entry.content.number(at: 0)
         switch entry.kind {
         case .restarted:
-            world.expect(number == world.redis.epoch, "a leader records the wrong epoch")
-            storedEpoch = number
-        case .workerJoined: storedWorkers.insert(number)
-        case .workerLeft: storedWorkers.remove(number)
+            storedEpoch = entry.content.number(at: 0)
+            world.expect(storedEpoch == world.redis.epoch, "a leader records the wrong epoch")
+        case .workerJoined, .workerLeft: return
         case _: world.expect(false, "the store has an entry of an unknown session")
         }
     }

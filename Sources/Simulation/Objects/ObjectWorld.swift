@@ -8,25 +8,14 @@ import ObjectStore
 import TaskModel
 import Wire
 
-final class ObjectWorld {
+final class ObjectWorld: SmallWorld<ObjectSituation> {
     /// Longer than any run.
     static let never = Interval.seconds(100_000)
     /// Far more events than a run has that ends.
     private static let stepsMax = 400_000
 
-    let options: SimulationOptions
     let setting: ObjectSetting
-    var random: RandomNumbers
-    var hash = TraceHash()
-    private(set) var now = Instant.origin
-    private(set) var steps = 0
     private(set) var wave = 0
-    private(set) var violation: Violation?
-    private(set) var situations = Tally<ObjectSituation>()
-    /// Nil unless the run is traced.
-    private(set) var story: [String]?
-    private var queue = EventQueue<() -> Void>()
-
     private(set) lazy var auditor = ObjectAuditor(world: self)
     private(set) lazy var scheduler = ObjectScheduler(world: self)
     private(set) var workers: [StoreWorker] = []
@@ -37,33 +26,17 @@ final class ObjectWorld {
     private(set) var hasDiskFailed = false
 
     init(_ options: SimulationOptions, isTraced: Bool) {
-        self.options = options
         var random = RandomNumbers(seed: options.seed)
-        setting = ObjectSetting(options, &random)
-        self.random = random
-        story = isTraced ? [] : nil
+        let setting = ObjectSetting(options, &random)
+        self.setting = setting
+        let stepsMax = Self.stepsMax * max(1, setting.workers / 8)
+        super.init(options, random: random, stepsMax: stepsMax, isTraced: isTraced)
     }
 
     // MARK: For the nodes
 
-    func plan(at instant: Instant, _ event: @escaping () -> Void) { queue.plan(event, at: instant) }
-    func plan(after time: Interval, _ event: @escaping () -> Void) { plan(at: now + time, event) }
-    func count(_ situation: ObjectSituation) { situations.count(situation) }
-
     func linkDelay() -> Interval {
         setting.isBroadcast ? .milliseconds(1) : random.interval(.microseconds(1), setting.delayMax)
-    }
-
-    func note(_ text: @autoclosure () -> String) {
-        if story != nil, violation == nil { story?.append("\(now.nanoseconds / 1_000) us: \(text())") }
-    }
-
-    func expect(_ holds: Bool, _ promise: @autoclosure () -> String, _ task: TaskID? = nil) {
-        if !holds, violation == nil { violation = Violation(promise: promise(), task: task) }
-    }
-
-    func attempt(_ body: () throws -> Void) {
-        do { try body() } catch { expect(false, "the scheduler sends what makes no sense: \(error)") }
     }
 
     // MARK: The run
@@ -156,21 +129,10 @@ final class ObjectWorld {
         return !setting.isTight
     }
 
-    private var isAtRest: Bool { queue.nextInstant > now + .seconds(10_000) }
+    private var isAtRest: Bool { nextEventAt > now + .seconds(10_000) }
 
     private var stores: [AuditedStore] {
         [scheduler.store] + workers.filter { !$0.isGone }.compactMap(\.store)
-    }
-
-    private func run(for time: Interval) {
-        let end = now + time
-        while violation == nil, queue.nextInstant <= end, let (instant, event) = queue.takeNext() {
-            now = max(now, instant)
-            steps += 1
-            expect(steps < Self.stepsMax * max(1, setting.workers / 8), "the run does not end")
-            event()
-        }
-        now = end
     }
 
     // MARK: What happens in a wave

@@ -154,6 +154,7 @@ final class World {
     }
 
     private func heal() {
+        scheduler.checkReplay()
         loseEngineForGood()
         isHealed = true
         if options.faults != .none { faultFreeSince = now }

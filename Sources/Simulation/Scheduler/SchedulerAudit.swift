@@ -34,6 +34,7 @@ extension SchedulerNode: SchedulerObserver, RecordObserver {
         guard let node = peers[session]?.process.node else { return }
         world.note(nil, at: node) { "scheduler: session \(session) of node \(node) \(departure)" }
         if world.isWorker(node) {
+            if departure == .gone { lastDeath = world.now }
             world.auditor.left(session, hasDied: departure == .gone, isGoodbye: departure == .closed)
         } else {
             world.auditor.dropped(session)
@@ -135,6 +136,7 @@ extension SchedulerNode: SchedulerObserver, RecordObserver {
             if reason == .deadlineExceeded { world.auditor.deadlineNoticed(task) }
             world.note(task) { "scheduler: concluded as \(status) \(reason)" }
         case .blame:
+            if lastDeath != world.now { world.complain("a task is blamed, and no worker has died", task) }
             if let task { world.note(task) { "scheduler: it may be why its worker is gone" } }
         case _: return
         }

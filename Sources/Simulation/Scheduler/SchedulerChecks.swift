@@ -22,6 +22,26 @@ extension SchedulerNode {
         acceptor.checkInvariants()
     }
 
+    /// Larger states consist of large values, and copying them would take most of the time of a run.
+    private static let replayedBytesMax = 1 << 20
+
+    /// A new scheduler that reads the store must get the state that the store describes.
+    func checkReplay() {
+        guard store.isDurable else { return }
+        let commits = store.state
+        guard commits.reduce(0, { $0 + $1.count }) <= Self.replayedBytesMax else { return }
+        do {
+            let acceptor = Self.acceptor(world.setting, SimulatedChannel())
+            let replayed = try FinishedStore.replay(commits, world.setting.scheduler, acceptor, now: localNow)
+            guard let difference = StoredState(replayed).difference(from: StoredState(commits)) else {
+                return
+            }
+            world.complain("a standby \(difference.what)", difference.task)
+        } catch {
+            world.complain("\(error)", nil)
+        }
+    }
+
     /// Whether the scheduler still has this session, and not a later one with the same id.
     func keeps(_ session: SessionID, begun: UInt64) -> Bool {
         peers[session]?.begun == begun

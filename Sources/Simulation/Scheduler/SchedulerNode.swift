@@ -42,6 +42,8 @@ final class SchedulerNode: Node {
     var backendsTold: [SessionID: [BackendName]] = [:]
     /// The sessions that the present scheduler has from the store.
     var restored: Set<SessionID> = []
+    /// When the process of a worker last seemed to have died, in true time.
+    var lastDeath: Instant?
     var turns = 0
     /// Whether nothing has happened since the last turn; see `SecondTurn.swift`.
     var isSecondTurn = false
@@ -118,8 +120,9 @@ final class SchedulerNode: Node {
     func written(_ frame: Frame, by node: Int) {
         if case .hello(_, _, _, let generation) = frame.kind, peers[frame.session] == nil {
             peers[frame.session] = Peer(
-                process: NodeProcess(node: node, generation: generation), frames: WrittenFrames(frame.session)
-            )
+                process: NodeProcess(node: node, generation: generation),
+                frames: WrittenFrames(
+                    frame.session, renewsFunctions: world.setting.renewsFunctions))
         }
         guard case .data(let number, _, _) = frame.kind, let peer = peers[frame.session] else { return }
         let isClient = !world.isWorker(peer.process.node)
@@ -227,6 +230,9 @@ final class SchedulerNode: Node {
 }
 
 extension Setting {
+    /// Chains and the choice between engines need functions that live long enough to be measured.
+    fileprivate var renewsFunctions: Bool { has(.functionsForgotten) && theme != .chains && engines.isEmpty }
+
     fileprivate var acceptor: AcceptorConfiguration {
         var acceptor = AcceptorConfiguration(addresses: [], epoch: Epoch(1))
         acceptor.policy = policy
@@ -237,7 +243,7 @@ extension Setting {
         return acceptor
     }
 
-    fileprivate var scheduler: SchedulerConfiguration {
+    var scheduler: SchedulerConfiguration {
         var scheduler = SchedulerConfiguration(name: "", addresses: [])
         scheduler.functionsRemovedMin = functionsRemovedMin
         scheduler.resultsRetention = .zero

@@ -26,6 +26,7 @@ extension SchedulerNode {
             worker.orphan()
         }
         world.auditor.restarted(from: store.facts)
+        checkReplay()
         for index in 1...(world.workers.count + world.clients.count) {
             world.network.refuse(index, until: back)
         }

@@ -41,6 +41,12 @@ final class SimulatedStore: CommitStore {
         snapshotsPerMille = isDurable ? [0, 2, 20][Int(world.options.seed % 3)] : 0
     }
 
+    /// What a new scheduler would read, if all that was appended were stored.
+    var state: [[UInt8]] {
+        let base = snapshots.last ?? ([], 0)
+        return base.commits + commits[base.covers...].map(\.bytes)
+    }
+
     var durability: Durability { isDurable ? .journal : .none }
     let lease: Interval? = nil
     let pollDescriptor: Int32? = nil
@@ -126,8 +132,7 @@ final class SimulatedStore: CommitStore {
         let last = max(commits.last?.number ?? 0, recordedUpTo)
         facts.removeLast(Int(lastNumber - last))
         snapshots.removeAll { $0.covers > commits.count }
-        let base = snapshots.last ?? ([], 0)
-        unread = (base.commits + commits[base.covers...].map(\.bytes))[...]
+        unread = state[...]
         (found, leads) = (commits.count, false)
         (lastNumber, recordedUpTo, handedOver) = (last, last, last)
         pending.removeAll()

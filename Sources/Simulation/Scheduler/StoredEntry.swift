@@ -1,5 +1,6 @@
 import SchedulerCore
 import TaskModel
+import Wire
 
 /// An entry of a commit. It is read without the scheduler's code, so that a change of the format is noticed.
 struct StoredEntry: Hashable {
@@ -25,6 +26,9 @@ struct StoredEntry: Hashable {
         }
         return entries
     }
+
+    /// Where the body of the outcome begins in the content of `ended`.
+    var outcomeStart: Int { 12 + Int(content.number(at: 8, bytes: 4)) + Wire.Record.headerBytes }
 
     /// Whether the fact has the kind and the session of this entry.
     func describes(_ fact: Fact) -> Bool {

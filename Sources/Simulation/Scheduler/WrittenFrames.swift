@@ -30,6 +30,9 @@ struct WrittenFrames {
     }
 
     private let session: SessionID
+    /// Whether the client forgets a function between two calls in a row, as a loop does that makes a closure
+    /// for each. The function keeps its number.
+    private let renewsFunctions: Bool
     private var frames: [UInt64: WrittenFrame] = [:]
     private var functions: [Function: UInt32] = [:]
     private var functionsDefined: UInt32 = 0
@@ -46,7 +49,10 @@ struct WrittenFrames {
     private var attachments: [[UInt8]] = []
     private var meanings: [Record?] = []
 
-    init(_ session: SessionID) { self.session = session }
+    init(_ session: SessionID, renewsFunctions: Bool) {
+        self.session = session
+        self.renewsFunctions = renewsFunctions
+    }
 
     subscript(number: UInt64) -> WrittenFrame? { frames[number] }
 
@@ -140,6 +146,12 @@ struct WrittenFrames {
     ) {
         let spec = submission.spec
         let function = number(of: Function(number: spec.function, kind: spec.kind))
+        if renewsFunctions, meanings.isEmpty,
+            latest?.function == Function(number: spec.function, kind: spec.kind)
+        {
+            record(.forgetFunction, nil) { $0.uint32(function) }
+            define(function, spec.kind)
+        }
         latest = (Function(number: spec.function, kind: spec.kind), submission.sequence)
         let options = number(of: spec.options)
         let payload = payloads.add(spec)
