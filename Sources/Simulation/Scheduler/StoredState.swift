@@ -72,7 +72,7 @@ struct StoredState {
     }
 
     /// Describes the first thing that this state says otherwise than `original`; nil if there is none.
-    /// - Parameter isVoid: whether the dispatch of a task may be left out, because no worker kept the attempt.
+    /// - Parameter isVoid: whether the dispatch of a task may be left out, because no worker has the task.
     func difference(from original: StoredState, dispatchIsVoid isVoid: (TaskID) -> Bool = { _ in false })
         -> (what: String, task: TaskID?)?
     {
