@@ -72,8 +72,8 @@ struct StoredState {
     }
 
     /// Describes the first thing that this state says otherwise than `original`; nil if there is none.
-    /// - Parameter isVoid: whether the dispatch of a task may be left out, because no worker has the task.
-    func difference(from original: StoredState, dispatchIsVoid isVoid: (TaskID) -> Bool = { _ in false })
+    /// - Parameter mayLackDispatch: whether the dispatch of a task may be left out, because no worker has the task.
+    func difference(from original: StoredState, mayLackDispatch: (TaskID) -> Bool = { _ in false })
         -> (what: String, task: TaskID?)?
     {
         if workers != original.workers { return ("has other workers", nil) }
@@ -88,14 +88,15 @@ struct StoredState {
             if new.hasLeft != old.hasLeft { return ("is wrong about whether a client has left", nil) }
             for sequence in Set(new.tasks.keys).union(old.tasks.keys).sorted() {
                 let task = TaskID(session: id, sequence: sequence)
-                let what = Self.difference(new.tasks[sequence], old.tasks[sequence], isVoid: isVoid(task))
+                let what = Self.difference(
+                    new.tasks[sequence], old.tasks[sequence], mayLackDispatch: mayLackDispatch(task))
                 if let what { return (what, task) }
             }
         }
         return nil
     }
 
-    private static func difference(_ new: Task?, _ old: Task?, isVoid: Bool) -> String? {
+    private static func difference(_ new: Task?, _ old: Task?, mayLackDispatch: Bool) -> String? {
         guard let old else { return "has a task that was never stored" }
         guard let new else { return old.isReleased && old.end != nil ? nil : "lacks a task" }
         if new.end != old.end { return "has another outcome" }
@@ -103,6 +104,6 @@ struct StoredState {
         guard old.end == nil else { return nil }
         if new.isCancelled != old.isCancelled { return "is wrong about a cancellation" }
         // Each restart raises the numbers of attempts.
-        return new.dispatched >= old.dispatched || isVoid ? nil : "lacks a dispatch"
+        return new.dispatched >= old.dispatched || mayLackDispatch ? nil : "lacks a dispatch"
     }
 }
