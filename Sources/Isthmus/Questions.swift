@@ -79,7 +79,9 @@ extension ClientSession {
     /// - Returns: whether it is the first refusal since the last `flush`.
     func keepForFlush(refusal outcome: ReceivedOutcome) -> Bool {
         state.withLock { state in
-            guard state.refusal == nil, let task = state.entries[outcome.head.attempt.task.sequence] else {
+            // A task that was accepted stays in the batch, even if no worker can run it later.
+            let sequence = outcome.head.attempt.task.sequence
+            guard state.refusal == nil, sequence > state.accepted, let task = state.entries[sequence] else {
                 return false
             }
             state.refusal = outcome.error(of: task.entry)

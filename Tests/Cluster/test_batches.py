@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import getpass
 import os
 import signal
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import cluster_tasks as tasks
@@ -26,14 +28,18 @@ batch.map(lambda a, b: a + b, [first] * 3, range(3))
 batch.submit(int, "seven")
 print(batch.name)
 """
-#: Waits for one task.
+#: Fetches and drops three results, and then waits for one task.
 WAITING_PROGRAM = """
-import sys, isthmus, cluster_tasks
-client = isthmus.Client(sys.argv[1], keys=sys.argv[2])
-future = client.submit(cluster_tasks.wait_for_file, sys.argv[3], 10)
+import sys, time, isthmus, cluster_tasks
+client = isthmus.Client(sys.argv[1], keys=sys.argv[2], name=sys.argv[3] or None)
+for _ in range(3):
+    client.submit(bytes, 300_000).result()
+while any(batch.unfetched for batch in client.batches()):
+    time.sleep(0.01)
+future = client.submit(cluster_tasks.wait_for_file, sys.argv[4], 10)
 client.flush()
 print("accepted", flush=True)
-print(future.result())
+assert future.result() == 10
 """
 
 
@@ -184,30 +190,63 @@ def test_what_a_connected_client_uses_takes_no_room_from_batches(cluster: Cluste
     assert len(held.result(DEADLINE_SECONDS)) == 3 << 20
 
 
-def test_a_reader_of_a_lost_client_gets_the_outcome_after_that_client_has_returned(cluster: Cluster) -> None:
+@contextlib.contextmanager
+def lost_for_a_while(cluster: Cluster, name: str, *arguments: str) -> Iterator[isthmus.Client]:
+    """Run `WAITING_PROGRAM`, which is lost inside the block and back after it. Yields another client."""
     # A client on the scheduler's machine is not lost while its process exists.
     keys, address = cluster.directory / "keys", f"tcp://127.0.0.1:{free_port()}"
     assert cluster.start("keys", "keys", "--directory", str(keys)).wait(DEADLINE_SECONDS) == 0
-    cluster.expected_dead.add("keys")
     remote = ("--listen", address, "--keys", str(keys), "--client-lease", "3")
-    cluster.scheduler("--state", str(cluster.directory / "state"), *remote)
+    cluster.scheduler("--state", str(cluster.directory / "state"), *remote, *arguments)
     cluster.worker()
-    gate, reader = cluster.directory / "gate", cluster.client()
-    with subprocess.Popen(
-        [sys.executable, "-c", WAITING_PROGRAM, address, str(keys / "client.key"), str(gate)],
-        env=os.environ | {"PYTHONPATH": str(Path(__file__).parent)}, stdout=subprocess.PIPE, text=True,
-    ) as program:  # fmt: skip
-        try:
-            assert program.stdout is not None
-            assert program.stdout.readline() == "accepted\n"
-            program.send_signal(signal.SIGSTOP)
-            eventually(lambda: names(reader), "the client is lost")
-            (future,) = reader.attach(names(reader)[0])
-            reader.flush()
-            program.send_signal(signal.SIGCONT)
-            eventually(lambda: not names(reader), "the client is back")
-        finally:
-            program.send_signal(signal.SIGCONT)
-            gate.touch()
-        assert future.result(DEADLINE_SECONDS) == 10
-        assert program.stdout.read() == "10\n"
+    command = [sys.executable, "-c", WAITING_PROGRAM, address, str(keys / "client.key"), name]
+    cluster.expected_dead |= {"keys", "program"}
+    program = cluster.processes["program"] = subprocess.Popen(
+        [*command, str(cluster.directory / "gate")],
+        env=os.environ | {"PYTHONPATH": str(Path(__file__).parent)},
+        stdout=subprocess.PIPE,
+    )
+    assert program.stdout is not None
+    assert program.stdout.readline() == b"accepted\n"
+    program.send_signal(signal.SIGSTOP)
+    try:
+        eventually(lambda: "client is gone" in cluster.log("scheduler"), "the client is lost")
+        yield cluster.client()
+    finally:
+        program.send_signal(signal.SIGCONT)
+    eventually(lambda: "client is back" in cluster.log("scheduler"), "the client is back")
+
+
+def test_a_reader_of_a_lost_client_gets_the_outcome_after_that_client_has_returned(cluster: Cluster) -> None:
+    with lost_for_a_while(cluster, "") as reader:
+        future = reader.attach(names(reader)[0])[-1]
+        reader.flush()
+    assert not names(reader)
+    (cluster.directory / "gate").touch()
+    assert future.result(DEADLINE_SECONDS) == 10
+    assert cluster.processes["program"].wait(DEADLINE_SECONDS) == 0
+
+
+def test_what_a_client_had_dropped_before_it_was_lost_makes_room_after_its_return(cluster: Cluster) -> None:
+    with lost_for_a_while(cluster, "service", "--results-max", "1MiB") as client:
+        pass
+    with client.detached("night") as batch:
+        batch.submit(len, batch.put(bytes(300_000)))
+        batch.flush()
+        batch.submit(tasks.double, 1)
+    (cluster.directory / "gate").touch()
+    assert client.attach("night")[-1].result(DEADLINE_SECONDS) == 2
+
+
+def test_an_accepted_task_that_no_worker_can_run_any_more_is_no_error_of_flush(cluster: Cluster) -> None:
+    cluster.scheduler("--unservable-grace", "1")
+    cluster.worker()
+    cluster.worker("--resource", "licence=1", name="special")
+    batch, gate = cluster.client().detached(), cluster.directory / "gate"
+    value = batch.submit(tasks.wait_for_file, str(gate), 0)
+    future = batch.options(resources={"licence": 1}).submit(tasks.double, value)
+    batch.flush()
+    cluster.kill("special")
+    gate.touch()
+    assert isinstance(future.exception(DEADLINE_SECONDS), isthmus.TaskRefused)
+    batch.shutdown()

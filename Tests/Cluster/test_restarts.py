@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import operator
+import os
 import shutil
 import signal
 import subprocess
@@ -15,7 +16,7 @@ from pathlib import Path
 import cluster_tasks as tasks
 import nested_tasks
 import pytest
-from cluster_kit import DEADLINE_SECONDS, Cluster, eventually
+from cluster_kit import DEADLINE_SECONDS, Cluster, children_of, eventually
 from state_kit import lines, up
 from test_security import free_port
 
@@ -110,6 +111,36 @@ def test_a_running_task_and_its_own_tasks_do_not_start_again(cluster: Cluster) -
     gate.touch()
     assert future.result(DEADLINE_SECONDS) == 4
     assert lines(log) == ["parent", "run"]
+
+
+def test_a_running_task_keeps_the_client_that_an_earlier_task_has_opened(cluster: Cluster) -> None:
+    def use_client(log: Path, gate: Path) -> int:
+        client = isthmus.get_client()
+        tasks.append_and_wait(str(log), str(gate))
+        client.flush()
+        return len(client.memory())
+
+    state = ("--state", str(cluster.directory / "state"))
+    cluster.scheduler(*state)
+    worker = cluster.worker()
+    client, gate, log = cluster.client(), cluster.directory / "gate", cluster.directory / "log"
+    assert client.submit(use_client, log, cluster.directory).result(DEADLINE_SECONDS)
+    future = client.submit(use_client, log, gate)
+    eventually(lambda: len(lines(log)) == 2, "the second task runs")
+    # The worker is to return before the client does.
+    executors = children_of(worker.pid)
+    for executor in executors:
+        os.kill(executor, signal.SIGSTOP)
+    try:
+        cluster.kill("scheduler")
+        cluster.scheduler(*state)
+        eventually(cluster.nodes, "the worker is back")
+    finally:
+        for executor in executors:
+            os.kill(executor, signal.SIGCONT)
+    gate.touch()
+    assert future.result(DEADLINE_SECONDS)
+    assert len(lines(log)) == 2
 
 
 def test_a_task_that_starts_again_leaves_no_tasks_behind(cluster: Cluster) -> None:

@@ -195,7 +195,7 @@ extension SchedulerLoop {
 
     private mutating func recount(_ task: TaskHandle, of client: ClientPeer) {
         let flags = tasks[task].result
-        guard flags.contains(.ended), flags.contains(.retained) || !isInUse(flags, by: client) else {
+        guard flags.contains(.ended), flags.contains(.retained) || !isHeld(flags, by: client) else {
             return uncount(task)
         }
         guard tasks[task].result.insert(.counted).inserted else { return }
@@ -208,7 +208,7 @@ extension SchedulerLoop {
     }
 
     /// Whether the client of a result may still ask for it.
-    private func isInUse(_ flags: ResultFlags, by client: ClientPeer) -> Bool {
+    private func isHeld(_ flags: ResultFlags, by client: ClientPeer) -> Bool {
         // A detached client may stay for ever, and its releases do not survive a failover.
         let isForOthers = client.batch?.kind == .detached && !flags.contains(.attached)
         return !(flags.contains(.releasedByClient) || client.hasLeft || isForOthers)
@@ -219,7 +219,7 @@ extension SchedulerLoop {
         let flags = tasks[task].result
         guard flags.contains(.ended), !flags.contains(.retained) else { return }
         let isOwed = flags.isDisjoint(with: [.fetched, .attached]) && client.batch?.kind != .abandoned
-        guard !isOwed, !isInUse(flags, by: client) else { return }
+        guard !isOwed, !isHeld(flags, by: client) else { return }
         retain(task, from: now)
         if client.isDurable { writeFetch(RetainedResult(task: task, since: now), state.writer) }
     }

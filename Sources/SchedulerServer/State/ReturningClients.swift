@@ -43,12 +43,15 @@ extension SchedulerLoop {
         }
     }
 
-    /// Gives up the clients inside tasks that no worker has brought back. Such a task starts again, and
-    /// submits everything anew. Call it before these tasks are placed.
+    /// Gives up the clients inside tasks if no worker is back. These tasks start again, and submit everything
+    /// anew. Call it before they are placed.
     mutating func dismissClientsOfLostAttempts() {
+        // The tasks of an executor share one client, and nothing says which worker has it.
+        if returning.isAnyWorkerBack { return }
         for (client, _) in returning.absentClients {
             guard let parent = client.hello.fields["parent"]?.string.flatMap({ TaskID($0) }) else { continue }
-            if let task = core.task(parent), tasks.holds(task), tasks[task].worker.index != .max { continue }
+            // It may be a task of another cluster.
+            guard core.session(parent.session) != nil else { continue }
             returning.absentClients.removeAll { $0.client === client }
             dismiss(client, .gone)
         }
@@ -63,6 +66,8 @@ extension SchedulerLoop {
         if client.hasLeft {
             takeFromBatch(client)
             if state.sessions.contains(session.id) { state.writer.write(.clientReturned, session.id) }
+            // After that entry, so that a standby retains the released results again too.
+            for task in core.tasks(of: client.handle) { retainIfDone(task, of: client) }
         }
         peers.attach(client, to: transport, link)
         observer?.accepted(session.id, link)

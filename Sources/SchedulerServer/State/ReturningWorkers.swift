@@ -20,6 +20,7 @@ struct ReturningPeers {
     /// The process tokens of the workers that the store knows, and of those that are not back yet.
     var recordedWorkers: Set<UInt64> = []
     var awaitedWorkers: Set<UInt64> = []
+    var isAnyWorkerBack = false
     var workersDue = Instant.distantFuture
     /// Workers whose `holding` has not arrived, with their frames so far.
     var joining: [TransportHandle: (hello: Hello, frames: [ReceivedFrame])] = [:]
@@ -59,6 +60,7 @@ extension SchedulerLoop {
     /// The worker has said what it has, or has joined with nothing.
     mutating func stopAwaiting(_ worker: WorkerPeer) {
         guard let token = worker.processToken, returning.awaitedWorkers.remove(token) != nil else { return }
+        returning.isAnyWorkerBack = true
         if returning.awaitedWorkers.isEmpty { returning.workersDue = now }
     }
 
@@ -182,11 +184,14 @@ extension SchedulerLoop {
     mutating func confirmOutcomesAtStop() {
         guard state.lastEnd <= recordedUpTo else { return }
         for worker in peers.allWorkers() where worker.about.backend.isEmpty {
-            guard let frame = worker.lastFrame ?? worker.unrecorded?.frame else { continue }
-            worker.link.beginRecord(.recorded)
-            worker.link.writer.uint64(frame)
-            worker.link.endRecord()
+            if let frame = worker.lastFrame ?? worker.unrecorded?.frame { confirm(frame, to: worker) }
         }
+    }
+
+    private func confirm(_ frame: UInt64, to worker: WorkerPeer) {
+        worker.link.beginRecord(.recorded)
+        worker.link.writer.uint64(frame)
+        worker.link.endRecord()
     }
 
     /// Call it when all outcomes of the turn have their facts.
@@ -194,9 +199,7 @@ extension SchedulerLoop {
         var isComplete = true
         for worker in peers.allWorkers() where worker.about.backend.isEmpty {
             if let (frame, number) = worker.unrecorded, number <= recordedUpTo {
-                worker.link.beginRecord(.recorded)
-                worker.link.writer.uint64(frame)
-                worker.link.endRecord()
+                confirm(frame, to: worker)
                 worker.unrecorded = nil
             }
             if worker.unrecorded == nil, let frame = worker.lastFrame.take() {

@@ -164,7 +164,8 @@ class Joining(Ending):
         if self.history is not None:
             self.history.refused.add(head.sequence)
         ledger = self.ledger
-        if ledger.detached and not ledger.lacking_task:
+        # A task that was accepted stays in the batch, even if no worker can run it later.
+        if ledger.detached and not ledger.lacking_task and head.sequence > ledger.accepted:
             # Nobody may ever look at the future, and the batch does not have the task.
             words = f"the batch {ledger.detached!r} lacks a task, and maybe later ones: {head.detail}"
             ledger.lacking_task = words
