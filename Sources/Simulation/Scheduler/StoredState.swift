@@ -72,7 +72,7 @@ struct StoredState {
     }
 
     /// Describes the first thing that this state says otherwise than `original`; nil if there is none.
-    /// - Parameter mayLackDispatch: whether the dispatch of a task may be left out, because no worker has the task.
+    /// - Parameter mayLackDispatch: whether a task may lack its dispatch, because no worker has it.
     func difference(from original: StoredState, mayLackDispatch: (TaskID) -> Bool = { _ in false })
         -> (what: String, task: TaskID?)?
     {
