@@ -1,14 +1,18 @@
-"""The fixture for the tests of this folder."""
+"""The fixtures for the tests of this folder."""
 
 from __future__ import annotations
 
 import shutil
+import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cluster_kit import Cluster
+from cluster_kit import Cluster, eventually
+from state_kit import lines
+from test_security import free_port
 
 
 @pytest.fixture
@@ -31,3 +35,17 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
             for log in sorted(directory.glob("*.log")):
                 print(f"---- {log.name}\n{log.read_text(errors='replace')[-8000:]}")
         shutil.rmtree(directory, ignore_errors=True)
+
+
+@pytest.fixture
+def redis(tmp_path: Path) -> Iterator[str]:
+    """The address of a new Redis server."""
+    port, log = free_port(), tmp_path / "redis.log"
+    program = str(Path(sys.executable).with_name("redis-server"))
+    arguments = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--logfile", str(log)]
+    with subprocess.Popen([program, *arguments], cwd=tmp_path) as server:
+        try:
+            eventually(lambda: "Ready" in lines(log), "Redis is ready")
+            yield f"redis://127.0.0.1:{port}"
+        finally:
+            server.kill()

@@ -169,9 +169,9 @@ def test_a_large_result_counts_as_fetched_only_when_it_was_sent(cluster: Cluster
     assert cluster.verb("results", "night").stdout.count("a large value") == 4
     assert client.batches()[0].unfetched == 4
 
-    with pytest.raises(isthmus.TaskRefused, match=r"'late' lacks a task.*--results-max"):  # noqa: SIM117
-        with client.detached("late") as batch:
-            batch.submit(tasks.double, 1)
+    words = r"'late' lacks a task.*--results-max"
+    with pytest.raises(isthmus.TaskRefused, match=words), client.detached("late") as batch:
+        batch.submit(tasks.double, 1)
     values = [future.result(DEADLINE_SECONDS) for future in client.attach("night")[-4:]]
     assert values == [tasks.repeated(letter, 3) for letter in "abcd"]
     assert client.batches()[0].unfetched == 0

@@ -13,7 +13,6 @@ from cluster_kit import DEADLINE_SECONDS, Cluster, eventually
 from redis import Redis
 from state_kit import lines
 from test_network import Proxy
-from test_restarts import redis  # noqa: F401 - a fixture
 from test_security import free_port
 
 import isthmus
@@ -46,7 +45,7 @@ class HoldingProxy(Proxy):
             return
 
 
-def test_a_paused_leader_is_fenced_and_leads_again(redis: str, cluster: Cluster) -> None:  # noqa: F811
+def test_a_paused_leader_is_fenced_and_leads_again(redis: str, cluster: Cluster) -> None:
     folder = cluster.directory
     keys, gate, log = folder / "keys", folder / "gate", folder / "log"
     assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0

@@ -6,9 +6,7 @@ import operator
 import os
 import shutil
 import signal
-import subprocess
 import sys
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from pathlib import Path
@@ -204,20 +202,6 @@ def test_only_the_tasks_that_a_store_has_lost_fail(cluster: Cluster) -> None:
 def test_an_embedded_cluster_is_not_durable() -> None:
     with pytest.raises(isthmus.ClusterError, match="isthmus up --state DIR"):
         isthmus.Client(durability="journal")
-
-
-@pytest.fixture
-def redis(tmp_path: Path) -> Iterator[str]:
-    """The address of a new Redis server."""
-    port, log = free_port(), tmp_path / "redis.log"
-    program = str(Path(sys.executable).with_name("redis-server"))
-    arguments = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--logfile", str(log)]
-    with subprocess.Popen([program, *arguments], cwd=tmp_path) as server:
-        try:
-            eventually(lambda: "Ready" in lines(log), "Redis is ready")
-            yield f"redis://127.0.0.1:{port}"
-        finally:
-            server.kill()
 
 
 @pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP], ids=["killed", "paused"])

@@ -13,7 +13,6 @@ from cluster_kit import DEADLINE_SECONDS, Cluster, eventually
 from redis import Redis
 from state_kit import lines
 from test_access import CERTIFICATES
-from test_restarts import redis  # noqa: F401 - a fixture
 from test_security import free_port
 
 import isthmus
@@ -34,7 +33,7 @@ def addresses(cluster: Cluster, *names: str) -> str:
     return ",".join(f"ipc://{cluster.directory / name}/scheduler.ipc" for name in names)
 
 
-def test_a_standby_outlives_old_requirements(redis: str, cluster: Cluster) -> None:  # noqa: F811
+def test_a_standby_outlives_old_requirements(redis: str, cluster: Cluster) -> None:
     everyone = addresses(cluster, "first", "second", "standby")
     start(cluster, "first", redis, "scheduler leads")
     start(cluster, "standby", redis, "scheduler listens")
@@ -111,7 +110,7 @@ def test_a_failover_on_a_redis_with_tls_and_a_password(cluster: Cluster) -> None
     cluster.kill("worker")
 
 
-def test_up_keeps_its_tasks_while_it_has_no_lease(redis: str, cluster: Cluster) -> None:  # noqa: F811
+def test_up_keeps_its_tasks_while_it_has_no_lease(redis: str, cluster: Cluster) -> None:
     gate, log = cluster.directory / "gate", cluster.directory / "log"
     cluster.start(
         "up", "up", "--directory", str(cluster.directory), "--state", redis, "--leader-lease", "1",
