@@ -202,6 +202,7 @@ package final class OutgoingLink {
     /// Whether a closed frame that is retained has a record of this type. It copies the frames that it reads.
     package func retains(_ type: RecordType) -> Bool {
         func hasRecord(_ frame: ReceivedFrame) -> Bool {
+            // This link has written the frame itself, so it can be decoded.
             (try? frame.records())?.contains { $0.type == type } == true
         }
         guard retainsFrames else { return false }
