@@ -58,6 +58,7 @@ struct ObjectTable: ~Copyable {
         /// Kept, and only in memory.
         var unwritten = 0
         var writing = 0
+        var reading = 0
         var disk = 0
         var kept = 0
         var inMemory = 0
@@ -70,6 +71,7 @@ struct ObjectTable: ~Copyable {
             if !object.claims.isEmpty { pinned += bytes }
             if object.isKept, object.disk == .absent { unwritten += bytes }
             if object.disk == .writing { writing += bytes }
+            if object.memory == .reading { reading += bytes }
             if object.disk != .absent { disk += bytes }
             if object.isKept { kept += sign }
             if object.isAtDisk { atDisk += sign }

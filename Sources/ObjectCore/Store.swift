@@ -61,7 +61,8 @@ package struct Store: ~Copyable {
         case .readFailed(let id):
             objects[id]?.memory = .absent
             free(id, into: &actions)
-        case .expelled: expel(into: &actions)
+        case .expelled: leaveDirectory(keepsCopies: false, into: &actions)
+        case .directoryReplaced: leaveDirectory(keepsCopies: true, into: &actions)
         }
     }
 
@@ -85,6 +86,10 @@ package struct Store: ~Copyable {
     package var spilledBytes: Int { objects.totals.disk }
     package var objectCount: Int { objects.count }
     package var waitingClaims: Int { queue.count }
+    /// What the disk has to write or read before claims can go on. Nobody waits for what is written ahead.
+    package var awaitedDiskBytes: Int {
+        objects.totals.reading + (queue.isEmpty ? 0 : objects.totals.writing)
+    }
 
     package func isGranted(_ claim: ClaimID) -> Bool { claims[.owner(claim)]?.isGranted == true }
     /// Whether the directory relies on any copy here.
@@ -134,11 +139,17 @@ package struct Store: ~Copyable {
         tidy(id, into: &actions)
     }
 
-    private mutating func expel(into actions: inout [StoreAction]) {
+    private mutating func leaveDirectory(keepsCopies: Bool, into actions: inout [StoreAction]) {
         for key in queue + objects.all.flatMap({ $0.claims }) where !key.isOfOwner {
             release(key, into: &actions)
         }
-        for object in objects.all { free(object.id, into: &actions) }
+        for object in objects.all {
+            if keepsCopies, object.isComplete {
+                actions.append(.notify(.stored(object.id, isKept: object.isKept)))
+            } else {
+                free(object.id, into: &actions)
+            }
+        }
     }
 
     /// Removes an object that is of no use any more, unless a claim or the disk is busy with it.

@@ -45,6 +45,8 @@ package enum StoreEvent: Sendable {
     case readFailed(ObjectID)
     /// The directory has forgotten this store, so all objects are free.
     case expelled
+    /// A new directory knows nothing of this store. Transfers end, and each complete copy is announced.
+    case directoryReplaced
 }
 
 /// What the owner of a store has to do, in order.

@@ -54,7 +54,7 @@ final class DiskThread: Disk {
     deinit {
         queues.isStopped.store(true, ordering: .relaxed)
         // This wakes the thread, and cannot fail, since the mailbox is neither full nor closed.
-        try? queues.jobs.post(.erase(ObjectID(task: TaskID(session: .scheduler, sequence: 0), attempt: 0)))
+        try? queues.jobs.post(.erase(ObjectID(task: TaskID(session: .scheduler, sequence: 0), number: 0)))
         thread.take()?.join()
     }
 

@@ -154,6 +154,12 @@ package final class LocalStore {
         outputs.removeAll()
     }
 
+    /// Announces all copies to a new scheduler. The owner has released the claims that were not ready.
+    package func announceCopies(now: Instant) {
+        outputs.removeAll()
+        absorb(.directoryReplaced, now)
+    }
+
     /// Reports the figures to a scheduler that may not have them.
     package func reportAgain() {
         reported = StoreReport()
@@ -282,6 +288,7 @@ package final class LocalStore {
         (report.spilledBytes, report.spillMax) = (core.spilledBytes, settings.spillMax)
         (report.objects, report.waiting) = (core.objectCount, core.waitingClaims)
         report.transfers = uploads.count + downloads.count
+        report.awaitedDiskBytes = core.awaitedDiskBytes
         switch core.trouble {
         case .limitReached:
             report.trouble =

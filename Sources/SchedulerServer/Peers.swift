@@ -91,8 +91,8 @@ final class ClientPeer {
     /// Whether it has left its session to the batch.
     var hasLeft = false
     var hasEverLeft = false
-    /// Objects are lost with their stores, so a session that outlives its client or scheduler has none.
-    var usesObjects: Bool { !isDurable && batch == nil }
+    /// Whether its session may outlive its client or its scheduler; see `LastingValues.swift`.
+    var isLasting: Bool { isDurable || batch != nil }
     /// The definitions that are not in the store yet, each with the last submission before it. They are
     /// stored with the next one.
     var unstored: [(definition: StoredRecord, after: UInt64)] = []
@@ -162,6 +162,8 @@ final class WorkerPeer {
     var returnsFrom: Epoch?
     /// Meanwhile, the attempts whose outcomes were repeated and not adopted.
     var rejected: [AttemptID] = []
+    /// Meanwhile, the objects of adopted outcomes that its store has not announced.
+    var unannounced: Set<ObjectID> = []
     /// The attempts of an earlier scheduler that it was told to drop.
     var disowned: Set<AttemptID> = []
     /// The number of its last frame, unless `unrecorded` or an earlier `recorded` covers it.

@@ -3,15 +3,16 @@
 /// The bytes of an object never change. A value that is computed again is a new object.
 package struct ObjectID: Hashable, Sendable, BitwiseCopyable, CustomStringConvertible {
     package let task: TaskID
-    /// The attempt that returned it; 0 for what a client has submitted.
-    package let attempt: UInt32
+    /// Tells the objects of one task apart; 0 for what a client has submitted. The number of an attempt would
+    /// not do: a new leader may use it again, while a worker still has the object of the earlier one.
+    package let number: UInt32
 
-    package init(task: TaskID, attempt: UInt32) {
+    package init(task: TaskID, number: UInt32) {
         self.task = task
-        self.attempt = attempt
+        self.number = number
     }
 
-    package var description: String { "\(task)/\(attempt)" }
+    package var description: String { "\(task)/\(number)" }
 }
 
 /// An object and its size in bytes.

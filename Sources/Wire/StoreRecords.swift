@@ -111,6 +111,8 @@ package struct StoreReport: Hashable, Sendable {
     /// Attempts and transfers that wait for room.
     package var waiting = 0
     package var transfers = 0
+    /// What the disk has to write or read before attempts and transfers can go on.
+    package var awaitedDiskBytes = 0
     /// Totals since the start. `relayedBytes` were received through the scheduler, because there was no
     /// direct connection.
     package var receivedBytes = 0
@@ -127,7 +129,7 @@ package struct StoreReport: Hashable, Sendable {
             ("memory_bytes", \.memoryBytes), ("memory_max", \.memoryMax), ("spilled_bytes", \.spilledBytes),
             ("spill_max", \.spillMax), ("objects", \.objects), ("waiting", \.waiting),
             ("transfers", \.transfers), ("received_bytes", \.receivedBytes), ("sent_bytes", \.sentBytes),
-            ("relayed_bytes", \.relayedBytes),
+            ("relayed_bytes", \.relayedBytes), ("awaited_disk_bytes", \.awaitedDiskBytes),
         ]
     }
 
@@ -152,7 +154,7 @@ extension ByteReader {
     @_lifetime(self: copy self)
     mutating func objectID() throws(WireError) -> ObjectID {
         let task = try taskID()
-        return ObjectID(task: task, attempt: try uint32("attempt"))
+        return ObjectID(task: task, number: try uint32("number of an object"))
     }
 
     @_lifetime(self: copy self)
@@ -173,7 +175,7 @@ extension ByteReader {
 extension ByteWriter {
     mutating func objectID(_ id: ObjectID) {
         taskID(id.task)
-        uint32(id.attempt)
+        uint32(id.number)
     }
 
     /// Writes a payload of the form `stored`.

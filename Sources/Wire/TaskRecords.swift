@@ -34,6 +34,9 @@ package struct Submission: Hashable, Sendable, BitwiseCopyable {
     package let dependenciesStart: Int
     package let arguments: PayloadView
 
+    /// Where the number of the function is in the body.
+    package static let functionOffset = 8
+
     package static let hasParent: UInt8 = 1
     /// The flag of `put`: the payload is not a list of arguments, but the value of the task.
     package static let isValue: UInt8 = 2

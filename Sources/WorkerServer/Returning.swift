@@ -1,6 +1,6 @@
 // A worker of a durable cluster keeps its work when its scheduler is replaced. In a new session, it repeats
-// the outcomes that the old scheduler may not have stored, and then names the attempts that it still has. See
-// "Returning workers" in docs/wire-protocol.md.
+// the outcomes that the old scheduler may not have stored, and then names the objects and the attempts that
+// it still has. See "Returning workers" in docs/wire-protocol.md.
 
 import Logging
 import ObjectStore
@@ -44,7 +44,7 @@ extension WorkerLoop {
         logger.notice(
             "the session has ended; joining anew with what runs",
             metadata: ["attempts": "\(core.attemptCount)"])
-        dropValuesOfSession()
+        let unstarted = endSession()
         keptDefinitions.expectSetupsAgain()
         if let time = configuration.giveUpAfter { giveUpAt = min(giveUpAt, now + time) }
         connector.restart(
@@ -53,11 +53,17 @@ extension WorkerLoop {
         let link = connector.link
         for frame in link.takeUnrecorded() { repeatOutcomes(of: frame, over: link) }
         disowned = []
-        let attempts = core.heldAttempts().map { HeldWork.Attempt($0.id, devices: $0.devices) }
+        store.announceCopies(now: now)
+        tendStore()
+        let attempts =
+            core.heldAttempts().map { HeldWork.Attempt($0.id, devices: $0.devices) }
+            + unstarted.map { HeldWork.Attempt($0, devices: 0) }
         link.beginRecord(.holding)
         HeldWork(epoch: adoptedIn, attempts: attempts, sessions: definitions.openSessions)
             .encode(into: &link.writer)
         link.endRecord()
+        // If they were left out, those that must not start twice would end as lost.
+        for attempt in unstarted { writeAttempt(.returned, attempt) }
         awaitsAdoption = true
     }
 

@@ -80,22 +80,23 @@ extension WorkerLoop {
         for case .kill(let executor, _) in actions[before...] {
             processes[executor.int]?.killed = "the scheduler had given up this worker and what it ran"
         }
-        dropValuesOfSession()
+        endSession()
+        store.expel(now: now)
+        storesValues = false
         definitions.forgetAll()
         keptDefinitions.clearAllFailures()
         restartAt = now + delay
         if case .leaving = stage { stage = .ended }
     }
 
-    /// The session has ended. No other one knows the values that this worker keeps.
-    func dropValuesOfSession() {
+    /// Drops the held values, which no other session knows, and the attempts that wait for the store.
+    /// - Returns: these attempts.
+    @discardableResult func endSession() -> [AttemptID] {
         isWelcome = false
         isDrainConfirmed = false
         reportAt = .distantFuture
-        dropAllWaiting()
-        store.expel(now: now)
-        storesValues = false
         heldValues.removeAll()
+        return dropAllWaiting()
     }
 
     /// Stops all attempts after the scheduler was unreachable for too long, because nobody needs them any

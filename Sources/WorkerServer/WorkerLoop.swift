@@ -78,6 +78,8 @@ final class WorkerLoop {
     let store: LocalStore
     /// Whether the scheduler takes references to objects.
     var storesValues = false
+    /// Begins at random, so that two workers that run the same task name their results differently.
+    var lastObjectNumber = UInt32(truncatingIfNeeded: randomUInt64())
     var waiting: [ClaimID: WaitingAttempt] = [:]
     var waitingClaims: [AttemptID: ClaimID] = [:]
     var resultSizes = ResultSizes()

@@ -67,6 +67,13 @@ def resident_bytes(pid: int) -> int:
     return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
+def library_of(name: str, folder: Path) -> str:
+    """Compile a C file of these tests into the folder, for `LD_PRELOAD`."""
+    library, source = folder / f"{name}.so", Path(__file__).with_name(f"{name}.c")
+    subprocess.run(["clang", "-Wall", "-Werror", "-shared", "-fPIC", "-o", library, source], check=True)
+    return str(library)
+
+
 @dataclass
 class Cluster:
     """Starts and stops processes. All processes that it started are stopped when the test ends."""

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import subprocess
 from pathlib import Path
+
+from cluster_kit import library_of
 
 
 class Power:
@@ -16,10 +17,8 @@ class Power:
         self._watched = watched.resolve()
         self._kept = folder / "kept"
         self._kept.mkdir(parents=True)
-        library, source = folder / "power_loss.so", Path(__file__).with_name("power_loss.c")
-        subprocess.run(["clang", "-Wall", "-Werror", "-shared", "-fPIC", "-o", library, source], check=True)
         self.environment = {
-            "LD_PRELOAD": str(library),
+            "LD_PRELOAD": library_of("power_loss", folder),
             "POWER_LOSS_WATCHED": str(self._watched),
             "POWER_LOSS_KEPT": str(self._kept),
         }

@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from cluster_kit import BINARY, RELEASE, Cluster, eventually
+from cluster_kit import BINARY, RELEASE, Cluster, eventually, library_of
 from store_kit import (
     MEBIBYTE,
     block,
@@ -154,6 +154,22 @@ def test_intake_stops_while_the_disk_takes_nothing(cluster: Cluster, tmp_path: P
     values.clear()
     assert [number.result(60) for number in numbers] == list(range(30))
     assert sorted(runs(log)) == list(range(30))
+
+
+def test_intake_stops_while_the_disk_is_slow(cluster: Cluster, tmp_path: Path) -> None:
+    gate, log = tmp_path / "gate", tmp_path / "log"
+    cluster.environment = {"LD_PRELOAD": library_of("slow_disk", tmp_path), "SLOW_DISK_GATE": str(gate)}
+    client = small_store(cluster, tmp_path)
+    values = [client.submit(block, number, 4, str(log)) for number in range(30)]
+    eventually(lambda: "wait for its disk" in explanations(cluster, values), "explain names the disk")
+    assert "wait for its disk" in cluster.verb("status").stdout
+    assert not any(store.trouble for store in client.memory())
+    assert len(runs(log)) < 30
+
+    gate.touch()
+    assert [client.submit(number_of, value).result(60) for value in values] == list(range(30))
+    assert sorted(runs(log)) == list(range(30))
+    eventually(lambda: "its disk" not in cluster.verb("status").stdout, "nothing waits any more")
 
 
 @pytest.mark.parametrize("folder", ["/proc", "/proc/version", "/proc/nowhere"])

@@ -6,7 +6,7 @@ import Testing
 /// How one store serves claims.
 @Suite struct ClaimTests {
     private static func object(_ number: UInt64, bytes: Int) -> SizedObject {
-        SizedObject(ObjectID(task: TaskID(session: SessionID(1), sequence: number), attempt: 1), bytes: bytes)
+        SizedObject(ObjectID(task: TaskID(session: SessionID(1), sequence: number), number: 1), bytes: bytes)
     }
 
     @Test func aCopyThatAnotherStoreKeepsIsEvictedFirst() {

@@ -15,7 +15,7 @@ package struct VirtualCluster: ~Copyable {
         let bytes: UInt32
 
         /// Nil if its value is not large enough for the stores.
-        var object: ObjectID? { bytes > Limits.objectBytesMin ? ObjectID(task: id, attempt: 0) : nil }
+        var object: ObjectID? { bytes > Limits.objectBytesMin ? ObjectID(task: id, number: 0) : nil }
     }
 
     /// The session of the first worker. The others follow.

@@ -67,6 +67,7 @@ extension RecordTests {
             (report.objects, report.waiting) = (number("objects"), number("waiting"))
             (report.transfers, report.relayedBytes) = (number("transfers"), number("relayed_bytes"))
             (report.receivedBytes, report.sentBytes) = (number("received_bytes"), number("sent_bytes"))
+            report.awaitedDiskBytes = number("awaited_disk_bytes")
             report.trouble = field("trouble").string!
             return report
         }

@@ -89,7 +89,7 @@ struct AttemptValue: Decodable, Sendable {
         AttemptID(task: TaskID(session: SessionID(session), sequence: sequence), number: attempt)
     }
 
-    var object: ObjectID { ObjectID(task: id.task, attempt: attempt) }
+    var object: ObjectID { ObjectID(task: id.task, number: attempt) }
 }
 
 let executorKinds: [String: ExecutorKind] = ["python": .python, "swift": .swift]

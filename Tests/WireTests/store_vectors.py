@@ -32,6 +32,7 @@ FIGURES = (
     "received_bytes",
     "sent_bytes",
     "relayed_bytes",
+    "awaited_disk_bytes",
 )
 PERMIT = [0x0001020304050607, 0x08090A0B0C0D0E0F]
 OFFER: dict[str, Json] = {

@@ -8,6 +8,7 @@
 //   - If no worker has them, idempotent tasks are queued again. Their attempts get higher numbers.
 //   - Other tasks that may have started end as lost.
 //   - Tasks that were to be stopped on a worker end as cancelled.
+//   - Stored values are missing until a store says that it has them; see `Recomputation.swift`.
 //   - Outcomes are kept until the client releases them, and delivered when the client asks for them.
 // Run times of functions are not kept, nor how often a task failed, was returned or was lost, so a task has
 // all its retries again.
@@ -19,10 +20,13 @@ package struct StoredFact: Sendable {
     package var fact: Fact
     /// The dependencies of a submission.
     package var dependencies: [UInt64]
+    /// How the value of an ended task is kept.
+    package var storage: ValueStorage
 
-    package init(_ fact: Fact, dependencies: [UInt64] = []) {
+    package init(_ fact: Fact, dependencies: [UInt64] = [], storage: ValueStorage = .outcome) {
         self.fact = fact
         self.dependencies = dependencies
+        self.storage = storage
     }
 }
 
@@ -89,7 +93,7 @@ extension Scheduler {
             guard let task = unended(id) else { return }
             tasks[task].flags.insert(.cancelled)
         case .ended(let end):
-            replay(end, &actions)
+            replay(end, stored.storage, &actions)
         case .released(let id, let first, let count):
             guard let session = sessions.find(id) else { return }
             _ = release(session, first: first, count: count, into: &actions)
@@ -124,8 +128,10 @@ extension Scheduler {
         }
     }
 
-    private mutating func replay(_ end: Fact.End, _ actions: inout [Action]) {
+    private mutating func replay(_ end: Fact.End, _ storage: ValueStorage, _ actions: inout [Action]) {
         guard let task = unended(end.task) else { return }
+        addStoredValue(of: task, storage)
+        if stored.isInUse, stored.rows[task] != nil { markAbsent(task, into: &actions) }
         let ending = Ending(
             at: end.at, status: end.status, reason: end.reason, codec: end.codec,
             value: holdValue(of: task, TaskEnd(end)), cause: .none, causeGeneration: 0)

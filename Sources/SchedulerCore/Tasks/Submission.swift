@@ -171,7 +171,7 @@ extension Scheduler {
         return task
     }
 
-    private mutating func connect(
+    mutating func connect(
         _ task: TaskRow, _ dependencies: [UInt64], now: Instant, into actions: inout [Action]
     ) {
         let session = tasks[task].session

@@ -72,7 +72,7 @@ extension Scheduler {
     /// Whether the value of an unfinished task can have a lineage. O(number of dependencies).
     /// - Parameter submissionBytes: what the server would have to keep to run the task again.
     package func canRecompute(_ task: TaskHandle, submissionBytes: Int) -> Bool {
-        guard isLive(task), tasks[task.row].flags.contains(.idempotent) else { return false }
+        guard isIdempotent(task) else { return false }
         let inputs = inputs(of: task.row)
         var (bytes, counted) = (Limits.lineageBytesPerTask + submissionBytes, Set<TaskRow>())
         for input in inputs where stored.ancestors[input] == nil && counted.insert(input).inserted {
@@ -80,6 +80,11 @@ extension Scheduler {
         }
         return depth(above: inputs) <= Limits.lineageDepthMax
             && stored.lineageBytes + bytes <= settings.lineageBytesMax
+    }
+
+    /// Whether a task may run more than once.
+    package func isIdempotent(_ task: TaskHandle) -> Bool {
+        isLive(task) && tasks[task.row].flags.contains(.idempotent)
     }
 
     /// The number of stored values, including missing ones, and what their lineage counts for.

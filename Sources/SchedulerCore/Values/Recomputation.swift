@@ -7,6 +7,9 @@
 //     present ──▶ absent ──▶ recomputing ──▶ present
 //                    ▲            │
 //                    └────────────┘  it failed: those who wait fail too, and a later task may try again
+//
+// For a new leader, all values are absent. Workers that return bring them back, so nothing is computed while
+// any of them is awaited.
 
 import TaskModel
 
@@ -17,6 +20,8 @@ package enum ValueEvent: Sendable, BitwiseCopyable {
     case evicted(TaskHandle, from: WorkerHandle)
     /// No store has the value any more.
     case lost(TaskHandle)
+    /// A store has a value that was absent.
+    case found(TaskHandle)
     /// The client waits for the value. The answer is `deliver` or `deliverLoss`.
     case wanted(TaskHandle)
     /// The worker returned the attempt, because its store has no room for its values or its result.
@@ -40,6 +45,12 @@ extension Scheduler {
             heldValues.remove(value, from: worker.row)
         case .lost(let task):
             if presentValue(of: task) != nil { markAbsent(task.row, into: &actions) }
+        case .found(let task):
+            guard lacksValue(task) else { return }
+            stored.rows[task.row]?.state = .present
+            stored.missing -= 1
+            endWaits(for: task.row, now: now, into: &actions)
+            forgetIfUnneeded(task.row, into: &actions)
         case .wanted(let task):
             guard isLive(task), let value = stored.rows[task.row] else { return }
             if value.state == .present { return actions.append(.deliver(task)) }
@@ -50,6 +61,11 @@ extension Scheduler {
         case .outgrew(let task, let attempt, let worker, let requirement):
             outgrow(task, attempt, worker, requirement, now: now, into: &actions)
         }
+    }
+
+    /// Whether the task has a stored value that is absent, and not being computed again.
+    package func lacksValue(_ task: TaskHandle) -> Bool {
+        isLive(task) && stored.rows[task.row]?.state == .absent
     }
 
     private func presentValue(of task: TaskHandle) -> ValueRow? {
@@ -108,7 +124,7 @@ extension Scheduler {
     /// Starts the recomputations that are needed, and places them.
     mutating func recomputeNeeded(now: Instant, into actions: inout [Action]) {
         if !unserved.entries.isEmpty, relaxUnserved(now: now) { place(now: now, into: &actions) }
-        while !stored.needed.isEmpty {
+        while !stored.needed.isEmpty, !awaitsWorkers {
             while let task = stored.needed.popLast() {
                 guard isLive(task), let value = stored.rows[task.row], value.state == .absent else {
                     continue
@@ -132,12 +148,16 @@ extension Scheduler {
             retries: row.retriesLeft, needsNeutral: row.flags.contains(.needsNeutral), priority: row.priority)
         let task = makeTask(row.session, row.function, relaxedIfUnserved(row.requirement), options, now: now)
         makeInternal(task)
-        if row.source != .none { edges.add(from: row.source, to: task, in: &tasks) }
-        for input in inputs.reversed() { edges.add(from: input, to: task, in: &tasks) }
         stored.originals[task] = original
         stored.rows[original]?.state = .recomputing
         counters.recomputed += 1
         actions.append(.recompute(tasks.handle(task), of: tasks.handle(original)))
+        if options.needsNeutral {
+            // The conversions of its inputs are gone if another scheduler ran the original.
+            return connect(task, inputs.map { tasks[$0].sequence }, now: now, into: &actions)
+        }
+        if row.source != .none { edges.add(from: row.source, to: task, in: &tasks) }
+        for input in inputs.reversed() { edges.add(from: input, to: task, in: &tasks) }
         requeue(task, now: now)
     }
 

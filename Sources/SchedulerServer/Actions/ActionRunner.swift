@@ -72,7 +72,10 @@ extension SchedulerLoop {
             forgetValue(of: tasks[task].id, on: worker)
         case .recompute(let task, let original): recompute(task, of: original)
         case .discardValue(let task): discardValue(of: task)
-        case .deliverLoss(let task): sendLoss(of: task, .valueLost, describeLoss(of: task))
+        case .deliverLoss(let task):
+            let detail = describeLoss(of: task)
+            if batches.isInUse { finishAttached(to: task, without: .valueLost, detail) }
+            sendLoss(of: task, .valueLost, detail)
         case .blame(let task, let handle):
             guard let worker = peers.worker(handle) else { return }
             ensureEntry(task)

@@ -39,8 +39,9 @@ extension SchedulerLoop {
             rank: rank, timeoutMilliseconds: options.timeoutMilliseconds,
             graceMilliseconds: options.graceMilliseconds, dependencies: supplied.count,
             devices: core.devices(of: task), isCounted: isCounted, predecessor: predecessor)
-        let needsWholeValue = worker.store != nil && !client.usesObjects ? Record.needsWholeValue : 0
-        worker.link.beginRecord(.assign, flags: assignment.flags | flags | needsWholeValue)
+        let isWhole = client.isLasting && worker.store != nil && needsWholeValue(task, of: client)
+        let wholeFlag = isWhole ? Record.needsWholeValue : 0
+        worker.link.beginRecord(.assign, flags: assignment.flags | flags | wholeFlag)
         write(assignment, of: task, plan, over: worker.link, at: worker)
         if !worker.about.backend.isEmpty { append(options.placement.engineFields, over: worker.link) }
         worker.link.endRecord()

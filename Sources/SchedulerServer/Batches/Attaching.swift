@@ -1,7 +1,11 @@
 // A client reads a result of a batch through a task of its own that is *attached* to the original, and gets
 // a copy of its outcome, which shares the large parts. The result counts as fetched when the copy has been
 // sent with its value. A large value is only sent on request.
+//
+// The session of a lost client may have results that are objects. They are fetched for the copy.
 
+import ObjectCore
+import ObjectStore
 import SchedulerCore
 import SessionTransport
 import TaskModel
@@ -73,8 +77,48 @@ extension SchedulerLoop {
         finish(task, as: original)
     }
 
-    mutating func finish(_ task: TaskHandle, as original: TaskHandle) {
+    private mutating func finish(_ task: TaskHandle, as original: TaskHandle) {
         guard core.awaitsOriginal(task), let outcome = wholeOutcome(of: original) else { return }
+        guard let objects = objectsInUse, outcome.storedValue() != nil else {
+            return finish(task, as: original, withCopyOf: outcome)
+        }
+        if core.isReleased(original) { return finishWithoutOriginal(task, tasks[original].id) }
+        batches.attached[original, default: []].append(task)
+        guard let value = objects[original].value else { return absorbValueEvent(.wanted(original)) }
+        objects.uses[objects.store.claim([value.object], mayWait: true, now: now)] = .copies(original)
+    }
+
+    mutating func finishAttached(to original: TaskHandle) {
+        for task in batches.attached.removeValue(forKey: original) ?? [] { finish(task, as: original) }
+    }
+
+    mutating func finishAttached(toFetched original: TaskHandle, _ objects: ObjectTables) {
+        guard core.isCurrent(original), let outcome = tasks[original].outcome else { return }
+        guard let id = objects[original].value?.object.id, objects.store.isInMemory(id) else {
+            return finishAttached(to: original)
+        }
+        let link = OutgoingLink()
+        Self.write(outcome, tasks[original], with: .whole(objects.store.value(id)), over: link)
+        let whole = StoredRecord(link.lastRecord, .ofNoPeer)
+        for task in batches.attached.removeValue(forKey: original) ?? [] where core.awaitsOriginal(task) {
+            finish(task, as: original, withCopyOf: whole)
+        }
+    }
+
+    mutating func failAttached(to original: TaskHandle, _ failure: ClaimFailure) {
+        guard core.isCurrent(original) else { return }
+        guard let detail = describe(failure, toFetch: original) else { return finishAttached(to: original) }
+        finishAttached(to: original, without: .limitExceeded, detail)
+    }
+
+    /// The attached tasks end as lost.
+    mutating func finishAttached(to original: TaskHandle, without reason: OutcomeReason, _ detail: String) {
+        for task in batches.attached.removeValue(forKey: original) ?? [] { lose(task, reason, detail) }
+    }
+
+    private mutating func finish(
+        _ task: TaskHandle, as original: TaskHandle, withCopyOf outcome: StoredRecord
+    ) {
         var head = outcome.head()
         head.attempt = AttemptID(task: tasks[task].id, number: head.attempt.number)
         var writer = ByteWriter()
@@ -103,15 +147,17 @@ extension SchedulerLoop {
     }
 
     mutating func finishWithoutOriginal(_ task: TaskHandle, _ original: TaskID) {
-        guard core.awaitsOriginal(task) else { return }
         let detail =
             "no batch keeps the task \(original): its batch was dropped, or its result was fetched and "
             + "kept for all of --results-retention"
+        lose(task, .sessionClosed, detail)
+    }
+
+    private mutating func lose(_ task: TaskHandle, _ reason: OutcomeReason, _ detail: String) {
+        guard core.awaitsOriginal(task) else { return }
         let link = OutgoingLink()
-        Self.write(
-            MadeOutcome(
-                status: .lost, reason: .sessionClosed, attempt: 0, worker: .scheduler, detail: detail),
-            of: tasks[task], over: link)
+        let made = MadeOutcome(status: .lost, reason: reason, attempt: 0, worker: .scheduler, detail: detail)
+        Self.write(made, of: tasks[task], over: link)
         finish(task, with: StoredRecord(link.lastRecord, .ofNoPeer), waited: 0)
     }
 

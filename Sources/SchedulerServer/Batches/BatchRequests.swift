@@ -64,7 +64,7 @@ extension SchedulerLoop {
             ("unfinished", .int(Int64(kept.count - ended.count))),
             ("finished", .int(Int64(ended.count))),
             ("unfetched", .int(Int64(ended.count { !tasks[$0].result.contains(.fetched) }))),
-            ("bytes", .int(ended.reduce(0) { $0 + Int64(tasks[$1].outcomeBytes) })),
+            ("bytes", .int(ended.reduce(0) { $0 + Int64(resultBytes(of: $1)) })),
         ]
         guard withTasks else { return Self.map(pairs) }
         let runs = kept.map { tasks[$0].id.sequence }.runs

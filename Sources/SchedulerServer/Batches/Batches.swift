@@ -183,7 +183,7 @@ extension SchedulerLoop {
     /// so that its session is no batch any more.
     mutating func keepResult(of task: TaskHandle, _ client: ClientPeer) {
         if client.batch != nil { addResult(of: task, client) }
-        for attached in batches.attached.removeValue(forKey: task) ?? [] { finish(attached, as: task) }
+        finishAttached(to: task)
         retainIfDone(task, of: client)
     }
 
@@ -195,16 +195,22 @@ extension SchedulerLoop {
 
     private mutating func recount(_ task: TaskHandle, of client: ClientPeer) {
         let flags = tasks[task].result
-        guard flags.contains(.ended), flags.contains(.retained) || !isHeld(flags, by: client) else {
-            return uncount(task)
-        }
+        // A released task only stays for the lineage of others, or for those that depend on it.
+        guard flags.contains(.ended), flags.contains(.retained) || !isHeld(flags, by: client),
+            !core.isReleased(task)
+        else { return uncount(task) }
         guard tasks[task].result.insert(.counted).inserted else { return }
-        batches.bytes += Int(tasks[task].outcomeBytes) + Limits.resultOverheadBytes
+        batches.bytes += resultBytes(of: task) + Limits.resultOverheadBytes
     }
 
     private mutating func uncount(_ task: TaskHandle) {
         guard tasks[task].result.remove(.counted) != nil else { return }
-        batches.bytes -= Int(tasks[task].outcomeBytes) + Limits.resultOverheadBytes
+        batches.bytes -= resultBytes(of: task) + Limits.resultOverheadBytes
+    }
+
+    func resultBytes(of task: TaskHandle) -> Int {
+        let object = hasObjects ? tasks[task].outcome?.storedValue()?.object : nil
+        return Int(tasks[task].outcomeBytes) + (object?.bytes ?? 0)
     }
 
     /// Whether the client of a result may still ask for it.

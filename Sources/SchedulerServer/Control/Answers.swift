@@ -18,8 +18,16 @@ extension SchedulerLoop {
             workers: peers.workerCount, slots: status.slots, tasks: taskCounts(),
             payloadBytes: argumentBytes + tasks.outcomeBytes,
             stopping: stop != .serving, counters: totals(), resources: allResources(),
-            stores: storeReports().map { StoreStatus(session: $0.session, name: $0.name, report: $0.report) },
-            stateTrouble: leadership.trouble)
+            stores: storeStatuses(), stateTrouble: leadership.trouble)
+    }
+
+    /// Only operators see a slow disk as trouble. Clients would take it for a store that has no room.
+    private func storeStatuses() -> [StoreStatus] {
+        storeReports().map { name, session, report in
+            var report = report
+            if report.trouble.isEmpty { report.trouble = report.delayByDisk ?? "" }
+            return StoreStatus(session: session, name: name, report: report)
+        }
     }
 
     func taskCounts() -> TaskCounts {

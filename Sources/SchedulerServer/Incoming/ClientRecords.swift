@@ -242,10 +242,10 @@ extension SchedulerLoop {
                 client.handle, sequence: submission.sequence, function: function, requirement: requirement,
                 now: now, into: &actions)
         }
+        let isStored = isObject(bytes: bytes, of: client) || isServedFromStore(put: bytes)
         return core.put(
             client.handle, sequence: submission.sequence, function: function, requirement: requirement,
-            codec: submission.arguments.codec, bytes: bytes,
-            storage: isObject(bytes: bytes, of: client) ? .stored : .outcome,
+            codec: submission.arguments.codec, bytes: bytes, storage: isStored ? .stored : .outcome,
             now: now, into: &actions)
     }
 

@@ -78,7 +78,7 @@ extension SchedulerLoop {
             incarnation: UInt64(bitPattern: (now + configuration.clockOrigin).nanoseconds), into: &actions)
         observer?.accepted(hello.session, link)
         let client = ClientPeer(hello, handle, transport, link, isDurable: isDurable, now: now)
-        client.takesChunks = objects != nil && client.usesObjects && hello.fields["transfers"]?.flag == true
+        client.takesChunks = objects != nil && !client.isLasting && hello.fields["transfers"]?.flag == true
         peers.insert(client)
         if isDurable { returning.unwelcomed.append((client, nil)) } else { welcome(client, transport) }
         logger.info("client connected", metadata: metadata(about))

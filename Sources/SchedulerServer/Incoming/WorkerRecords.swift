@@ -132,7 +132,7 @@ extension SchedulerLoop {
         of stored: StoredReference, _ head: OutcomeHead, _ worker: WorkerHandle?
     ) throws(WireError) -> WorkerPeer {
         guard let peer = worker.flatMap({ peers.worker($0) }), peer.store != nil, head.status == .value,
-            stored.object.id == ObjectID(task: head.attempt.task, attempt: head.attempt.number),
+            stored.object.id.task == head.attempt.task, stored.object.id.number > 0,
             head.attempt.number > 0, stored.object.bytes >= Limits.heldValueBytesMin
         else { throw WireError("an outcome refers to an object that its attempt has not made") }
         return peer

@@ -18,8 +18,8 @@ extension SchedulerLoop {
     }
 
     mutating func deliverFetched(_ task: TaskHandle, _ objects: ObjectTables) {
-        guard core.isCurrent(task), let client = peers.client(tasks[task].client),
-            let outcome = tasks[task].outcome
+        guard core.isCurrent(task), objects[task].isDeliveryOwed,
+            let client = peers.client(tasks[task].client), let outcome = tasks[task].outcome
         else { return }
         guard !client.link.isBlocked, let id = objects[task].value?.object.id, objects.store.isInMemory(id)
         else {
@@ -33,16 +33,19 @@ extension SchedulerLoop {
 
     mutating func failDelivery(of task: TaskHandle, _ failure: ClaimFailure) {
         guard core.isCurrent(task) else { return }
+        guard let detail = describe(failure, toFetch: task) else { return deliver(task) }
+        sendLoss(of: task, .limitExceeded, detail)
+    }
+
+    /// Why the scheduler cannot get the value of a task; nil if it is worth another try.
+    func describe(_ failure: ClaimFailure, toFetch task: TaskHandle) -> String? {
         let value = "the value of task \(tasks[task].id) cannot be fetched"
         switch failure {
-        case .unavailable, .noRoom: deliver(task)
+        case .unavailable, .noRoom: return nil
         case .tooLarge(let bytes):
-            let why =
-                "it has \(sizeText(bytes)), more than the object store of the scheduler, which "
+            return "\(value): it has \(sizeText(bytes)), more than the object store of the scheduler, which "
                 + "passes it on; raise its --object-memory"
-            sendLoss(of: task, .limitExceeded, "\(value): \(why)")
-        case .noMemory(let bytes):
-            sendLoss(of: task, .limitExceeded, "\(value): \(Self.lackOfMemory(bytes, of: "its result"))")
+        case .noMemory(let bytes): return "\(value): \(Self.lackOfMemory(bytes, of: "its result"))"
         }
     }
 

@@ -6,6 +6,7 @@
 //
 //     StoreTraffic.swift     messages of the stores, and the turn of directory and store
 //     StoredResults.swift    values that become objects, and what is kept to compute them again
+//     LastingValues.swift    the same for sessions that outlive their client or their scheduler
 //     Staging.swift          attempts that need objects
 //     Delivery.swift         outcomes whose value is an object
 //     ChunkedDelivery.swift  the same for clients over TCP
@@ -34,6 +35,8 @@ struct TaskObjects {
     var valueBytes = 0
     var protection = Protection(replicas: 1, isRecomputable: false)
     var lineage: Lineage?
+    /// For a value that was put in a lasting session, its outcome with the bytes.
+    var wholeOutcome: StoredRecord?
     /// Why the last recomputation of its value failed.
     var recomputationFailure: String?
     /// Whether the outcome waits for its value, to be sent in one piece.
@@ -55,6 +58,8 @@ enum ObjectUse {
     case dispatch(Dispatch)
     case delivery(TaskHandle)
     case chunks(ChunkedDelivery, ClientPeer)
+    /// Attached tasks wait for a copy of this task's value.
+    case copies(TaskHandle)
 }
 
 final class ObjectTables {

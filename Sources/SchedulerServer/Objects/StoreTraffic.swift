@@ -30,6 +30,8 @@ extension SchedulerLoop {
         switch message {
         case .command: throw WireError("a worker does not command stores")
         case .report(let report): worker.store = report
+        case .notice(.stored(let id, let isKept)) where worker.returnsFrom != nil:
+            takeAnnounced(id, isKept: isKept, of: worker)
         case .notice, .relayed: route(message, attachments, from: worker.about.session)
         }
     }
@@ -100,6 +102,7 @@ extension SchedulerLoop {
             switch objects.uses.removeValue(forKey: claim) {
             case .dispatch(let dispatch): send(staged: dispatch, objects)
             case .delivery(let task): deliverFetched(task, objects)
+            case .copies(let task): finishAttached(toFetched: task, objects)
             case .chunks(let delivery, _):
                 // The claim stays until the value has been sent.
                 if let id = delivery.claim?.object.id { delivery.pinned = (objects.store.value(id), now) }
@@ -111,6 +114,7 @@ extension SchedulerLoop {
             switch objects.uses.removeValue(forKey: claim) {
             case .dispatch(let dispatch): fail(staged: dispatch, failure, objects)
             case .delivery(let task): failDelivery(of: task, failure)
+            case .copies(let task): failAttached(to: task, failure)
             case .chunks(let delivery, let client):
                 end(delivery, to: client, objects)
                 if !client.isClosed { failDelivery(of: delivery.task, failure) }
@@ -130,7 +134,10 @@ extension SchedulerLoop {
     private mutating func lose(_ id: ObjectID, _ objects: ObjectTables) {
         let ofValue = task(withValue: id)
         guard let task = objects.owners.removeValue(forKey: id) else { return }
-        if ofValue != nil {
+        if ofValue != nil, objects[task].wholeOutcome != nil {
+            // The store may still be busy with the old object.
+            storePut(task, number: id.number &+ 1, objects)
+        } else if ofValue != nil {
             objects[task].value = nil
             counters.valuesLost &+= 1
             absorbValueEvent(.lost(task))
@@ -208,6 +215,8 @@ extension SchedulerLoop {
         for (name, session, report) in storeReports() {
             if !report.trouble.isEmpty {
                 details.append("the object store of \(name) cannot make room: \(report.trouble)")
+            } else if let delay = report.delayByDisk {
+                details.append("the object store of \(name) is busy: \(delay)")
             } else if report.transfers > 0, !snapshot.started, let worker = snapshot.worker,
                 worker == core.worker(session)
             {
@@ -215,9 +224,8 @@ extension SchedulerLoop {
                     "it may wait for its values: the store of \(name) is in the middle of a transfer")
             } else if report.waiting > 0 {
                 details.append(
-                    "the object store of \(name) is full: \(report.waiting) attempts and transfers wait, "
-                        + "for running tasks or for the disk"
-                )
+                    "the object store of \(name) is full: \(report.waiting) attempts and transfers wait "
+                        + "for the room that running tasks use")
             }
         }
         return details
@@ -229,5 +237,14 @@ extension SchedulerLoop {
         return objects.directory.stranded.filter { holders.contains($0.store) }.map {
             "the worker that holds it waits: \(Self.describeStranded($0.bytes))"
         }
+    }
+}
+
+extension StoreReport {
+    /// Nil unless attempts or transfers wait for the disk.
+    var delayByDisk: String? {
+        guard awaitedDiskBytes > 0 else { return nil }
+        return "tasks wait for its disk, which has \(sizeText(awaitedDiskBytes)) to write or read; if that "
+            + "lasts, choose a faster one with --spill, or raise --object-memory"
     }
 }

@@ -17,14 +17,14 @@ extension SchedulerLoop {
         _ value: StoredValue, for task: TaskHandle, replicas: Int, _ objects: ObjectTables
     ) -> StoredReference {
         hasObjects = true
-        let reference = objects.store.add(value, as: ObjectID(task: tasks[task].id, attempt: 0), now: now)
+        let reference = objects.store.add(value, as: ObjectID(task: tasks[task].id, number: 0), now: now)
         objects.add(
             reference, of: task, by: .scheduler, Protection(replicas: replicas, isRecomputable: false), now)
         return reference
     }
 
     func isObject(bytes: Int, of client: ClientPeer) -> Bool {
-        bytes > objectBytesMin && objects != nil && client.usesObjects
+        bytes > objectBytesMin && objects != nil && !client.isLasting
     }
 
     /// Refuses a value that is put while the store cannot make room for it. Arguments need no such check: the
@@ -46,14 +46,18 @@ extension SchedulerLoop {
         _ payload: PayloadView, _ record: Record, of frame: ReceivedFrame, for task: TaskHandle,
         replicas: Int, from client: ClientPeer
     ) {
-        if isObject(bytes: Self.byteCount(payload, of: record, in: frame), of: client), let objects {
+        let bytes = Self.byteCount(payload, of: record, in: frame)
+        if isObject(bytes: bytes, of: client), let objects {
             let value = frame.takeValue(payload, of: record)
             let reference = storeSubmitted(value, for: task, replicas: replicas, objects)
             return keepPut(reference, for: task, frame.header, objects)
         }
-        keepOutcome(ofPut: task, frame.header) {
+        let outcome = outcome(ofPut: task, frame.header) {
             $0.appendPayload(payload, of: frame, firstAttachment: record.firstAttachment)
         }
+        guard isServedFromStore(put: bytes), let objects else { return keep(outcome, ofPut: task) }
+        keep(setAside(outcome, ofPut: task, objects), ofPut: task)
+        storePut(task, number: 0, objects)
     }
 
     mutating func keepPut(
@@ -61,12 +65,17 @@ extension SchedulerLoop {
     ) {
         setValue(reference, of: task, objects)
         objects.unsettledPuts.append(task)
-        keepOutcome(ofPut: task, header) { $0.writer.stored(reference) }
+        keep(outcome(ofPut: task, header) { $0.writer.stored(reference) }, ofPut: task)
     }
 
-    private mutating func keepOutcome(
-        ofPut task: TaskHandle, _ header: FrameHeader, writeValue: (OutgoingLink) -> Void
-    ) {
+    private mutating func keep(_ outcome: StoredRecord, ofPut task: TaskHandle) {
+        releaseArguments(of: task)
+        tasks.keep(outcome, for: task, waitedMicroseconds: 0)
+    }
+
+    func outcome(ofPut task: TaskHandle, _ header: FrameHeader, writeValue: (OutgoingLink) -> Void)
+        -> StoredRecord
+    {
         let link = OutgoingLink()
         link.beginRecord(.workerFinished)
         link.writer.outcomeHead(
@@ -76,8 +85,7 @@ extension SchedulerLoop {
         link.writer.outcomePartHead(.value)
         writeValue(link)
         link.endRecord()
-        releaseArguments(of: task)
-        tasks.keep(StoredRecord(link.lastRecord, header), for: task, waitedMicroseconds: 0)
+        return StoredRecord(link.lastRecord, header)
     }
 
     // MARK: What workers return
@@ -87,13 +95,19 @@ extension SchedulerLoop {
         guard let objects, !objects.directory.contains(reference.object.id) else { return }
         let task = ended.report.task
         guard isCurrent(task, ended.report.attempt, on: worker.handle) else {
-            send(.command(.free(reference.object.id)), to: worker.about.session)
+            // A repeated outcome may be the recorded one, and its object is still needed then.
+            if worker.returnsFrom == nil {
+                send(.command(.free(reference.object.id)), to: worker.about.session)
+            }
             commit(ended)
             return
         }
         hasObjects = true
+        if worker.returnsFrom != nil { worker.unannounced.insert(reference.object.id) }
         let original = objects[task].original
-        let protection = original.map { objects[$0].protection } ?? protection(ofValueOf: task)
+        let protection =
+            original.map { objects[$0].protection }
+            ?? Protection(replicas: replicas(of: task), isRecomputable: getsLineage(task))
         objects.add(reference, of: original ?? task, by: worker.about.session, protection, now)
         var ended = ended
         ended.stored = (reference, protection)
@@ -121,14 +135,26 @@ extension SchedulerLoop {
         return objects.uncommitted.contains { $0.attempt.report.task == predecessor }
     }
 
-    private func protection(ofValueOf task: TaskHandle) -> Protection {
-        let options = peers.client(tasks[task].client)?.options.usable(tasks[task].options)
-        return Protection(
-            replicas: options?.replicas ?? 1,
-            isRecomputable: core.canRecompute(task, submissionBytes: lineageBytes(of: task)))
+    func replicas(of task: TaskHandle) -> Int {
+        peers.client(tasks[task].client)?.options.usable(tasks[task].options).replicas ?? 1
     }
 
-    private func lineageBytes(of task: TaskHandle) -> Int {
+    /// In a durable session, the limits of the lineage were checked when the attempt was sent.
+    private func getsLineage(_ task: TaskHandle) -> Bool {
+        peers.client(tasks[task].client)?.isDurable == true
+            ? core.isIdempotent(task) : core.canRecompute(task, submissionBytes: lineageBytes(of: task))
+    }
+
+    /// Keeps the submission and the function of a task that is about to end.
+    func keepLineage(of task: TaskHandle, _ objects: ObjectTables) -> ValueStorage {
+        let function = tasks[task].function
+        objects[task].lineage = Lineage(
+            submission: tasks[task].submission?.detached(), function: functions[function],
+            functionName: functions.name(function))
+        return .recomputable(submissionBytes: lineageBytes(of: task))
+    }
+
+    func lineageBytes(of task: TaskHandle) -> Int {
         let definition = functions[tasks[task].function].definition?.byteCount ?? 0
         return definition + (objects?[task].arguments?.object.bytes ?? Int(tasks[task].submissionBytes))
     }
@@ -173,7 +199,7 @@ extension SchedulerLoop {
         let task = ended.report.task
         guard let (reference, protection) = ended.stored, protection.isRecomputable,
             isCurrent(task, ended.report.attempt, on: ended.report.worker), objects[task].original == nil,
-            !core.canRecompute(task, submissionBytes: lineageBytes(of: task))
+            !getsLineage(task)
         else { return }
         ended.stored = (reference, Protection(replicas: protection.replicas, isRecomputable: false))
         objects.absorb(.lineageDenied(reference.object.id), now)
@@ -188,15 +214,8 @@ extension SchedulerLoop {
             commit(ended)
             return
         }
-        var storage = ValueStorage.stored
         let original = objects[task].original
-        if original == nil, protection.isRecomputable {
-            storage = .recomputable(submissionBytes: lineageBytes(of: task))
-            let function = tasks[task].function
-            objects[task].lineage = Lineage(
-                submission: tasks[task].submission?.detached(), function: functions[function],
-                functionName: functions.name(function))
-        }
+        let storage = original == nil && protection.isRecomputable ? keepLineage(of: task, objects) : .stored
         guard commit(ended, storage: storage) else {
             objects[task].lineage = nil
             return objects.remove(reference.object.id, now)
@@ -212,13 +231,14 @@ extension SchedulerLoop {
             payload.form != .stored
         else { return }
         let value = StoredValue(payload, of: outcome.frame, firstAttachment: first)
-        let reference = objects.store.add(value, as: ObjectID(task: tasks[task].id, attempt: 0), now: now)
+        // An earlier leader may have had an internal task with the same id.
+        let number = UInt32(truncatingIfNeeded: leadership.previousEpoch.rawValue)
+        let reference = objects.store.add(value, as: ObjectID(task: tasks[task].id, number: number), now: now)
         objects.add(reference, of: original, by: .scheduler, objects[original].protection, now)
         setValue(reference, of: original, objects)
     }
 
-    private mutating func setValue(_ reference: StoredReference, of task: TaskHandle, _ objects: ObjectTables)
-    {
+    mutating func setValue(_ reference: StoredReference, of task: TaskHandle, _ objects: ObjectTables) {
         objects[task].hasValue = true
         objects[task].value = reference
         objects[task].valueBytes = reference.object.bytes
@@ -310,7 +330,7 @@ extension FunctionEntry {
     fileprivate func renumbered(_ number: UInt32) -> FunctionEntry {
         var entry = FunctionEntry(
             client: client, number: number, kind: kind,
-            definition: definition?.detached(withFirstField: number),
+            definition: definition?.detached(withFunction: number),
             whenPickled: whenPickled, whenNeutral: whenNeutral)
         entry.isForgotten = true
         return entry
@@ -331,11 +351,11 @@ extension StoredRecord {
     }
 
     /// A copy that does not keep the other records of the frame in memory.
-    /// - Parameter number: replaces the first four bytes of the body.
-    func detached(withFirstField number: UInt32? = nil) -> StoredRecord {
+    /// - Parameter number: replaces that of the function, which is at `offset` in the body.
+    func detached(withFunction number: UInt32? = nil, at offset: Int = 0) -> StoredRecord {
         var writer = ByteWriter()
         frame.withBytes(of: 0) { writer.raw($0.extracting(whole)) }
-        if let number { writer.patch(number, at: Record.headerBytes) }
+        if let number { writer.patch(number, at: Record.headerBytes + offset) }
         let own = (0..<Int(attachments)).map { frame.share(part: 1 + Int(firstAttachment) + $0) }
         return StoredRecord((writer.take(), own), frame.header)
     }

@@ -45,6 +45,8 @@ enum EntryKind: UInt8 {
     /// u64 token of the worker's process.
     case workerJoined = 16
     case workerLeft = 17
+    /// Like `ended`, but the outcome refers to an object. An older release would take that for the value.
+    case endedWithObject = 18
 
     /// A reader may skip kinds from this number on if it does not know them.
     static let firstOptional: UInt8 = 128

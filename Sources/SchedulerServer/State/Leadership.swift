@@ -107,6 +107,7 @@ extension SchedulerLoop {
         runActions()
         for client in peers.allClients() {
             awaitReturn(of: client)
+            if let objects = objectsInUse { storeRestoredPuts(of: client, objects) }
             attachRestored(of: client)
         }
         if returning.awaitedWorkers.isEmpty { dismissClientsOfLostAttempts() }

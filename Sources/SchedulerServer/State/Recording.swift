@@ -66,10 +66,7 @@ extension SchedulerLoop {
     {
         let entry = tasks[task]
         if let submission = entry.submission {
-            return writer.write(.submitted, entry.id.session) {
-                writer.time(time)
-                writer.record(submission)
-            }
+            return writer.write(submission: submission, of: client, at: time)
         }
         writer.write(.submittedAndEnded, entry.id.session) {
             writer.bytes.uint64(entry.id.sequence)
@@ -84,7 +81,8 @@ extension SchedulerLoop {
         guard let outcome = wholeOutcome(of: task) else {
             preconditionFailure("an ended task has an outcome")
         }
-        writer.write(.ended, entry.id.session) {
+        let hasObject = hasObjects && outcome.storedValue() != nil
+        writer.write(hasObject ? .endedWithObject : .ended, entry.id.session) {
             writer.time(time)
             // The next scheduler may number the backends differently.
             writer.text(entry.choice.backend == 0 ? "" : backends.name(entry.choice.backend))
@@ -96,6 +94,7 @@ extension SchedulerLoop {
 
     /// The outcome of an ended task as one record, also if the scheduler has made it.
     func wholeOutcome(of task: TaskHandle) -> StoredRecord? {
+        if let ofPut = objectsInUse?.tasks[task.index]?.wholeOutcome { return ofPut }
         guard tasks[task].isMade, let made = tasks.made(task) else { return tasks[task].outcome }
         let link = OutgoingLink()
         Self.write(made, of: tasks[task], over: link)
@@ -106,6 +105,13 @@ extension SchedulerLoop {
 extension CommitWriter {
     func write(_ definition: StoredRecord, of client: ClientPeer) {
         write(.defined, client.about.session) { record(definition) }
+    }
+
+    func write(submission: StoredRecord, of client: ClientPeer, at instant: Instant) {
+        write(.submitted, client.about.session) {
+            time(instant)
+            record(submission)
+        }
     }
 
     func write(dispatchOf task: TaskID, _ attempt: UInt32) {

@@ -74,7 +74,7 @@ extension SchedulerLoop {
             let task = TaskID(session: session, sequence: try entry.number())
             replay(.dispatched(task, attempt: try entry.content.uint32("attempt")))
         case .cancelled: replay(.cancelled(TaskID(session: session, sequence: try entry.number())))
-        case .ended: try restoreEnd(&entry)
+        case .ended, .endedWithObject: try restoreEnd(&entry)
         case .released: replay(.released(session, first: try entry.number(), count: try entry.number()))
         case .watermark: absorb(.sequencesSkipped(try owner(session).handle, upTo: try entry.number()))
         case .clientLeft: leaveToBatch(try owner(session))
@@ -201,11 +201,20 @@ extension SchedulerLoop {
         let (time, backend, record) = (try time(&entry), try entry.text(), try entry.record())
         var body = Self.body(record, entry.bytes)
         let head = try OutcomeHead(decoding: &body)
-        for _ in 0..<head.parts { _ = try body.outcomePart() }
+        for _ in 0..<head.parts {
+            let payload = try body.outcomePart().payload
+            guard payload.form == .stored else { continue }
+            let id = try StoredReference(payload, in: entry.bytes).object.id
+            guard objects != nil, head.status == .value, id.task == head.attempt.task else {
+                throw WireError("the outcome of \(head.attempt.task) cannot have the object \(id)")
+            }
+        }
         guard let task = core.task(head.attempt.task), tasks.holds(task), tasks[task].outcome == nil else {
             throw WireError("it has an outcome of \(head.attempt.task), which is unknown or has ended")
         }
-        let outcome = StoredRecord(record, of: entry.frame).detached()
+        var outcome = StoredRecord(record, of: entry.frame).detached()
+        let end = outcome.end(at: time)
+        let storage = restoreValue(&outcome, end, of: task)
         releaseArguments(of: task)
         tasks.keep(outcome, for: task, waitedMicroseconds: head.waitedMicroseconds)
         tasks[task].choice = head.choice
@@ -215,7 +224,7 @@ extension SchedulerLoop {
         tasks[task].estimatedMicroseconds = head.estimatedMicroseconds
         tasks[task].attempt = head.attempt.number
         if let client = peers.client(tasks[task].client), client.batch != nil { addResult(of: task, client) }
-        replay(.ended(outcome.end(at: time)))
+        core.replay(StoredFact(.ended(end), storage: storage), into: &actions)
     }
 }
 
@@ -257,9 +266,10 @@ extension StoredRecord {
     /// What the core has to know of this outcome.
     func end(at time: Instant) -> Fact.End {
         let (head, value) = (head(), value())
+        let object = value?.payload.form == .stored ? storedValue() : nil
         return Fact.End(
             task: head.attempt.task, at: time, attempt: head.attempt.number, status: head.status,
             reason: head.reason, codec: value?.payload.codec ?? .raw,
-            valueBytes: UInt32(clamping: value.map { byteCount(of: $0) } ?? 0))
+            valueBytes: UInt32(clamping: object?.object.bytes ?? value.map { byteCount(of: $0) } ?? 0))
     }
 }

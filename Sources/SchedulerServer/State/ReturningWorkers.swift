@@ -141,6 +141,7 @@ extension SchedulerLoop {
         for attempt in held.attempts where !adopt(attempt.id, devices: attempt.devices, of: worker) {
             disowned.append(attempt.id)
         }
+        dropUnannounced(of: worker)
         worker.returnsFrom = nil
         worker.disowned = Set(disowned + worker.rejected)
         Self.write(.disown, disowned + worker.rejected, over: worker.link)

@@ -1,6 +1,7 @@
 // A snapshot describes the present state with the same entries as the commits that it replaces, but leaves
-// out what is gone: closed sessions, released tasks, forgotten functions, and the arguments of ended tasks.
-// So the size of the store is bounded by that of the state, and there is only one way to read it.
+// out what is gone: closed sessions, released tasks, forgotten functions, and the arguments of ended tasks,
+// unless they are in the lineage of an object. So the size of the store is bounded by that of the state, and
+// there is only one way to read it.
 
 import Logging
 import SchedulerCore
@@ -70,7 +71,11 @@ extension SchedulerLoop {
         var released: [UInt64] = []
         for task in core.tasks(of: client.handle) {
             let (id, facts) = (tasks[task].id, core.facts(of: task))
-            writeSubmission(of: task, at: facts.submitted, by: client, writer)
+            if let lineage = objectsInUse?.tasks[task.index]?.lineage {
+                write(lineage, at: facts.submitted, of: client, writer)
+            } else {
+                writeSubmission(of: task, at: facts.submitted, by: client, writer)
+            }
             if let time = facts.ended { writeEnd(of: task, at: time, writer) }
             if facts.dispatched > 0 { writer.write(dispatchOf: id, facts.dispatched) }
             if facts.isCancelled { writer.write(.cancelled, id.session, id.sequence) }
@@ -78,6 +83,25 @@ extension SchedulerLoop {
         }
         // After all submissions, because these may depend on released tasks.
         for (first, count) in released.runs { writer.write(.released, client.about.session, first, count) }
+    }
+
+    /// Writes the submission of an ended task. If the client has forgotten its function, the number may have
+    /// another meaning by now. The function is then defined under an unused one, for this task alone.
+    private func write(_ lineage: Lineage, at time: Instant, of client: ClientPeer, _ writer: CommitWriter) {
+        guard let submission = lineage.submission else { preconditionFailure("a client has submitted it") }
+        func key(_ number: UInt32) -> FunctionKey? {
+            client.functions[number] ?? client.forgottenFunctions[number]
+        }
+        let current = key(lineage.function.number).flatMap { functions[$0].definition }
+        guard let definition = lineage.function.definition, current?.isEqual(to: definition) != true else {
+            return writer.write(submission: submission, of: client, at: time)
+        }
+        var number = Limits.reservedFunctionsStart - 1
+        while key(number) != nil { number -= 1 }
+        writer.write(definition.detached(withFunction: number), of: client)
+        let renumbered = submission.detached(withFunction: number, at: Submission.functionOffset)
+        writer.write(submission: renumbered, of: client, at: time)
+        writer.write(.forgetFunction, of: client.about.session) { writer.bytes.uint32(number) }
     }
 }
 

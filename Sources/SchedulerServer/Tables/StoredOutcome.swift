@@ -54,6 +54,12 @@ extension StoredRecord {
         }
     }
 
+    /// The object that the outcome has in place of its value, if any.
+    func storedValue() -> StoredReference? {
+        guard let payload = value()?.payload, payload.form == .stored else { return nil }
+        return withBody { (_, bytes) throws(WireError) in try StoredReference(payload, in: bytes) }
+    }
+
     /// The selected parts of an outcome, each with the index of its first attachment in the frame.
     func parts(
         _ isTaken: (OutcomePart) -> Bool

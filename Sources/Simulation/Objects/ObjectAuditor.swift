@@ -56,7 +56,7 @@ final class ObjectAuditor {
             if task.kind == .swift { input.hasSwiftConsumer = true }
         }
         guard payloadBytes > world.setting.objectBytesMin else { return }
-        let id = ObjectID(task: task.id, attempt: 0)
+        let id = ObjectID(task: task.id, number: 0)
         sizes[id] = payloadBytes
         world.count(task.isPut ? .put : .largeArguments)
         if task.isPut { task.object = id }
@@ -109,7 +109,7 @@ final class ObjectAuditor {
         if oversized[last.attempt] != nil { return world.count(.tooLarge) }
         // An attempt is void if it has used the value of an attempt that is void.
         let isHarmed = sequence(first: last.attempt) { self.predecessors[$0] }.contains {
-            harmed.contains(ObjectID(task: $0.task, attempt: $0.number)) || oversized[$0] != nil
+            harmed.contains(ObjectID(task: $0.task, number: $0.number)) || oversized[$0] != nil
         }
         world.expect(
             lostWorkers.contains(last.worker) || isHarmed,
@@ -204,14 +204,14 @@ extension ObjectAuditor: SchedulerObserver {
         if let (task, bytes) = oversized[attempt] { failsForSize(task, bytes: bytes) }
         guard let task = tasks[attempt.task] ?? originals[attempt.task] else {
             // A conversion. If it replaces a lost one, the scheduler makes an object of what it returns.
-            if let bytes = returnedBytes[attempt] { sizes[ObjectID(task: attempt.task, attempt: 0)] = bytes }
+            if let bytes = returnedBytes[attempt] { sizes[ObjectID(task: attempt.task, number: 0)] = bytes }
             return
         }
         if status != .value, task.id == attempt.task { task.hasFailed = true }
         guard status == .value else { return }
-        var id = ObjectID(task: attempt.task, attempt: attempt.number)
+        var id = ObjectID(task: attempt.task, number: attempt.number)
         if task.id != attempt.task, let bytes = returnedBytes[attempt] {
-            id = ObjectID(task: attempt.task, attempt: 0)
+            id = ObjectID(task: attempt.task, number: 0)
             sizes[id] = bytes
             world.count(.recomputedSmall)
         }

@@ -128,7 +128,7 @@ extension ObjectAuditor {
     }
 
     private func lacksArguments(_ task: ObjectTask) -> Bool {
-        harmed.contains(ObjectID(task: task.id, attempt: 0))
+        harmed.contains(ObjectID(task: task.id, number: 0))
     }
 
     private var mayLackLineage: Bool { world.setting.lineageBytesMax < Limits.lineageBytesMax }

@@ -206,7 +206,7 @@ extension StoreWorker {
             head.ranMicroseconds = time.wireMicroseconds
             link.writer.outcomeHead(head)
             link.writer.outcomePartHead(.value)
-            let id = ObjectID(task: attempt.id.task, attempt: attempt.id.number)
+            let id = ObjectID(task: attempt.id.task, number: attempt.id.number)
             guard isObject, let store else {
                 // If it replaces a lost value, the scheduler makes an object of it.
                 world.auditor.returnedBytes[attempt.id] = value.byteCount

@@ -52,7 +52,8 @@ extension WorkerLoop {
                 head.attempt, .exception, .limitExceeded, detail, parts: [(.exceptionSummary, summary)])
             return true
         }
-        let id = ObjectID(task: head.attempt.task, attempt: head.attempt.number)
+        lastObjectNumber = lastObjectNumber == .max ? 1 : lastObjectNumber + 1
+        let id = ObjectID(task: head.attempt.task, number: lastObjectNumber)
         let reference = store.add(place.value(in: record, of: process), as: id, now: now)
         link.beginRecord(.workerFinished)
         link.writer.outcomeHead(head)
