@@ -34,6 +34,8 @@ class Remote:
 
     cluster: Cluster
     proxy: Proxy
+    #: Those of the scheduler.
+    arguments: list[str]
 
     def client(self, port: int = 0) -> isthmus.Client:
         keys = self.cluster.directory / "keys" / "client.key"
@@ -53,10 +55,11 @@ def remote(cluster: Cluster) -> Iterator[Remote]:
     assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
     cluster.expected_dead.add("keys")
     port = free_port()
-    cluster.scheduler("--listen", f"tcp://127.0.0.1:{port}", "--keys", str(keys), "--object-memory", "64MiB")
+    arguments = ["--listen", f"tcp://127.0.0.1:{port}", "--keys", str(keys), "--object-memory", "64MiB"]
+    cluster.scheduler(*arguments)
     cluster.worker()
     proxy = Proxy(port, SLOW)
-    yield Remote(cluster, proxy)
+    yield Remote(cluster, proxy, arguments)
     proxy.bytes_per_second = FAST
     for client in cluster.clients:
         client.shutdown(cancel_futures=True)
@@ -97,6 +100,27 @@ def test_small_tasks_overtake_a_fetched_value_which_survives_a_cut(remote: Remot
     remote.proxy.bytes_per_second = FAST
     assert large.result(60) == tasks.noise(LARGE)
     eventually(lambda: scheduler_bytes(client) == 0, "the scheduler lets go of the value")
+
+
+def test_a_durable_client_fetches_in_chunks_from_the_next_leader_too(remote: Remote) -> None:
+    cluster = remote.cluster
+
+    def restart() -> None:
+        cluster.kill("scheduler")
+        cluster.scheduler(*remote.arguments, "--state", str(cluster.directory / "state"))
+
+    restart()
+    client = remote.client()
+    large = client.submit(tasks.noise, LARGE)
+    arrived = fetch(large)
+    remote.wait_for_chunks()
+    run_small_tasks(client)
+    restart()
+    remote.wait_for_chunks()
+    run_small_tasks(client)
+    assert not arrived
+    remote.proxy.bytes_per_second = FAST
+    assert large.result(60) == tasks.noise(LARGE)
 
 
 @pytest.mark.parametrize("is_put", [False, True], ids=["argument", "put"])

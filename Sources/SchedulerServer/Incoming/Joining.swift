@@ -63,8 +63,10 @@ extension SchedulerLoop {
                 "python", "cloudpickle", "host", "pid", "name", "parent", "value_bytes", "lease_ms",
                 "transfers", "durability", "batch", "detached", "user",
             ])
+        let takesChunks = objects != nil && hello.fields["transfers"]?.flag == true
         if let client = client(hello.session), client.transport == nil, client.hello.keyName == hello.keyName
         {
+            client.takesChunks = takesChunks
             return takeBack(client, transport)
         }
         try checkUnknown(hello)
@@ -78,7 +80,7 @@ extension SchedulerLoop {
             incarnation: UInt64(bitPattern: (now + configuration.clockOrigin).nanoseconds), into: &actions)
         observer?.accepted(hello.session, link)
         let client = ClientPeer(hello, handle, transport, link, isDurable: isDurable, now: now)
-        client.takesChunks = objects != nil && !client.isLasting && hello.fields["transfers"]?.flag == true
+        client.takesChunks = takesChunks
         peers.insert(client)
         if isDurable { returning.unwelcomed.append((client, nil)) } else { welcome(client, transport) }
         logger.info("client connected", metadata: metadata(about))
@@ -86,13 +88,15 @@ extension SchedulerLoop {
     }
 
     func welcome(_ client: ClientPeer, _ transport: TransportHandle) {
+        // A submission that is recorded has to contain its payload.
+        let uploads = client.takesChunks && !client.isLasting
         acceptor.welcome(
             transport,
             fields: [
                 Field("tasks", .unsigned(UInt64(configuration.sessionTasks))),
                 Field("bytes", .unsigned(UInt64(configuration.sessionBytes))),
                 Field("incarnation", .unsigned(core.incarnation(of: client.handle))),
-            ] + (client.takesChunks ? [Field("upload_bytes", .unsigned(UInt64(objectBytesMin)))] : [])
+            ] + (uploads ? [Field("upload_bytes", .unsigned(UInt64(objectBytesMin)))] : [])
                 + stateFields(isDurable: client.isDurable),
             now: now)
     }

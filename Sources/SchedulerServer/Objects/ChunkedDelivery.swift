@@ -87,6 +87,13 @@ extension SchedulerLoop {
         objects.deliveriesDue = .origin
     }
 
+    /// The link of the client has ended. On its next one, it asks again for what it lacks.
+    func dropDeliveries(to client: ClientPeer, _ objects: ObjectTables) {
+        for delivery in client.deliveries.active { end(delivery, to: client, objects) }
+        client.deliveries = ClientDeliveries()
+        for task in core.tasks(of: client.handle) { objects.tasks[task.index]?.isDeliveryOwed = false }
+    }
+
     private mutating func abandon(
         _ delivery: ChunkedDelivery, to client: ClientPeer, _ objects: ObjectTables
     ) {

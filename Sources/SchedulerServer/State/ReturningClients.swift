@@ -26,10 +26,8 @@ extension SchedulerLoop {
     /// The client is away. Unless it has left its session to a batch, it has some time to return.
     mutating func awaitReturn(of client: ClientPeer) {
         peers.detach(client)
-        for task in core.tasks(of: client.handle) {
-            tasks[task].isAwaited = false
-            objectsInUse?.tasks[task.index]?.isDeliveryOwed = false
-        }
+        for task in core.tasks(of: client.handle) { tasks[task].isAwaited = false }
+        if let objects = objectsInUse { dropDeliveries(to: client, objects) }
         if client.hasLeft { return }
         let asked = min(client.hello.fields["lease_ms"]?.unsigned ?? 0, UInt64(Int32.max))
         let lease = min(Interval.milliseconds(Int64(asked)), configuration.clientLeaseMax)

@@ -2,7 +2,7 @@
 
 A durable session outlives its link. When a new leader does not know the link, the client begins another one
 with the same id, whose first frames repeat what the store may lack (`history`). They are only sent if the
-welcome shows that the session was restored. Such a session has no transfers in chunks.
+welcome shows that the session was restored. Values that were on their way are fetched again.
 """
 
 from __future__ import annotations
@@ -140,6 +140,7 @@ class Joining(Ending):
             session.frame_closed(frame.size, now)
         session.opened(now + old.policy.reconnect_delay_min)
         ledger.inner.clear()
+        self.receiver.transfers.clear()
         self.search.stay()
         kept = dict(enumerate(frames, 1))
         history.frames, history.cleanups, self.session, self.kept, self.absorbed, self._is_returning = (

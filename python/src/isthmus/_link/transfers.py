@@ -96,6 +96,7 @@ class Transfers:
             self._downloads.pop(sequence, None)
 
     def clear(self) -> None:
-        """Drop everything, because the session has ended."""
+        """Drop everything, because the link has ended."""
+        self.answers.clear()
         self._uploads.clear()
         self._downloads.clear()
