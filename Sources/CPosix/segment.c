@@ -197,7 +197,17 @@ static bool is_unwritten(void *start, size_t count) {
     return ioctl(page_map, _IOWR('f', 16, struct page_scan), &scan) == 0;
 }
 
-bool cposix_segment_revert(void *start, size_t count) {
+/// Those of all threads so far, including faults in system calls; 0 if the system does not count them.
+static long page_faults(void) {
+    struct rusage usage;
+    return getrusage(RUSAGE_SELF, &usage) == 0 ? usage.ru_minflt + usage.ru_majflt : 0;
+}
+
+bool cposix_segment_revert(void *start, size_t count, long *faults) {
+    // The first write to a page is a fault. Counting them takes a tenth of the time of looking at the pages.
+    long before = *faults;
+    *faults = page_faults();
+    if (before > 0 && *faults == before) return true;
     // Discarding also unmaps the pages that were only read, and each of them would fault again.
     return is_unwritten(start, count) || madvise(start, count, MADV_DONTNEED) == 0;
 }

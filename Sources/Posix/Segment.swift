@@ -141,9 +141,11 @@ package final class PassedSegment: Sendable {
 
 /// A private view of a segment. A page is copied when it is first written, so nobody else sees the change.
 ///
-/// Unchecked because it holds a pointer, which never changes. Only the one owner of a mapping writes to it.
+/// Unchecked because it holds a pointer, which never changes. Only the one owner of a mapping writes to it,
+/// or reverts it.
 @safe package final class SegmentMapping: @unchecked Sendable {
     @unsafe package let memory: UnsafeMutableRawBufferPointer
+    private var faultsAtRevert = 0
 
     init(of file: borrowing FileDescriptor) throws(PosixError) {
         // If its sender could shrink the file, reading it would end this process.
@@ -160,7 +162,9 @@ package final class PassedSegment: Sendable {
     package var count: Int { unsafe memory.count }
 
     /// Undoes all writes, so that the mapping can have another owner. Returns false if that is impossible.
-    package func revert() -> Bool { unsafe cposix_segment_revert(memory.baseAddress, memory.count) }
+    package func revert() -> Bool {
+        unsafe cposix_segment_revert(memory.baseAddress, memory.count, &faultsAtRevert)
+    }
 
     package func withBytes<Result, Failure>(
         _ body: (RawSpan) throws(Failure) -> Result

@@ -29,7 +29,8 @@ void cposix_close_aside(int descriptor);
 void *cposix_segment_map(int descriptor, size_t count);
 
 /// Undoes all writes to a mapping of `cposix_segment_map`. Returns false if that is impossible.
-bool cposix_segment_revert(void *start, size_t count);
+/// `faults` is kept from one call to the next, and is 0 at first.
+bool cposix_segment_revert(void *start, size_t count, long *faults);
 
 /// Like send(2), and passes a descriptor with the first byte. Never raises SIGPIPE.
 ssize_t cposix_send_descriptor(int socket, const void *bytes, size_t count, int descriptor);
