@@ -88,7 +88,7 @@ package struct Store: ~Copyable {
     package var waitingClaims: Int { queue.count }
     /// What the disk has to write or read before claims can go on. Nobody waits for what is written ahead.
     package var awaitedDiskBytes: Int {
-        objects.totals.reading + (queue.isEmpty ? 0 : objects.totals.writing)
+        (postponedReads.isEmpty ? objects.totals.reading : 0) + (queue.isEmpty ? 0 : objects.totals.writing)
     }
 
     package func isGranted(_ claim: ClaimID) -> Bool { claims[.owner(claim)]?.isGranted == true }

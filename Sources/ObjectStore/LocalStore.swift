@@ -47,6 +47,8 @@ package final class LocalStore {
     private var untrimmedBytes = 0
     /// Why the last write failed.
     private var diskError = ""
+    /// When the disk counts as slow, if claims go on waiting for it.
+    private var diskIsSlowAt = Instant.distantFuture
     /// Only the totals of transfers are kept here.
     var totals = StoreReport()
     private var reported = StoreReport()
@@ -201,6 +203,8 @@ package final class LocalStore {
             core.decide(now: now, into: &actions)
             runActions()
         }
+        diskIsSlowAt =
+            core.awaitedDiskBytes == 0 ? .distantFuture : min(diskIsSlowAt, now + Limits.slowDiskDelay)
         if now >= reportAt { sendReport() }
         if untrimmedBytes > max(settings.memoryMax / Limits.untrimmedShare, Limits.objectBytesMin) {
             untrimmedBytes = 0
@@ -288,7 +292,7 @@ package final class LocalStore {
         (report.spilledBytes, report.spillMax) = (core.spilledBytes, settings.spillMax)
         (report.objects, report.waiting) = (core.objectCount, core.waitingClaims)
         report.transfers = uploads.count + downloads.count
-        report.awaitedDiskBytes = core.awaitedDiskBytes
+        if now >= diskIsSlowAt { report.awaitedDiskBytes = core.awaitedDiskBytes }
         switch core.trouble {
         case .limitReached:
             report.trouble =
@@ -306,7 +310,7 @@ package final class LocalStore {
     func noteChange() { reportAt = nextReport }
 
     private func sendReport() {
-        reportAt = .distantFuture
+        reportAt = now < diskIsSlowAt ? diskIsSlowAt : .distantFuture
         let report = report
         guard report != reported else { return }
         if !report.trouble.isEmpty, report.trouble != reported.trouble {

@@ -1,3 +1,4 @@
+import ObjectCore
 import SchedulerCore
 import SessionTransport
 import TaskModel
@@ -153,6 +154,7 @@ final class WorkerPeer {
     var forgottenValues: [TaskID] = []
     /// What its object store has reported last; nil if it has none.
     var store: StoreReport?
+    var storeSite = StoreSite.remote
     /// Whether the log has said that its drain finds no room for its objects.
     var isLoggedAsStranded = false
     /// For a worker without a store, the tasks whose stored values it was sent to hold.
@@ -160,6 +162,7 @@ final class WorkerPeer {
 
     /// The epoch of its `holding`, while the records before that are handled.
     var returnsFrom: Epoch?
+    var isReturning: Bool { returnsFrom != nil }
     /// Meanwhile, the attempts whose outcomes were repeated and not adopted.
     var rejected: [AttemptID] = []
     /// Meanwhile, the objects of adopted outcomes that its store has not announced.

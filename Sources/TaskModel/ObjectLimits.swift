@@ -22,6 +22,8 @@ extension Limits {
     package static let roomPatience = Interval.seconds(5)
     /// After an error of the disk, or a lack of room, the next try comes this much later.
     package static let storeRetryDelay = Interval.seconds(1)
+    /// Operators are told of a disk for which claims have waited so long. Shorter waits are part of spilling.
+    package static let slowDiskDelay = Interval.seconds(1)
     /// A store reports its figures at most this often.
     package static let storeReportInterval = Interval.milliseconds(50)
     /// How much is written to the disk or read from it at once. It fits into a processor's cache, so the

@@ -111,7 +111,7 @@ package struct StoreReport: Hashable, Sendable {
     /// Attempts and transfers that wait for room.
     package var waiting = 0
     package var transfers = 0
-    /// What the disk has to write or read before attempts and transfers can go on.
+    /// What the disk has to write or read, if attempts or transfers have waited for it for some time.
     package var awaitedDiskBytes = 0
     /// Totals since the start. `relayedBytes` were received through the scheduler, because there was no
     /// direct connection.

@@ -182,6 +182,11 @@ def test_a_value_that_was_put_is_fetched_once_and_never_lost(cluster: Cluster) -
     assert client.submit(number_of, value).result(DEADLINE_SECONDS) == 4
 
 
+def run(program: str, *arguments: str) -> None:
+    command = [sys.executable, "-c", program, *arguments]
+    subprocess.run(command, cwd=Path(__file__).parent, check=True, timeout=DEADLINE_SECONDS)
+
+
 LOST_CLIENT = """
 import concurrent.futures, os, sys, isthmus, store_kit
 client = isthmus.Client(sys.argv[1])
@@ -194,8 +199,7 @@ os._exit(0)
 def test_the_results_of_a_lost_client_are_kept_within_the_limit(cluster: Cluster) -> None:
     start(cluster, "--results-max", "5MiB")
     start_workers(cluster, "first")
-    command = [sys.executable, "-c", LOST_CLIENT, cluster.address]
-    subprocess.run(command, cwd=Path(__file__).parent, check=True, timeout=DEADLINE_SECONDS)
+    run(LOST_CLIENT, cluster.address)
     client = cluster.client()
     eventually(lambda: [batch.finished for batch in client.batches()] == [2], "the oldest ones are dropped")
     eventually(lambda: stores(client)["first"].objects == 2, "their objects are freed")
@@ -204,6 +208,58 @@ def test_the_results_of_a_lost_client_are_kept_within_the_limit(cluster: Cluster
     lose(cluster, "first")
     start_workers(cluster, "second")
     assert [number_of(future.result(DEADLINE_SECONDS)) for future in client.attach(name)] == [4, 5]
+
+
+LOST_WHILE_RUNNING = """
+import os, sys, isthmus, test_durable_objects
+client = isthmus.Client(sys.argv[1])
+value = client.submit(test_durable_objects.late_block, *sys.argv[2:])
+client.flush()
+test_durable_objects.tasks.wait_for_file(sys.argv[3])
+os._exit(0)
+"""
+
+
+def test_a_waiting_reader_gets_a_result_that_exceeds_the_limit(cluster: Cluster, tmp_path: Path) -> None:
+    gate = tmp_path / "gate"
+    start(cluster, "--results-max", "1MiB")
+    start_workers(cluster, "first")
+    run(LOST_WHILE_RUNNING, cluster.address, str(gate), str(tmp_path / "log"))
+    client = cluster.client()
+    (future,) = client.attach(eventually(client.batches, "the session is a batch")[0].name)
+    client.flush(DEADLINE_SECONDS)
+    gate.touch()
+    assert number_of(future.result(DEADLINE_SECONDS)) == 5
+
+
+def test_a_recomputation_waits_for_its_kind_of_worker(cluster: Cluster) -> None:
+    up(cluster, "--unservable-grace", "0")
+    start_workers(cluster, "special")
+    client = cluster.client()
+    value = on(client, "special").submit(block, 6)
+    settle(client, value)
+    cluster.kill("up")
+    cluster.kill("special")
+    up(cluster, "--unservable-grace", "0", "--worker-lease", "1")
+    number = client.submit(number_of, value)
+    eventually(lambda: cluster.listing("status")["totals"]["values_recomputed"], "the value is needed")
+    cluster.worker("--label", "name=special", name="again")
+    assert number.result(DEADLINE_SECONDS) == 6
+
+
+def test_a_stopping_process_does_not_move_its_values(cluster: Cluster, tmp_path: Path) -> None:
+    arguments = ("--object-memory", "16MiB", "--spill-max", "64MiB", "--spill", str(tmp_path))
+    up(cluster, *arguments)
+    client = cluster.client()
+    values = [client.submit(block, number) for number in range(20)]
+    settle(client, *values)
+    assert cluster.verb("drain", cluster.nodes()[0]["name"]).returncode == 0
+    eventually(lambda: not cluster.nodes(), "the worker leaves")
+    assert stores(client)["scheduler"].received_bytes == 0
+    cluster.processes["up"].terminate()
+    assert cluster.processes["up"].wait(DEADLINE_SECONDS) == 0
+    up(cluster, *arguments)
+    assert [number_of(value.result(DEADLINE_SECONDS)) for value in values] == list(range(20))
 
 
 def test_a_graph_survives_kills_of_the_leader_and_of_holders(cluster: Cluster) -> None:

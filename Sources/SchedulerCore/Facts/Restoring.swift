@@ -43,6 +43,10 @@ extension Scheduler {
         skipAttemptNumbers()
         let waiting = waitingTasks().filter { pause(of: $0) == nil }
         unserved.restored = Set(waiting.map { tasks[$0].requirement })
+        for task in stored.rows.keys {
+            // Its value may have to be computed again, and converted.
+            unserved.restored.formUnion([tasks[task].requirement, demands.base(tasks[task].requirement)])
+        }
         unserved.restoredUntil = now + settings.restoredGrace
         for task in waiting { countMissing(task, now: now) }
         for task in waiting where tasks[task].phase.name == .waiting {

@@ -118,7 +118,9 @@ extension Scheduler {
                 let isWaiting = row.flags.isDisjoint(with: [.started, .retracting])
                 let isFull = workers[holding.worker].held.count > workers[holding.worker].slots
                 return isWaiting && isFull ? .retract(task, holding.worker) : .wait
-            case .recording, .inside, .ended, .settled: return .wait
+            // A value that is missing needs a slot to be computed again.
+            case .ended, .settled: return stored.rows[task]?.state ?? .present == .present ? .wait : .lendSlot
+            case .recording, .inside: return .wait
             case .delayed, .vacant: return .lendSlot
             }
         }

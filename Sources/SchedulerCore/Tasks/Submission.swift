@@ -180,6 +180,7 @@ extension Scheduler {
         for sequence in dependencies.reversed() {
             let producer = sequences.row(sequence, in: sessions[session].directory)
             edges.add(from: producer, to: task, in: &tasks)
+            if stored.isInUse { dropLostConversion(of: producer, into: &actions) }
             switch supply(of: producer, to: task, now: now) {
             case .present: break
             case .missing:

@@ -161,6 +161,16 @@ extension Scheduler {
         requeue(task, now: now)
     }
 
+    /// Lets a later task try again, if the conversion of a value has failed because that was lost.
+    mutating func dropLostConversion(of task: TaskRow, into actions: inout [Action]) {
+        guard var ending = tasks[task].phase.ending, ending.conversion != .none,
+            tasks[ending.conversion].phase.ending?.reason == .valueLost
+        else { return }
+        drop(ending.conversion, into: &actions)
+        ending.conversion = .none
+        tasks.update(tasks[task].phase.name == .settled ? .settled(ending) : .ended(ending), task)
+    }
+
     /// A recomputation has ended, and is not needed any more.
     mutating func announceRecomputation(
         _ task: TaskRow, of original: TaskRow, _ ending: Ending, now: Instant, into actions: inout [Action]

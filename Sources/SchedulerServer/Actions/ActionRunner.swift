@@ -74,7 +74,7 @@ extension SchedulerLoop {
         case .discardValue(let task): discardValue(of: task)
         case .deliverLoss(let task):
             let detail = describeLoss(of: task)
-            if batches.isInUse { finishAttached(to: task, without: .valueLost, detail) }
+            if batches.isInUse { loseAttached(to: task, .valueLost, detail) }
             sendLoss(of: task, .valueLost, detail)
         case .blame(let task, let handle):
             guard let worker = peers.worker(handle) else { return }

@@ -74,13 +74,14 @@ extension SchedulerLoop {
             batches.attached[original] = others + [task]
             return
         }
-        finish(task, as: original)
+        copyOrFetch(original, for: task)
     }
 
-    private mutating func finish(_ task: TaskHandle, as original: TaskHandle) {
+    /// Ends an attached task, or lets it wait until the object of its original is here.
+    private mutating func copyOrFetch(_ original: TaskHandle, for task: TaskHandle) {
         guard core.awaitsOriginal(task), let outcome = wholeOutcome(of: original) else { return }
         guard let objects = objectsInUse, outcome.storedValue() != nil else {
-            return finish(task, as: original, withCopyOf: outcome)
+            return copy(outcome, of: original, to: task)
         }
         if core.isReleased(original) { return finishWithoutOriginal(task, tasks[original].id) }
         batches.attached[original, default: []].append(task)
@@ -88,37 +89,39 @@ extension SchedulerLoop {
         objects.uses[objects.store.claim([value.object], mayWait: true, now: now)] = .copies(original)
     }
 
-    mutating func finishAttached(to original: TaskHandle) {
-        for task in batches.attached.removeValue(forKey: original) ?? [] { finish(task, as: original) }
+    mutating func serveAttached(to original: TaskHandle) {
+        takeAttached(to: original) { $0.copyOrFetch(original, for: $1) }
     }
 
-    mutating func finishAttached(toFetched original: TaskHandle, _ objects: ObjectTables) {
+    mutating func copyFetched(_ original: TaskHandle, _ objects: ObjectTables) {
         guard core.isCurrent(original), let outcome = tasks[original].outcome else { return }
         guard let id = objects[original].value?.object.id, objects.store.isInMemory(id) else {
-            return finishAttached(to: original)
+            return serveAttached(to: original)
         }
         let link = OutgoingLink()
         Self.write(outcome, tasks[original], with: .whole(objects.store.value(id)), over: link)
         let whole = StoredRecord(link.lastRecord, .ofNoPeer)
-        for task in batches.attached.removeValue(forKey: original) ?? [] where core.awaitsOriginal(task) {
-            finish(task, as: original, withCopyOf: whole)
-        }
+        takeAttached(to: original) { $0.copy(whole, of: original, to: $1) }
     }
 
-    mutating func failAttached(to original: TaskHandle, _ failure: ClaimFailure) {
+    mutating func failCopies(of original: TaskHandle, _ failure: ClaimFailure) {
         guard core.isCurrent(original) else { return }
-        guard let detail = describe(failure, toFetch: original) else { return finishAttached(to: original) }
-        finishAttached(to: original, without: .limitExceeded, detail)
+        guard let detail = describe(failure, toFetch: original) else { return serveAttached(to: original) }
+        loseAttached(to: original, .limitExceeded, detail)
     }
 
-    /// The attached tasks end as lost.
-    mutating func finishAttached(to original: TaskHandle, without reason: OutcomeReason, _ detail: String) {
-        for task in batches.attached.removeValue(forKey: original) ?? [] { lose(task, reason, detail) }
+    mutating func loseAttached(to original: TaskHandle, _ reason: OutcomeReason, _ detail: String) {
+        takeAttached(to: original) { $0.lose($1, reason, detail) }
     }
 
-    private mutating func finish(
-        _ task: TaskHandle, as original: TaskHandle, withCopyOf outcome: StoredRecord
-    ) {
+    /// Calls `serve` for the tasks that wait for an original. Its retention only begins after them.
+    private mutating func takeAttached(to original: TaskHandle, serve: (inout Self, TaskHandle) -> Void) {
+        guard let waiting = batches.attached.removeValue(forKey: original) else { return }
+        for task in waiting where core.awaitsOriginal(task) { serve(&self, task) }
+        if let owner = peers.client(tasks[original].client) { retainIfDone(original, of: owner) }
+    }
+
+    private mutating func copy(_ outcome: StoredRecord, of original: TaskHandle, to task: TaskHandle) {
         var head = outcome.head()
         head.attempt = AttemptID(task: tasks[task].id, number: head.attempt.number)
         var writer = ByteWriter()

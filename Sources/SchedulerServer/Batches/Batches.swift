@@ -183,7 +183,7 @@ extension SchedulerLoop {
     /// so that its session is no batch any more.
     mutating func keepResult(of task: TaskHandle, _ client: ClientPeer) {
         if client.batch != nil { addResult(of: task, client) }
-        finishAttached(to: task)
+        serveAttached(to: task)
         retainIfDone(task, of: client)
     }
 
@@ -223,7 +223,9 @@ extension SchedulerLoop {
     mutating func retainIfDone(_ task: TaskHandle, of client: ClientPeer) {
         recount(task, of: client)
         let flags = tasks[task].result
-        guard flags.contains(.ended), !flags.contains(.retained) else { return }
+        guard flags.contains(.ended), !flags.contains(.retained), batches.attached[task] == nil else {
+            return
+        }
         let isOwed = flags.isDisjoint(with: [.fetched, .attached]) && client.batch?.kind != .abandoned
         guard !isOwed, !isHeld(flags, by: client) else { return }
         retain(task, from: now)

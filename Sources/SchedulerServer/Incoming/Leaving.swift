@@ -36,6 +36,7 @@ extension SchedulerLoop {
         if let objects {
             objects.absorb(.draining(worker.about.session), now)
             recallStaged(for: worker, objects)
+            if state.isDurable { dropBeforeStop(at: worker, objects) }
         }
         worker.link.beginRecord(.drain, flags: flags)
         worker.link.endRecord()

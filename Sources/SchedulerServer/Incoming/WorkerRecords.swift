@@ -29,7 +29,7 @@ extension SchedulerLoop {
         }
         switch type {
         case .workerFinished:
-            if worker.returnsFrom != nil { try adopt(outcome: record, bytes, of: worker) }
+            if worker.isReturning { try adopt(outcome: record, bytes, of: worker) }
             let isHeld = record.flags & Record.valueIsHeld != 0
             let finished = try finish(record, bytes, of: frame, by: worker.handle, isHeld: isHeld)
             if !finished.isKnown, isHeld { forgetValue(of: finished.task, on: worker) }

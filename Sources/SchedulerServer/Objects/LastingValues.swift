@@ -7,7 +7,8 @@
 //     arguments                 stay in their submission
 //
 // A new leader knows the objects but not their holders. Workers announce their copies when they return. What
-// nobody has is computed again when it is needed, like any lost value.
+// nobody has is computed again when it is needed, like any lost value. The object of a recomputation is not
+// recorded, so only this leader knows it.
 
 import ObjectCore
 import ObjectStore
@@ -35,7 +36,7 @@ extension SchedulerLoop {
         -> StoredRecord
     {
         hasObjects = true
-        objects[task].wholeOutcome = whole
+        objects[task].putOutcome = whole
         let reference = Self.value(of: whole).reference(as: ObjectID(task: tasks[task].id, number: 0))
         expectValue(reference, of: task, objects)
         // One copy is enough, because the outcome can replace it.
@@ -45,7 +46,7 @@ extension SchedulerLoop {
 
     /// Makes an object of the outcome that was set aside. Both share the memory.
     mutating func storePut(_ task: TaskHandle, number: UInt32, _ objects: ObjectTables) {
-        guard let whole = objects[task].wholeOutcome else { return }
+        guard let whole = objects[task].putOutcome else { return }
         let id = ObjectID(task: tasks[task].id, number: number)
         bringBack(
             objects.store.add(Self.value(of: whole), as: id, now: now), of: task, at: .scheduler, objects)
@@ -57,6 +58,22 @@ extension SchedulerLoop {
     }
 
     // MARK: A new leader
+
+    /// A worker in this process drains, usually because the process is about to end. If no other worker can
+    /// take the results of durable sessions, they are dropped. Moving them to the scheduler's store, perhaps
+    /// from disk to disk, would only delay the end.
+    func dropBeforeStop(at worker: WorkerPeer, _ objects: ObjectTables) {
+        guard worker.storeSite == .embedded,
+            peers.allWorkers().allSatisfy({ $0 === worker || $0.store == nil })
+        else { return }
+        for client in peers.allClients() where client.isDurable {
+            for task in core.tasks(of: client.handle) where objects[task].lineage != nil {
+                guard let id = objects[task].value?.object.id else { continue }
+                send(.command(.free(id)), to: worker.about.session)
+                objects.absorb(.noticed(.dropped(id), by: worker.about.session), now)
+            }
+        }
+    }
 
     /// Notes the object of a recorded outcome, if it has one. Call it while the task has its submission.
     mutating func restoreValue(_ outcome: inout StoredRecord, _ end: Fact.End, of task: TaskHandle)

@@ -36,7 +36,7 @@ struct TaskObjects {
     var protection = Protection(replicas: 1, isRecomputable: false)
     var lineage: Lineage?
     /// For a value that was put in a lasting session, its outcome with the bytes.
-    var wholeOutcome: StoredRecord?
+    var putOutcome: StoredRecord?
     /// Why the last recomputation of its value failed.
     var recomputationFailure: String?
     /// Whether the outcome waits for its value, to be sent in one piece.

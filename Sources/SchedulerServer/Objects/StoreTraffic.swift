@@ -16,7 +16,7 @@ extension SchedulerLoop {
         let site: StoreSite = transport == "inproc" ? .embedded : transport == "ipc" ? .local : .remote
         var report = StoreReport()
         report.memoryMax = memoryMax
-        worker.store = report
+        (worker.store, worker.storeSite) = (report, site)
         objects?.absorb(.joined(worker.about.session, site, memoryMax: memoryMax), now)
     }
 
@@ -30,7 +30,7 @@ extension SchedulerLoop {
         switch message {
         case .command: throw WireError("a worker does not command stores")
         case .report(let report): worker.store = report
-        case .notice(.stored(let id, let isKept)) where worker.returnsFrom != nil:
+        case .notice(.stored(let id, let isKept)) where worker.isReturning:
             takeAnnounced(id, isKept: isKept, of: worker)
         case .notice, .relayed: route(message, attachments, from: worker.about.session)
         }
@@ -102,7 +102,7 @@ extension SchedulerLoop {
             switch objects.uses.removeValue(forKey: claim) {
             case .dispatch(let dispatch): send(staged: dispatch, objects)
             case .delivery(let task): deliverFetched(task, objects)
-            case .copies(let task): finishAttached(toFetched: task, objects)
+            case .copies(let task): copyFetched(task, objects)
             case .chunks(let delivery, _):
                 // The claim stays until the value has been sent.
                 if let id = delivery.claim?.object.id { delivery.pinned = (objects.store.value(id), now) }
@@ -114,7 +114,7 @@ extension SchedulerLoop {
             switch objects.uses.removeValue(forKey: claim) {
             case .dispatch(let dispatch): fail(staged: dispatch, failure, objects)
             case .delivery(let task): failDelivery(of: task, failure)
-            case .copies(let task): failAttached(to: task, failure)
+            case .copies(let task): failCopies(of: task, failure)
             case .chunks(let delivery, let client):
                 end(delivery, to: client, objects)
                 if !client.isClosed { failDelivery(of: delivery.task, failure) }
@@ -134,7 +134,7 @@ extension SchedulerLoop {
     private mutating func lose(_ id: ObjectID, _ objects: ObjectTables) {
         let ofValue = task(withValue: id)
         guard let task = objects.owners.removeValue(forKey: id) else { return }
-        if ofValue != nil, objects[task].wholeOutcome != nil {
+        if ofValue != nil, objects[task].putOutcome != nil {
             // The store may still be busy with the old object.
             storePut(task, number: id.number &+ 1, objects)
         } else if ofValue != nil {
@@ -224,8 +224,8 @@ extension SchedulerLoop {
                     "it may wait for its values: the store of \(name) is in the middle of a transfer")
             } else if report.waiting > 0 {
                 details.append(
-                    "the object store of \(name) is full: \(report.waiting) attempts and transfers wait "
-                        + "for the room that running tasks use")
+                    "the object store of \(name) is full: \(report.waiting) attempts and transfers wait, "
+                        + "for running tasks or for the disk")
             }
         }
         return details

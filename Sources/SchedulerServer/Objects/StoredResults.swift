@@ -96,14 +96,12 @@ extension SchedulerLoop {
         let task = ended.report.task
         guard isCurrent(task, ended.report.attempt, on: worker.handle) else {
             // A repeated outcome may be the recorded one, and its object is still needed then.
-            if worker.returnsFrom == nil {
-                send(.command(.free(reference.object.id)), to: worker.about.session)
-            }
+            if !worker.isReturning { send(.command(.free(reference.object.id)), to: worker.about.session) }
             commit(ended)
             return
         }
         hasObjects = true
-        if worker.returnsFrom != nil { worker.unannounced.insert(reference.object.id) }
+        if worker.isReturning { worker.unannounced.insert(reference.object.id) }
         let original = objects[task].original
         let protection =
             original.map { objects[$0].protection }

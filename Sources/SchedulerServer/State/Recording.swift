@@ -94,7 +94,7 @@ extension SchedulerLoop {
 
     /// The outcome of an ended task as one record, also if the scheduler has made it.
     func wholeOutcome(of task: TaskHandle) -> StoredRecord? {
-        if let ofPut = objectsInUse?.tasks[task.index]?.wholeOutcome { return ofPut }
+        if let ofPut = objectsInUse?.tasks[task.index]?.putOutcome { return ofPut }
         guard tasks[task].isMade, let made = tasks.made(task) else { return tasks[task].outcome }
         let link = OutgoingLink()
         Self.write(made, of: tasks[task], over: link)

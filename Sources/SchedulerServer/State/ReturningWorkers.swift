@@ -128,7 +128,7 @@ extension SchedulerLoop {
     mutating func take(holding record: Record, of frame: ReceivedFrame, from worker: WorkerPeer)
         throws(WireError)
     {
-        guard worker.returnsFrom != nil else { throw WireError("only a returning worker sends `holding`") }
+        guard worker.isReturning else { throw WireError("only a returning worker sends `holding`") }
         let held = try Self.heldWork(record, of: frame)
         for session in held.sessions {
             if let handle = core.session(session) {
@@ -184,9 +184,14 @@ extension SchedulerLoop {
     /// Lets draining workers leave without waiting for the next scheduler, if all outcomes are stored.
     mutating func confirmOutcomesAtStop() {
         guard state.lastEnd <= recordedUpTo else { return }
-        for worker in peers.allWorkers() where worker.about.backend.isEmpty {
+        for worker in peers.allWorkers() where worker.about.backend.isEmpty && !hasUncommitted(worker) {
             if let frame = worker.lastFrame ?? worker.unrecorded?.frame { confirm(frame, to: worker) }
         }
+    }
+
+    /// Whether an outcome of the worker waits for copies of its value, and so has no fact yet.
+    private func hasUncommitted(_ worker: WorkerPeer) -> Bool {
+        objectsInUse?.uncommitted.contains { $0.attempt.report.worker == worker.handle } == true
     }
 
     private func confirm(_ frame: UInt64, to worker: WorkerPeer) {
@@ -203,10 +208,10 @@ extension SchedulerLoop {
                 confirm(frame, to: worker)
                 worker.unrecorded = nil
             }
-            if worker.unrecorded == nil, let frame = worker.lastFrame.take() {
+            if worker.unrecorded == nil, !hasUncommitted(worker), let frame = worker.lastFrame.take() {
                 worker.unrecorded = (frame, state.lastNumber)
             }
-            if worker.unrecorded != nil { isComplete = false }
+            if worker.unrecorded != nil || worker.lastFrame != nil { isComplete = false }
         }
         returning.confirmationDue = isComplete ? .distantFuture : now + Limits.recordedInterval
     }
