@@ -8,6 +8,7 @@ from typing import Any
 
 import numpy as np
 from cluster_kit import Cluster, eventually
+from cluster_tasks import wait_for_file
 
 import isthmus
 
@@ -18,6 +19,13 @@ def block(number: int, mebibytes: int = 2, log: str = "") -> Any:
     """An array in which every position differs. Each run appends the number to the log."""
     note(log, number)
     return np.arange(mebibytes * MEBIBYTE // 8) + number
+
+
+def late_block(gate: str, log: str) -> Any:
+    """Append 0 to the log, and return `block(5)` once the other file exists."""
+    note(log, 0)
+    wait_for_file(gate)
+    return block(5, 2, log)
 
 
 def plus(value: Any, number: int, log: str = "") -> Any:

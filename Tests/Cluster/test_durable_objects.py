@@ -16,6 +16,7 @@ from state_kit import up
 from store_kit import (
     MEBIBYTE,
     block,
+    late_block,
     lose,
     number_of,
     on,
@@ -88,12 +89,6 @@ def test_workers_keep_their_values_for_the_next_leader(cluster: Cluster, tmp_pat
     del numbers
     values.clear()
     wait_until_empty(client)
-
-
-def late_block(gate: str, log: str) -> Any:
-    tasks.append(log, "0")
-    tasks.wait_for_file(gate)
-    return block(5, 2, log)
 
 
 def test_a_value_that_is_made_without_a_leader_is_adopted(cluster: Cluster, tmp_path: Path) -> None:
@@ -170,6 +165,7 @@ def test_a_result_beyond_the_limits_of_the_lineage_is_recorded(cluster: Cluster,
 
 def test_a_value_that_was_put_is_fetched_once_and_never_lost(cluster: Cluster) -> None:
     up(cluster)
+    eventually(cluster.nodes, "its own worker joins")
     start_workers(cluster, "first")
     client = cluster.client()
     value = client.put(block(4, 8))
@@ -211,11 +207,11 @@ def test_the_results_of_a_lost_client_are_kept_within_the_limit(cluster: Cluster
 
 
 LOST_WHILE_RUNNING = """
-import os, sys, isthmus, test_durable_objects
+import os, sys, cluster_tasks, isthmus, store_kit
 client = isthmus.Client(sys.argv[1])
-value = client.submit(test_durable_objects.late_block, *sys.argv[2:])
+value = client.submit(store_kit.late_block, *sys.argv[2:])
 client.flush()
-test_durable_objects.tasks.wait_for_file(sys.argv[3])
+cluster_tasks.wait_for_file(sys.argv[3])
 os._exit(0)
 """
 
@@ -234,6 +230,7 @@ def test_a_waiting_reader_gets_a_result_that_exceeds_the_limit(cluster: Cluster,
 
 def test_a_recomputation_waits_for_its_kind_of_worker(cluster: Cluster) -> None:
     up(cluster, "--unservable-grace", "0")
+    eventually(cluster.nodes, "its own worker joins")
     start_workers(cluster, "special")
     client = cluster.client()
     value = on(client, "special").submit(block, 6)
@@ -242,7 +239,7 @@ def test_a_recomputation_waits_for_its_kind_of_worker(cluster: Cluster) -> None:
     cluster.kill("special")
     up(cluster, "--unservable-grace", "0", "--worker-lease", "1")
     number = client.submit(number_of, value)
-    eventually(lambda: cluster.listing("status")["totals"]["values_recomputed"], "the value is needed")
+    eventually(lambda: cluster.listing("status")["values_recomputed"], "the value is needed")
     cluster.worker("--label", "name=special", name="again")
     assert number.result(DEADLINE_SECONDS) == 6
 
