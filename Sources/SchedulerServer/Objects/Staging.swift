@@ -44,14 +44,13 @@ extension SchedulerLoop {
         (tasks[task].attempt, tasks[task].worker) = (attempt, worker.handle)
         // The core counts on these being there from now on, whatever happens to the attempt.
         sendAhead(to: worker)
-        supplied = supplied.map { value in
-            guard case .ahead = value.route else { return value }
-            return SuppliedValue(task: value.task, route: .reference)
+        for index in supplied.indices where supplied[index].route == .ahead {
+            supplied[index] = SuppliedValue(task: supplied[index].task, route: .reference)
         }
         let dispatch = Dispatch(
             task: task, attempt: AttemptID(task: tasks[task].id, number: attempt), worker: worker.handle,
             order: order, supplied: supplied)
-        if objects[objects[task].original ?? task].areArgumentsLost {
+        if let entry = objects.tasks[task.index], objects[entry.original ?? task].areArgumentsLost {
             let why =
                 "was not run: its large arguments were lost with the store that held them; submit it again"
             return end(dispatch, .lost, .valueLost, why)
@@ -59,12 +58,12 @@ extension SchedulerLoop {
         guard let needed = neededObjects(of: dispatch, at: worker, objects) else {
             return returnUnsent(dispatch)
         }
-        if order != nil, let store = worker.store {
-            let bytes = Set(needed).reduce(0) { $0 + $1.bytes }
-            if bytes <= store.memoryMax { return write(dispatch, to: worker) }
+        if order != nil, let memoryMax = worker.store?.memoryMax {
+            let bytes = needed.count == 1 ? needed[0].bytes : Set(needed).reduce(0) { $0 + $1.bytes }
+            if bytes <= memoryMax { return write(dispatch, to: worker) }
             if moveToLargerStore(task, attempt: attempt, from: worker, bytes: bytes) { return }
             // The table of requirements is full. The worker returns the task, which then tries the others.
-            if core.demand(of: task, needing: bytes, tooSmall: store.memoryMax) != nil {
+            if core.demand(of: task, needing: bytes, tooSmall: memoryMax) != nil {
                 return write(dispatch, to: worker)
             }
             return refuse(dispatch, bytes: bytes, in: "any worker that can run it")
