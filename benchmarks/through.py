@@ -103,6 +103,7 @@ def main() -> None:
     parser.add_argument("--value", type=float, default=64, help="MiB of each value (%(default)s)")
     parser.add_argument("--store", type=int, default=2048, help="MiB of the object store (%(default)s)")
     parser.add_argument("--spill", default="/var/tmp", help="a folder on a disk (%(default)s)")
+    parser.add_argument("--durable", action="store_true", help="give the cluster a journal in that folder")
     options = parser.parse_args()
     with (
         tempfile.TemporaryDirectory() as folder,
@@ -111,6 +112,7 @@ def main() -> None:
     ):
         store = ["--object-memory", f"{options.store}MiB", "--spill", spill]
         store += ["--spill-max", f"{options.total}GiB"]
+        store += ["--state", f"{spill}/state"] if options.durable else []
         with (
             serving("up", "--directory", folder, "--python", sys.executable, *store) as ready,
             Client(ready["address"]) as client,

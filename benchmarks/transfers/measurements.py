@@ -27,26 +27,42 @@ def elements(size: float) -> int:
 
 
 def seconds(run: Callable[[], Any], expected: Any) -> float:
-    """The shortest time of a program, whose result is checked.
+    """The shortest time of a program.
 
     The first runs also pay for memory that is new to the engine, and noise can only make a run slower.
     """
+    return min(times(run, expected))
+
+
+def times(run: Callable[[], Any], expected: Any) -> list[float]:
+    """The times of several runs of a program, whose result is checked."""
     samples: list[float] = []
     while len(samples) < RUNS_MIN or (len(samples) < RUNS_MAX and sum(samples) < RUNS_SECONDS):
         started = time.perf_counter()
         result = run()
         samples.append(time.perf_counter() - started)
         assert result == expected, f"{result} instead of {expected}"
-    return min(samples)
+    return samples
 
 
 def gigabyte(cluster: Cluster, scale: float) -> Figures:
     """An array of 1 GB as an argument and as a result. The receiver reads all of it."""
     count = elements(1e9 * scale)
     data = np.ones(count)
+    argument = times(lambda: cluster.call(work.total, data), count)
+    result = seconds(lambda: cluster.call(work.ones, count).sum(), count)
+    target = np.empty_like(data)
+
+    def copy_and_sum() -> float:
+        np.copyto(target, data)
+        return work.total(target)
+
     return {
-        "argument_s": seconds(lambda: cluster.call(work.total, data), count),
-        "result_s": seconds(lambda: cluster.call(work.ones, count).sum(), count),
+        "argument_s": min(argument),
+        "argument_first_s": argument[0],
+        "argument_bound": min(argument) / seconds(copy_and_sum, count),
+        "result_s": result,
+        "result_bound": result / seconds(lambda: work.ones(count).sum(), count),
     }
 
 

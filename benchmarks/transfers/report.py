@@ -14,7 +14,10 @@ BEGIN, END = "<!-- transfers: begin -->", "<!-- transfers: end -->"
 #: Key, title, unit and goal. Smaller figures are better.
 ROWS = [
     ("local argument_s", "a 1 GB array as an argument", "s", "2x Ray"),
+    ("local argument_first_s", "the same, as the first large value of a cluster", "s", ""),
+    ("local argument_bound", "the best run, relative to one copy and the sum in one process", "", ""),
     ("local result_s", "a 1 GB array as a result", "s", "2x Ray"),
+    ("local result_bound", "the same, relative to making and summing it in one process", "", ""),
     ("local shared_us", "10,000 tasks that read one `put` array of 100 MB, each", "µs", ""),
     ("local shared_plain", "the same, relative to tasks that take a number", "", "1.5"),
     ("local shared_tiny", "the same, relative to a `put` array of one element", "", "1.5"),
