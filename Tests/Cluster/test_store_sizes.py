@@ -9,6 +9,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 from cluster_kit import Cluster, eventually
 from store_kit import MEBIBYTE, block, lose, number_of, on, runs, start_workers
@@ -40,6 +41,26 @@ def test_a_result_that_is_too_large_is_made_again_at_a_larger_store(cluster: Clu
     gate.touch()
     assert number_of(large.result(60)) == 2
     assert runs(log) == [1, 2, 2]
+
+
+def test_a_value_whose_size_needs_more_than_32_bits(cluster: Cluster) -> None:
+    count = (1 << 32) + 5
+    places = [0, 1 << 31, 1 << 32, count - 1]
+
+    def marked() -> Any:
+        # Only the pages with marks take memory before the array is copied.
+        array = np.zeros(count, np.uint8)
+        array[places] = [1, 2, 3, 4]
+        return array
+
+    cluster.environment = {"ISTHMUS_OBJECT_MEMORY": "5GiB", "ISTHMUS_PAYLOAD_BYTES_MAX": str(5 << 30)}
+    cluster.scheduler()
+    start_workers(cluster, "maker", "user")
+    client = cluster.client()
+    value = on(client, "maker").submit(marked)
+    assert on(client, "user").submit(np.take, value, places).result(300).tolist() == [1, 2, 3, 4]
+    array = value.result(60)
+    assert (len(array), array[places].tolist()) == (count, [1, 2, 3, 4])
 
 
 def test_a_task_waits_for_a_store_that_holds_its_objects(cluster: Cluster, tmp_path: Path) -> None:
