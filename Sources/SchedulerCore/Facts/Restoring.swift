@@ -43,9 +43,10 @@ extension Scheduler {
         skipAttemptNumbers()
         let waiting = waitingTasks().filter { pause(of: $0) == nil }
         unserved.restored = Set(waiting.map { tasks[$0].requirement })
-        for task in stored.rows.keys {
+        for row in tasks.rows.indices where stored.isInUse && stored.rows[TaskRow(row)] != nil {
             // Its value may have to be computed again, and converted.
-            unserved.restored.formUnion([tasks[task].requirement, demands.base(tasks[task].requirement)])
+            let requirement = tasks.rows[row].requirement
+            unserved.restored.formUnion([requirement, demands.base(requirement)])
         }
         unserved.restoredUntil = now + settings.restoredGrace
         for task in waiting { countMissing(task, now: now) }

@@ -72,10 +72,7 @@ extension SchedulerLoop {
             forgetValue(of: tasks[task].id, on: worker)
         case .recompute(let task, let original): recompute(task, of: original)
         case .discardValue(let task): discardValue(of: task)
-        case .deliverLoss(let task):
-            let detail = describeLoss(of: task)
-            if batches.isInUse { loseAttached(to: task, .valueLost, detail) }
-            sendLoss(of: task, .valueLost, detail)
+        case .deliverLoss(let task): deliverLoss(of: task)
         case .blame(let task, let handle):
             guard let worker = peers.worker(handle) else { return }
             ensureEntry(task)

@@ -49,6 +49,12 @@ extension SchedulerLoop {
         }
     }
 
+    mutating func deliverLoss(of task: TaskHandle) {
+        let detail = describeLoss(of: task)
+        loseAttached(to: task, .valueLost, detail)
+        sendLoss(of: task, .valueLost, detail)
+    }
+
     mutating func sendLoss(of task: TaskHandle, _ reason: OutcomeReason, _ detail: String) {
         guard tasks.holds(task), let client = peers.client(tasks[task].client) else { return }
         if let objects, objects[task].isDeliveryOwed { objects[task].isDeliveryOwed = false }
