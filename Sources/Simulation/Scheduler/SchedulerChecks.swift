@@ -28,7 +28,7 @@ extension SchedulerNode {
     /// A new scheduler that reads the store must get the state that the store describes.
     func checkReplay() {
         guard store.isDurable else { return }
-        let commits = store.state
+        let commits = store.log.state
         guard commits.reduce(0, { $0 + $1.count }) <= Self.replayedBytesMax else { return }
         do {
             let acceptor = Self.acceptor(world.setting, SimulatedChannel())

@@ -147,7 +147,8 @@ final class SchedulerNode: Node {
             peers[frame.session]?.connection = connection
         }
         // Nor does a frame for the previous scheduler.
-        if peers[frame.session]?.connection == connection, frame.header?.epoch.rawValue ?? .max >= store.epoch
+        if peers[frame.session]?.connection == connection,
+            frame.header?.epoch.rawValue ?? .max >= store.log.epoch
         {
             peers[frame.session]?.lastArrival = world.now
         }

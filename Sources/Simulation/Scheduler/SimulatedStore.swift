@@ -20,17 +20,10 @@ final class SimulatedStore: CommitStore {
     /// How many of the requests on their way to the disk are of a scheduler that has crashed.
     private var requests = 0
     private var voidRequests = 0
-    /// All facts of a durable store, and the commits with the number of the last fact in each.
+    /// All facts of a durable store, and the number of the last fact in each commit.
     private(set) var facts: [Fact] = []
-    private var commits: [(bytes: [UInt8], number: UInt64)] = []
-    /// Each snapshot replaces a number of commits.
-    private var snapshots: [(commits: [[UInt8]], covers: Int)] = []
-    private var unread: ArraySlice<[UInt8]> = []
-    /// How many commits the present scheduler has found, and was told are written.
-    private var found = 0
-    private var written = 0
-    private(set) var epoch: UInt64 = 0
-    private var leads = false
+    private var numbers: [UInt64] = []
+    private(set) var log = CommitLog()
     /// Whether the scheduler crashes in this turn.
     private(set) var isSchedulerDying = false
 
@@ -41,40 +34,22 @@ final class SimulatedStore: CommitStore {
         snapshotsPerMille = isDurable ? [0, 2, 20][Int(world.options.seed % 3)] : 0
     }
 
-    /// What a new scheduler would read, if all that was appended were stored.
-    var state: [[UInt8]] {
-        let base = snapshots.last ?? ([], 0)
-        return base.commits + commits[base.covers...].map(\.bytes)
-    }
-
     var durability: Durability { isDurable ? .journal : .none }
     let lease: Interval? = nil
     let pollDescriptor: Int32? = nil
     var wantsSnapshot: Bool { world.random.happens(snapshotsPerMille) }
 
-    func next(now: Instant) -> StateEvent? {
-        if let commit = unread.popFirst() { return .read(commit) }
-        guard leads else {
-            (leads, written) = (true, found)
-            epoch += 1
-            return .leads(Epoch(epoch))
-        }
-        let before = written
-        while written < commits.count, commits[written].number <= recordedUpTo { written += 1 }
-        return written > before ? .written(UInt64(written - found)) : nil
-    }
+    func next(now: Instant) -> StateEvent? { log.next { numbers[$0] <= recordedUpTo } }
 
     func append(_ commit: [UInt8]) {
-        let before = commits.last?.number ?? 0
+        let before = numbers.last ?? 0
         let number = splitsCommits ? lastFact(in: commit, after: before) : lastNumber
-        commits.append((commit, number))
+        log.append(commit)
+        numbers.append(number)
         if !world.faultOccurs(.slowStore), before <= recordedUpTo { store(upTo: number) }
     }
 
-    func replace(with snapshot: [[UInt8]]) {
-        if let stored = snapshots.lastIndex(where: { $0.covers <= written }) { snapshots.removeFirst(stored) }
-        snapshots.append((snapshot, commits.count))
-    }
+    func replace(with snapshot: [[UInt8]]) { log.replace(with: snapshot) }
 
     func close() {}
 
@@ -128,12 +103,10 @@ final class SimulatedStore: CommitStore {
     /// The scheduler has crashed. What was confirmed is there, and an arbitrary part of the rest.
     func lose(_ random: inout RandomNumbers) {
         let limit = recordedUpTo + UInt64(random.below(pending.count + 1))
-        commits.removeAll { $0.number > limit }
-        let last = max(commits.last?.number ?? 0, recordedUpTo)
+        numbers.removeAll { $0 > limit }
+        log.restart(keeping: numbers.count)
+        let last = max(numbers.last ?? 0, recordedUpTo)
         facts.removeLast(Int(lastNumber - last))
-        snapshots.removeAll { $0.covers > commits.count }
-        unread = state[...]
-        (found, leads) = (commits.count, false)
         (lastNumber, recordedUpTo, handedOver) = (last, last, last)
         pending.removeAll()
         voidRequests = requests
