@@ -62,7 +62,7 @@ extension StoredEntry {
             var content = entry.content
             switch entry.kind {
             case .snapshot, .defined, .watermark: return nil
-            case .submitted, .ended: content.removeSubrange(0..<8)
+            case .submitted, .ended, .endedWithObject: content.removeSubrange(0..<8)
             case .sessionOpened, .submittedAndEnded, .fetched: content.removeSubrange(8..<16)
             case .sessionClosed, .dispatched, .cancelled, .released, .clientLeft, .clientReturned, .restarted,
                 .workerJoined, .workerLeft:

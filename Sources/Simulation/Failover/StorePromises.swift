@@ -20,7 +20,7 @@ extension FailoverAuditor {
         case .submitted: submitted(task(at: 8 + Wire.Record.headerBytes))
         case .submittedAndEnded: submitted(task(at: 0))
         case .dispatched: if let task = task(at: 0) { task.isDispatchStored = true }
-        case .ended:
+        case .ended, .endedWithObject:
             let end = FailoverTask.End(content[entry.outcomeStart...])
             guard let task = tasks[end.task] else {
                 return world.expect(false, "an unknown task ends", end.task)

@@ -88,6 +88,15 @@ final class AuditedStore {
 
     func expel() {
         local.expel(now: world.now)
+        forgetSession()
+    }
+
+    func announceCopies() {
+        local.announceCopies(now: world.now)
+        forgetSession()
+    }
+
+    private func forgetSession() {
         (uploads, present, fetched, evictions) = ([:], [], [], EvictionOrder())
     }
 

@@ -38,7 +38,13 @@ struct LineRecord {
 /// One session of a client or worker. Frames are delayed, but arrive once and in order: the first world
 /// proves that sessions achieve this. There are no heartbeats, whose turns would hide a missing wake-up.
 final class Line {
+    typealias Written = (bytes: [UInt8], attachments: [MessagePart])
+
+    /// Counts the lines from 1. It is the session too, unless a durable client returns with its old one.
+    let number: UInt32
     let session: SessionID
+    /// That of the leader to which it leads.
+    let epoch: UInt64
     /// Records are written here, and then passed to `endRecord`.
     let link = OutgoingLink()
     /// Called with the records of each frame, the first time with none. Nil when the peer is gone.
@@ -48,18 +54,26 @@ final class Line {
     private(set) var isCut = false
 
     private unowned let world: ObjectWorld
-    private var pending: [(bytes: [UInt8], attachments: [MessagePart])] = []
+    private var pending: [Written] = []
+    private var losesFrames = false
     private var (sent, arrived, received, acknowledged) = (UInt64(0), UInt64(0), UInt64(0), UInt64(0))
     private var (lastUp, lastDown) = (Instant.origin, Instant.origin)
 
-    init(_ role: Role, fields: [Field], world: ObjectWorld) {
+    init(_ role: Role, fields: [Field], session old: SessionID? = nil, world: ObjectWorld) {
         self.world = world
-        session = SessionID(UInt64(world.lines.count + 1))
+        number = UInt32(world.lines.count + 1)
+        session = old ?? SessionID(UInt64(number))
+        epoch = world.scheduler.epoch
         world.lines.append(self)
         let hello = Handshake(
             kind: .hello, role: role, session: session, epoch: Epoch(0), received: 0, fields: fields)
         send(hello.encoded(), [])
     }
+
+    var hasLostLeader: Bool { epoch != world.scheduler.epoch }
+    /// The record that was written last, and the number of the frame that will have it.
+    var lastRecord: Written { pending[pending.count - 1] }
+    var nextFrame: UInt64 { sent + 1 }
 
     func write(_ type: RecordType, flags: UInt8 = 0, _ body: (OutgoingLink) -> Void) {
         link.beginRecord(type, flags: flags)
@@ -69,6 +83,11 @@ final class Line {
     }
 
     func endRecord() { pending.append(link.lastRecord) }
+
+    func repeatWithoutFlags(_ record: Written) {
+        pending.append(record)
+        pending[pending.count - 1].bytes[1] = 0
+    }
 
     func flush() {
         if pending.isEmpty, acknowledged == received { return }
@@ -88,16 +107,17 @@ final class Line {
     /// Ends the session as the end of its lease does. The scheduler treats a record that the peer must not
     /// send in the same way, so this needs no clock.
     func cut() {
-        if isCut { return }
+        if isCut || hasLostLeader { return }
         var writer = header(.data, number: arrived + 1, records: 1)
         writer.endRecord(writer.beginRecord(.shutdown))
-        world.scheduler.arrive(writer.bytes, [], from: session)
+        world.scheduler.arrive(writer.bytes, [], over: self)
         isCut = true
     }
 
     /// Takes a frame from the scheduler; nil stands for a welcome.
     func deliver(_ records: [LineRecord], number: UInt64?) {
         down { [self] in
+            if losesFrames { return }
             if let number {
                 guard number == received + 1 else { return }
                 received = number
@@ -108,6 +128,12 @@ final class Line {
 
     func refuse() { down { [self] in onRefusal?() } }
 
+    /// The leader has crashed, maybe before its last frames have left. The peer hears of it after this time.
+    func reset(after time: Interval) {
+        losesFrames = world.random.happens(500)
+        world.plan(after: time) { [self] in refuse() }
+    }
+
     private func down(_ event: @escaping () -> Void) {
         lastDown = max(lastDown, world.now + world.linkDelay())
         world.plan(at: lastDown, event)
@@ -117,7 +143,7 @@ final class Line {
         var writer = ByteWriter()
         writer.frameHeader(
             FrameHeader(
-                kind: kind, records: UInt32(records), session: session, epoch: Epoch(1), number: number,
+                kind: kind, records: UInt32(records), session: session, epoch: Epoch(epoch), number: number,
                 acknowledged: kind == .goodbye ? 0 : received))
         return writer
     }
@@ -125,9 +151,9 @@ final class Line {
     private func send(_ bytes: [UInt8], _ attachments: [MessagePart]) {
         lastUp = max(lastUp, world.now + world.linkDelay())
         world.plan(at: lastUp) { [self, sent] in
-            if isCut { return }
+            if isCut || hasLostLeader { return }
             arrived = sent
-            world.scheduler.arrive(bytes, attachments, from: session)
+            world.scheduler.arrive(bytes, attachments, over: self)
         }
     }
 }

@@ -1,6 +1,6 @@
 // Checks the promises about large values. It knows what clients asked for, what workers did and which faults
 // happened. It does not know how the scheduler or the stores decide. `ObjectLosses.swift` has the promises
-// about losses and recomputations.
+// about losses and recomputations, and `ObjectFailovers.swift` those about new leaders.
 
 import ObjectStore
 import SchedulerCore
@@ -10,6 +10,19 @@ import TaskModel
 import Wire
 
 final class ObjectAuditor {
+    /// An attempt in one process of a worker. A new leader may use its id again.
+    struct Run: Hashable {
+        let attempt: AttemptID
+        let life: Int
+    }
+
+    enum Result {
+        case object(ObjectID)
+        case whole(bytes: Int)
+        /// It was larger than the store of its worker.
+        case oversized(ObjectTask, bytes: Int)
+    }
+
     unowned let world: ObjectWorld
     private(set) var tasks: [TaskID: ObjectTask] = [:]
     private(set) var ordered: [ObjectTask] = []
@@ -18,10 +31,20 @@ final class ObjectAuditor {
     /// The tasks whose values are computed again, by the id of the recomputation.
     var originals: [TaskID: ObjectTask] = [:]
     var sizes: [ObjectID: Int] = [:]
-    var returnedBytes: [AttemptID: Int] = [:]
-    /// The attempts whose results were larger than the stores of their workers.
-    var oversized: [AttemptID: (task: ObjectTask, bytes: Int)] = [:]
+    private var results: [Run: Result] = [:]
+    /// The process on which the present leader counts for each attempt.
+    var runners: [AttemptID: Int] = [:]
     var turn = 0
+    /// The session whose record the scheduler takes.
+    private(set) var sender = SessionID.scheduler
+    /// Whether the lineage has had no room at any time in this turn.
+    var isLineageFull = false
+    /// The turns in which the present leader has begun and ended to wait for workers.
+    var waitForWorkers = (from: 0, until: 0)
+    /// The last leader before the present one that has written to the store of the state.
+    var previousEpoch: UInt32 = 0
+    /// The copies with which each session of a worker has begun, and whether they were kept.
+    private(set) var announced: [SessionID: [ObjectID: Bool]] = [:]
 
     /// The turn in which the scheduler accepted each session.
     var joined: [SessionID: Int] = [:]
@@ -39,8 +62,8 @@ final class ObjectAuditor {
     var isConversionLost = false
     private var freed: Set<ObjectID> = []
     /// For an attempt of a chain, the one whose value it got.
-    private var predecessors: [AttemptID: AttemptID] = [:]
-    private var lastRuns: [TaskID: (attempt: AttemptID, worker: SessionID)] = [:]
+    private var predecessors: [Run: Run] = [:]
+    private var lastRuns: [TaskID: (run: Run, line: Line)] = [:]
     private var assigned: [TaskID: [SessionID]] = [:]
     /// For a broadcast: the round in which each store got the object, and how often it has served it.
     private var rounds: [SessionID: (round: Int, served: Int)] = [:]
@@ -55,7 +78,7 @@ final class ObjectAuditor {
             input.consumers.append(task.number)
             if task.kind == .swift { input.hasSwiftConsumer = true }
         }
-        guard payloadBytes > world.setting.objectBytesMin else { return }
+        guard payloadBytes > world.setting.objectBytesMin, !task.isDurable else { return }
         let id = ObjectID(task: task.id, number: 0)
         sizes[id] = payloadBytes
         world.count(task.isPut ? .put : .largeArguments)
@@ -74,7 +97,9 @@ final class ObjectAuditor {
     // MARK: Workers
 
     /// Checks what an attempt has got. Returns the task whose value it computes or converts.
-    func starts(_ attempt: StoreWorker.Attempt, on line: Line) -> ObjectTask? {
+    func starts(_ attempt: StoreWorker.Attempt, on worker: StoreWorker) -> ObjectTask? {
+        let (line, run) = (worker.line, Run(attempt: attempt.id, life: worker.life))
+        results[run] = nil
         let (id, isConversion) = (attempt.id, attempt.head.function == .max)
         world.note("worker \(line.session) starts \(id)\(isConversion ? ", a conversion" : "")")
         let labels = attempt.payloads.dropFirst(isConversion ? 1 : 0).map { $0.flatMap(Contents.label) }
@@ -88,7 +113,9 @@ final class ObjectAuditor {
             world.count(.converted)
             return task
         }
-        world.expect(id.task == task.id || originals[id.task] === task, "\(id) is not \(task.id)", id.task)
+        world.expect(
+            id.task == task.id || originals[id.task] === task || attempt.line.hasLostLeader,
+            "\(id) is not \(task.id)", id.task)
         world.expect(attempt.function == task.function, "\(id) gets the wrong function", id.task)
         world.expect(
             Array(labels.dropFirst()) == task.inputs.map(\.label), "\(id) gets wrong values", id.task)
@@ -97,38 +124,54 @@ final class ObjectAuditor {
             "\(id) is a Swift task, and gets a pickle", id.task)
         world.expect(attempt.head.resultCodec == task.codec, "\(id) has the wrong codec", id.task)
         if attempt.objects.isEmpty, task.inputs.contains(where: { $0.object != nil }) { world.count(.staged) }
-        predecessors[id] = attempt.head.predecessor?.attempt
-        checkRepetition(id, of: task, on: line)
+        predecessors[run] = attempt.head.predecessor.map { Run(attempt: $0.attempt, life: worker.life) }
+        checkRepetition(run, of: task, assignedOver: attempt.line)
         return task
     }
 
-    private func checkRepetition(_ attempt: AttemptID, of task: ObjectTask, on line: Line) {
-        if line.isCut, task.isIdempotent { return }
-        guard let last = lastRuns.updateValue((attempt, line.session), forKey: attempt.task) else { return }
+    private func checkRepetition(_ run: Run, of task: ObjectTask, assignedOver line: Line) {
+        let (attempt, isStale) = (run.attempt, line.isCut || line.hasLostLeader)
+        if isStale, task.isIdempotent { return }
+        world.expect(
+            isStale || attempt.task != task.id || !task.isEndStored, "a task runs whose outcome is stored",
+            task.id)
+        guard let last = lastRuns.updateValue((run, line), forKey: attempt.task) else { return }
         world.expect(task.isIdempotent, "a task that is not idempotent runs twice", task.id)
-        if oversized[last.attempt] != nil { return world.count(.tooLarge) }
+        if last.line.hasLostLeader { return }
+        if case .oversized = results[last.run] { return world.count(.tooLarge) }
         // An attempt is void if it has used the value of an attempt that is void.
-        let isHarmed = sequence(first: last.attempt) { self.predecessors[$0] }.contains {
-            harmed.contains(ObjectID(task: $0.task, number: $0.number)) || oversized[$0] != nil
+        let isHarmed = sequence(first: last.run) { self.predecessors[$0] }.contains {
+            switch results[$0] {
+            case .object(let id): harmed.contains(id)
+            case .oversized: true
+            case .whole, nil: false
+            }
         }
         world.expect(
-            lostWorkers.contains(last.worker) || isHarmed,
-            "\(attempt) runs although nothing happened to \(last.attempt)", attempt.task)
+            lostWorkers.contains(last.line.session) || isHarmed,
+            "\(attempt) runs although nothing happened to \(last.run.attempt)", attempt.task)
     }
 
-    func made(_ object: SizedObject, by worker: SessionID) {
+    func note(_ result: Result, of attempt: AttemptID, on worker: StoreWorker) {
+        results[Run(attempt: attempt, life: worker.life)] = result
+    }
+
+    func made(_ object: SizedObject, over line: Line) {
+        let worker = line.session
         sizes[object.id] = object.bytes
-        (holders[object.id], keepers[object.id]) = ([worker], [worker])
+        (holders[object.id], keepers[object.id]) = ([worker], line.hasLostLeader ? [] : [worker])
         if lostWorkers.contains(worker) { harmed.insert(object.id) }
     }
 
-    func workerSends(_ message: StoreMessage, from worker: SessionID) {
+    func workerSends(_ message: StoreMessage, from worker: SessionID, isAnnouncing: Bool) {
         guard case .notice(let notice) = message else { return }
         world.note("worker \(worker) says \(notice)")
         switch notice {
         case .requested: break
         case .dropped(let id): keepers[id]?.remove(worker)
-        case .stored(let id, _): holders[id, default: []].insert(worker)
+        case .stored(let id, let isKept):
+            holders[id, default: []].insert(worker)
+            if isAnnouncing { announced[worker, default: [:]][id] = isKept }
         }
     }
 
@@ -144,7 +187,8 @@ final class ObjectAuditor {
             }
             let predecessor = head.predecessor.map { ", after \($0.attempt)" } ?? ""
             world.note("the scheduler assigns \(head.attempt) to \(session)\(predecessor)")
-            assigned[head.attempt.task, default: []].append(session)
+            gives(head.attempt, to: session)
+            checkWholeValue(of: head.attempt.task, flags: sent.record.flags, at: session)
         case .outcome:
             let (head, detail) = try sent.read { body, bytes -> (OutcomeHead, String) in
                 let head = try OutcomeHead(decoding: &body)
@@ -167,6 +211,25 @@ final class ObjectAuditor {
         }
     }
 
+    func gives(_ attempt: AttemptID, to worker: SessionID) {
+        assigned[attempt.task, default: []].append(worker)
+        runners[attempt] = world.workerLives[worker]
+    }
+
+    /// In a durable session, a result is in its outcome if it cannot have a lineage, and only then.
+    private func checkWholeValue(of id: TaskID, flags: UInt8, at worker: SessionID) {
+        guard let task = tasks[id], let life = world.workerLives[worker], world.workers[life - 1].store != nil
+        else { return }
+        guard flags & Wire.Record.needsWholeValue == 0 else {
+            world.count(.wholeValue)
+            return world.expect(
+                task.isDurable && (!task.isIdempotent || mayLackLineage), "a result may not be an object", id)
+        }
+        // A blocked link sends what was written in earlier turns.
+        let lacksLineage = !task.isIdempotent || isLineageFull && !world.setting.hasShortWindow
+        world.expect(!task.isDurable || !lacksLineage, "a result without a lineage may be an object", id)
+    }
+
     private func serves(_ transfer: Transfer, from source: SessionID) {
         world.count(transfer.isShared ? .shared : .relayed)
         guard world.setting.isBroadcast, transfer.receiver != .scheduler else { return }
@@ -184,7 +247,7 @@ extension ObjectAuditor: SchedulerObserver {
     func accepted(_ session: SessionID, _ link: OutgoingLink) { joined[session] = turn }
     func lost(_ session: SessionID, _ departure: Departure) {}
     func closes(_ session: SessionID, _ departure: Departure) { world.note("session \(session) ends") }
-    func takes(record: Int, ofFrame number: UInt64, from session: SessionID) {}
+    func takes(record: Int, ofFrame number: UInt64, from session: SessionID) { sender = session }
 
     func refused(_ task: TaskID) { tasks[task]?.foundDiskFull = world.scheduler.store.local.isInTrouble }
 
@@ -201,28 +264,31 @@ extension ObjectAuditor: SchedulerObserver {
         world.note("the scheduler judges \(attempt): \(status), \(verdict)")
         world.scheduler.store.noteTrouble()
         guard verdict == .committed else { return }
-        if let (task, bytes) = oversized[attempt] { failsForSize(task, bytes: bytes) }
-        guard let task = tasks[attempt.task] ?? originals[attempt.task] else {
-            // A conversion. If it replaces a lost one, the scheduler makes an object of what it returns.
-            if let bytes = returnedBytes[attempt] { sizes[ObjectID(task: attempt.task, number: 0)] = bytes }
-            return
-        }
+        let result = runners[attempt].flatMap { results[Run(attempt: attempt, life: $0)] }
+        if case .oversized(let task, let bytes) = result { failsForSize(task, bytes: bytes) }
+        // If a whole value replaces a lost one, the scheduler makes an object of it.
+        let replacement = ObjectID(task: attempt.task, number: previousEpoch)
+        if case .whole(let bytes) = result, tasks[attempt.task] == nil { sizes[replacement] = bytes }
+        guard let task = tasks[attempt.task] ?? originals[attempt.task] else { return }
         if status != .value, task.id == attempt.task { task.hasFailed = true }
         guard status == .value else { return }
-        var id = ObjectID(task: attempt.task, number: attempt.number)
-        if task.id != attempt.task, let bytes = returnedBytes[attempt] {
-            id = ObjectID(task: attempt.task, number: 0)
-            sizes[id] = bytes
+        if case .object(let id) = result {
+            (task.object, task.isMissing) = (id, false)
+            if task.id == attempt.task { task.firstObject = id }
+        } else if task.id != attempt.task {
             world.count(.recomputedSmall)
+            (task.object, task.isMissing) = (replacement, false)
         }
-        if sizes[id] != nil { (task.object, task.isMissing) = (id, false) }
     }
 
     func absorbs(_ event: Event) {
+        if case .workersReturned = event { waitForWorkers.until = turn }
         if case .value(.lost(let handle)) = event { declaresLost(byHandle[handle]) }
+        if case .value(.found(let handle)) = event, let task = byHandle[handle] { finds(task) }
     }
 
     func performs(_ action: Action, on id: TaskID?) {
+        if case .forget = action, world.setting.lineageBytesMax > 0 { isLineageFull = false }
         guard let id else { return }
         switch action {
         case .recompute(_, let original): if let task = byHandle[original] { recomputes(task, as: id) }

@@ -5,30 +5,101 @@ import Wire
 
 /// A client that submits graphs, and asks for values, releases them and cancels tasks at any time.
 final class ObjectClient {
-    let line: Line
+    private(set) var line: Line
     private(set) var tasks: [ObjectTask] = []
     private(set) var hasLeft = false
+    private(set) var wasWelcome = false
     private unowned let world: ObjectWorld
+    private let isDurable: Bool
+    private let hello: [Field]
+    private var isWelcome = false
+    private var accepted: UInt64 = 0
     /// The identities of the definitions, by their numbers. Odd numbers are Python functions.
     private var functions: [UInt32: Int] = [:]
-    private var options: [[Field]: UInt32] = [:]
+    private var forgotten: Set<UInt32> = []
+    private var options: [[Field]] = []
+    /// By the index of their task.
+    private var submissions: [(options: UInt32, payload: StoredValue)] = []
 
     init(world: ObjectWorld) {
         self.world = world
         var fields = [Field("python", .string("3.11"))]
         if world.random.happens(800) { fields.append(Field("value_bytes", .unsigned(4_096))) }
+        isDurable = world.setting.isDurable && world.random.happens(800)
+        if world.setting.isDurable, !isDurable { fields.append(Field("durability", .string("none"))) }
+        hello = fields
         line = Line(.client, fields: fields, world: world)
-        line.receiver = { [unowned self] records in
-            for record in records where record.record.type == .outcome {
-                self.world.attempt { try take(record) }
-            }
-            line.flush()
-        }
+        listen()
     }
 
     var held: [ObjectTask] { tasks.filter { !$0.isReleased } }
 
+    // MARK: The session
+
+    private func listen() {
+        line.receiver = { [unowned self] records in
+            if !isWelcome {
+                isWelcome = true
+                if wasWelcome { repeatAll() }
+                wasWelcome = true
+            }
+            for record in records { world.attempt { try take(record) } }
+            flush()
+        }
+    }
+
+    func flush() { if isWelcome, !hasLeft { line.flush() } }
+
+    /// The leader has crashed. What is written until the next welcome is lost.
+    func loseLeader() {
+        if hasLeft || line.epoch + 1 < world.scheduler.epoch { return }
+        guard isDurable else {
+            world.count(.sessionLost)
+            return giveUp()
+        }
+        line.onRefusal = { [unowned self] in
+            (line.receiver, line.onRefusal, isWelcome) = (nil, nil, false)
+            line = Line(.client, fields: hello, session: line.session, world: world)
+            listen()
+        }
+        line.reset(after: world.random.interval(.zero, world.setting.workerLease))
+    }
+
+    /// Follows "Returning clients" in docs/wire-protocol.md.
+    private func repeatAll() {
+        world.note("client \(line.session) is back")
+        world.count(.clientReturned)
+        // The store may still have an earlier function with this number.
+        for number in forgotten.sorted() { writeForgetting(of: number) }
+        for number in functions.keys.sorted() { writeDefinition(of: number) }
+        for index in options.indices { writeOptions(at: index) }
+        for task in tasks[Int(accepted)...] {
+            world.count(.submissionRepeated)
+            writeSubmission(of: task)
+        }
+        for task in held where !task.hasOutcome { write(.expect, task) }
+        for task in tasks where task.isCancelled && !task.hasOutcome { write(.cancel, task) }
+        for task in tasks where task.isReleased { writeRelease(of: task) }
+        for task in held where task.isWanted && !task.isAnswered { write(.want, task) }
+    }
+
+    private func write(_ type: RecordType, flags: UInt8 = 0, _ body: (OutgoingLink) -> Void) {
+        if isWelcome { line.write(type, flags: flags, body) }
+    }
+
+    private func write(_ type: RecordType, _ task: ObjectTask) {
+        write(type, flags: type == .cancel ? 1 : 0) { $0.writer.uint64(task.id.sequence) }
+    }
+
     private func take(_ received: LineRecord) throws {
+        switch received.record.type {
+        case .accepted: accepted = max(accepted, received.body.number(at: 0))
+        case .outcome: try take(outcome: received)
+        case _: break
+        }
+    }
+
+    private func take(outcome received: LineRecord) throws {
         let (head, value) = try received.read { body, _ -> (OutcomeHead, StoredValue?) in
             let head = try OutcomeHead(decoding: &body)
             guard head.status == .value, head.parts > 0 else { return (head, nil) }
@@ -36,6 +107,7 @@ final class ObjectClient {
         }
         guard let task = world.auditor.tasks[head.attempt.task] else { throw WireError("an unknown outcome") }
         task.hasOutcome = true
+        accepted = max(accepted, task.id.sequence)
         if head.status != .value || value != nil { task.isAnswered = true }
         guard let value else { return }
         if value.byteCount > world.setting.objectBytesMin { world.count(.delivered) }
@@ -81,21 +153,28 @@ final class ObjectClient {
             fields = draw(task)
         }
         let function = UInt32(2 * world.random.number(1...2) - (task.kind == .python ? 1 : 0))
-        task.function = functions[function] ?? define(function, task.kind)
+        (task.function, task.functionNumber) = (functions[function] ?? define(function), function)
+        task.isDurable = isDurable
         let options = number(of: fields)
         let payload =
             task.isPut
             ? Contents.value(task.label, count: task.resultBytes, task.codec, &world.random)
             : Contents.value(task.number, count: task.argumentBytes, task.codec, &world.random)
-        line.write(.submit, flags: task.isPut ? Wire.Submission.isValue : 0) { link in
-            link.writer.submissionHead(
-                sequence: id.sequence, function: function, options: options, kind: task.kind, parent: nil,
-                dependencies: inputs.map(\.id.sequence))
-            link.appendPayload(payload)
-        }
+        submissions.append((options, payload))
+        writeSubmission(of: task)
         tasks.append(task)
         world.auditor.add(task, payloadBytes: payload.byteCount)
         return task
+    }
+
+    private func writeSubmission(of task: ObjectTask) {
+        let (options, payload) = submissions[Int(task.id.sequence) - 1]
+        write(.submit, flags: task.isPut ? Wire.Submission.isValue : 0) { link in
+            link.writer.submissionHead(
+                sequence: task.id.sequence, function: task.functionNumber, options: options, kind: task.kind,
+                parent: nil, dependencies: task.inputs.map(\.id.sequence))
+            link.appendPayload(payload)
+        }
     }
 
     /// Returns the options.
@@ -103,7 +182,7 @@ final class ObjectClient {
         func isOdd(_ factor: Int = 1) -> Bool { world.random.happens(world.setting.oddness * factor) }
         func large() -> Int { world.random.number(4_000...ObjectSetting.ordinaryBytesMax) }
         func size() -> Int { world.random.happens(850) ? large() : Contents.bytesMin }
-        task.isPut = task.inputs.isEmpty && world.random.happens(250)
+        task.isPut = task.inputs.isEmpty && world.random.happens(isDurable ? 400 : 250)
         if isOdd() { task.kind = .swift }
         if isOdd(2) { task.argumentBytes = large() }
         let isGiant = world.setting.hasGiants && !task.isPut && world.random.happens(150)
@@ -124,30 +203,39 @@ final class ObjectClient {
         return fields
     }
 
-    private func define(_ number: UInt32, _ kind: ExecutorKind) -> Int {
+    private func define(_ number: UInt32) -> Int {
         world.functionsDefined += 1
-        let (identity, name) = (world.functionsDefined, Array(WrittenFrames.functionName.utf8))
+        functions[number] = world.functionsDefined
+        for task in tasks where task.functionNumber == number { task.isFunctionNumberReused = true }
+        writeDefinition(of: number)
+        return world.functionsDefined
+    }
+
+    private func writeDefinition(of number: UInt32) {
+        let (identity, name) = (functions[number] ?? 0, Array(WrittenFrames.functionName.utf8))
         var digest = [UInt8](repeating: 0, count: FunctionDefinition.digestBytes)
         (digest[0], digest[1]) = (UInt8(identity >> 8), UInt8(identity & 255))
-        line.write(.defineFunction) { link in
-            link.writer.functionHead(function: number, kind: kind, digest: digest)
+        write(.defineFunction) { link in
+            link.writer.functionHead(
+                function: number, kind: number % 2 == 1 ? .python : .swift, digest: digest)
             link.writer.inlinePayload(.neutral, [0xa0 + UInt8(name.count)] + name)
         }
-        functions[number] = identity
-        return identity
     }
 
     private func number(of fields: [Field]) -> UInt32 {
         if fields.isEmpty { return 0 }
-        if let known = options[fields] { return known }
-        let number = UInt32(options.count + 1)
-        options[fields] = number
-        line.write(.defineOptions) { link in
-            link.writer.uint32(number)
-            link.writer.uint32(UInt32(fields.count))
-            link.writer.fields(fields)
+        if let index = options.firstIndex(of: fields) { return UInt32(index + 1) }
+        options.append(fields)
+        writeOptions(at: options.count - 1)
+        return UInt32(options.count)
+    }
+
+    private func writeOptions(at index: Int) {
+        write(.defineOptions) { link in
+            link.writer.uint32(UInt32(index + 1))
+            link.writer.uint32(UInt32(options[index].count))
+            link.writer.fields(options[index])
         }
-        return number
     }
 
     // MARK: Interfering
@@ -159,26 +247,33 @@ final class ObjectClient {
         else { return }
         functions[number] = nil
         world.count(.functionForgotten)
-        line.write(.forgetFunction) { $0.writer.uint32(number) }
+        forgotten.insert(number)
+        writeForgetting(of: number)
     }
+
+    private func writeForgetting(of number: UInt32) { write(.forgetFunction) { $0.writer.uint32(number) } }
 
     func want(_ task: ObjectTask) {
         guard !task.isWanted, !task.isAnswered else { return }
         world.note("the client wants \(task.id)")
         task.isWanted = true
-        line.write(.want) { $0.writer.uint64(task.id.sequence) }
+        write(.want, task)
     }
 
     func cancel(_ task: ObjectTask) {
         world.note("the client cancels \(task.id)")
         task.isCancelled = true
-        line.write(.cancel, flags: 1) { $0.writer.uint64(task.id.sequence) }
+        write(.cancel, task)
     }
 
     func release(_ task: ObjectTask) {
         world.note("the client releases \(task.id)")
         task.isReleased = true
-        line.write(.release) { link in
+        writeRelease(of: task)
+    }
+
+    private func writeRelease(of task: ObjectTask) {
+        write(.release) { link in
             link.writer.uint32(1)
             link.writer.uint32(0)
             link.writer.uint64(task.id.sequence)
@@ -188,8 +283,12 @@ final class ObjectClient {
 
     func leave() {
         world.note("client \(line.session) leaves")
-        hasLeft = true
-        for task in tasks { task.isReleased = true }
         line.sayGoodbye()
+        giveUp()
+    }
+
+    private func giveUp() {
+        (hasLeft, line.receiver, line.onRefusal) = (true, nil, nil)
+        for task in tasks { task.isReleased = true }
     }
 }

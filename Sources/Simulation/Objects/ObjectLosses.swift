@@ -51,10 +51,13 @@ extension ObjectAuditor {
         world.expect(task.isIdempotent && !task.isPut, "a task runs again that must not", task.id)
         world.expect(task.isMissing, "a value is computed again that is not missing", task.id)
         world.expect(task.recomputedUntil != .max, "a value is computed again twice at once", task.id)
+        checkNobodyBrings(task)
         let consumers = task.consumers.map { ordered[$0] }
+        // What was needed while workers were awaited is computed afterwards.
+        let since = turn == waitForWorkers.until ? waitForWorkers.from : turn
         let isNeeded =
             task.isWanted || !task.isAnswered && !task.isOutcomeSent || task.hasSwiftConsumer
-            || consumers.contains { $0.endedIn ?? .max >= turn || $0.recomputedUntil >= turn }
+            || consumers.contains { $0.endedIn ?? .max >= since || $0.recomputedUntil >= turn }
         world.expect(isNeeded, "a value is computed again that nobody needs", task.id)
         let above = consumers.filter { $0.recomputedUntil == .max }.map(\.recomputationDepth).max() ?? 0
         (task.recomputedUntil, task.recomputedInWave, task.recomputationDepth) = (.max, world.wave, above + 1)
@@ -115,7 +118,7 @@ extension ObjectAuditor {
         // An attempt that waits in the scheduler for its objects has a worker too.
         (wasOnLostWorker(task) || world.setting.hasStoreless && !lostWorkers.isEmpty)
             && (!task.isIdempotent || lostWorkers.count >= Limits.workerLossesMax)
-            || !task.isIdempotent && wasOnLostWorker(task)
+            || !task.isIdempotent && (wasOnLostWorker(task) || task.wasInterrupted)
     }
 
     private func mayBeRefused(_ task: ObjectTask) -> Bool {
@@ -128,14 +131,15 @@ extension ObjectAuditor {
     }
 
     private func lacksArguments(_ task: ObjectTask) -> Bool {
-        harmed.contains(ObjectID(task: task.id, number: 0))
+        !task.isDurable && harmed.contains(ObjectID(task: task.id, number: 0))
     }
 
-    private var mayLackLineage: Bool { world.setting.lineageBytesMax < Limits.lineageBytesMax }
+    var mayLackLineage: Bool { world.setting.lineageBytesMax < Limits.lineageBytesMax }
 
     private func mayLackConversion(_ task: ObjectTask) -> Bool {
         task.kind == .swift
-            && (isConversionLost && mayLackLineage || lostWorkers.count >= Limits.workerLossesMax
+            && (isConversionLost && mayLackLineage && !task.isDurable
+                || lostWorkers.count >= Limits.workerLossesMax
                 || task.inputs.contains { mayStayMissing($0) || $0.bytesMax == ObjectSetting.giantBytes })
     }
 
@@ -146,7 +150,9 @@ extension ObjectAuditor {
     /// Whether the value was missing, and there is a reason why it cannot be computed again.
     private func mayStayMissing(_ task: ObjectTask) -> Bool {
         guard task.wasMissing else { return false }
-        if task.wasLostBeyondProtection, task.isPut || !task.isIdempotent || mayLackLineage { return true }
+        // In a durable session, a value that has no lineage is in its outcome.
+        let lacksLineage = !task.isDurable && (task.isPut || !task.isIdempotent || mayLackLineage)
+        if task.wasLostBeyondProtection, lacksLineage { return true }
         // A recomputation that lacks an input may end before the observer hears of it.
         guard task.recomputedInWave >= 0 else { return mayLackInput(task) }
         return task.hasRaised || isTooLarge(task) || mayEndWithWorker(task) || mayLackInput(task)

@@ -8,10 +8,10 @@ import TaskModel
 import Wire
 import ZeroMQ
 
-/// The production scheduler with its store. It has a turn only when something arrives, or if it asks.
+/// One process of the production scheduler. It has a turn only when something arrives, or if it asks.
 final class ObjectScheduler {
     private final class Lines: Channel {
-        var inbox: [(bytes: [UInt8], attachments: [MessagePart], session: SessionID)] = []
+        var inbox: [(bytes: [UInt8], attachments: [MessagePart], peer: UInt32)] = []
         var outbox: [(bytes: [UInt8], attachments: [MessagePart], peer: UInt32)] = []
 
         var descriptor: Int32 { -1 }
@@ -19,8 +19,8 @@ final class ObjectScheduler {
 
         func receive() -> RawFrame? {
             guard !inbox.isEmpty else { return nil }
-            let (bytes, attachments, session) = inbox.removeFirst()
-            return RawFrame(Message(copying: bytes), attachments: attachments, peer: UInt32(session.rawValue))
+            let (bytes, attachments, peer) = inbox.removeFirst()
+            return RawFrame(Message(copying: bytes), attachments: attachments, peer: peer)
         }
 
         func send(_ frame: borrowing Message, _ attachments: [MessagePart], to peer: UInt32?) -> Socket.Sent {
@@ -32,14 +32,16 @@ final class ObjectScheduler {
         func endTurn(now: Instant) {}
     }
 
+    let epoch: UInt64
     let store: AuditedStore
     var loop: SchedulerLoop
     private unowned let world: ObjectWorld
     private let lines = Lines()
     private var planned = Instant.distantFuture
 
-    init(world: ObjectWorld) {
+    init(epoch: UInt64, world: ObjectWorld) {
         self.world = world
+        self.epoch = epoch
         let (setting, settings) = (world.setting, world.setting.store(&world.random))
         store = AuditedStore(settings, isSafe: true, cachesCopies: world.random.happens(500), world: world)
         var configuration = SchedulerConfiguration(name: "", addresses: [])
@@ -52,6 +54,9 @@ final class ObjectScheduler {
         configuration.core.dropsPerTurnMax = world.random.element(of: [3, Limits.dropsPerTurnMax])
         configuration.core.sentValueBytesMax = world.random.element(of: [20_000, 1 << 20])
         configuration.functionsRemovedMin = 1
+        (configuration.workerLease, configuration.resultsRetention) = (setting.workerLease, .zero)
+        // Each entry is a commit then, so a crash can separate any two.
+        if setting.isDurable, world.random.happens(500) { configuration.commitBytes = 0 }
         var sessions = AcceptorConfiguration(addresses: [], epoch: Epoch(1))
         sessions.heartbeat = ObjectWorld.never
         sessions.policy.heartbeat = ObjectWorld.never
@@ -60,8 +65,8 @@ final class ObjectScheduler {
         if setting.hasShortWindow { sessions.policy.unacknowledgedFramesMax = 3 }
         do {
             let acceptor = try Acceptor(sessions, over: lines, isLocal: false)
-            loop = try SchedulerLoop(
-                configuration, acceptor: acceptor, store: MemoryStore(), now: .origin)
+            let state: any CommitStore = if let durable = world.state { durable } else { MemoryStore() }
+            loop = try SchedulerLoop(configuration, acceptor: acceptor, store: state, now: world.now)
         } catch {
             preconditionFailure("the simulated scheduler cannot be made: \(error)")
         }
@@ -73,8 +78,24 @@ final class ObjectScheduler {
         }
     }
 
-    func arrive(_ bytes: [UInt8], _ attachments: [MessagePart], from session: SessionID) {
-        lines.inbox.append((bytes, attachments, session))
+    /// Reads the state, and leads before any peer is back.
+    func takeOver() {
+        while !loop.isLeader, world.violation == nil {
+            for task in world.auditor.ordered {
+                if let handle = loop.core.task(task.id) { world.auditor.byHandle[handle] = task }
+            }
+            turn()
+        }
+    }
+
+    func crash() {
+        planned = .distantFuture
+        store.disk.heal()
+        store.disk.onResult = {}
+    }
+
+    func arrive(_ bytes: [UInt8], _ attachments: [MessagePart], over line: Line) {
+        lines.inbox.append((bytes, attachments, line.number))
         // Frames that arrive meanwhile share the turn.
         wake(at: world.now + world.linkDelay())
     }
@@ -85,25 +106,32 @@ final class ObjectScheduler {
         wake(at: world.now)
     }
 
-    private func wake(at instant: Instant) {
+    func wake(at instant: Instant) {
         guard instant < planned else { return }
         planned = instant
-        world.plan(at: instant) { [unowned self] in if planned == instant { turn() } }
+        world.plan(at: instant) { [self] in if planned == instant { turn() } }
     }
 
     private func turn() {
         planned = .distantFuture
         world.auditor.turn += 1
+        let limit = world.setting.lineageBytesMax
+        world.auditor.isLineageFull = loop.core.storedValueCounts.lineageBytes > limit || limit == 0
         loop.turn(at: world.now)
+        world.expect(loop.failure == nil, loop.failure ?? "")
         _ = sendFrames()
         if loop.wakeUp > world.now, world.random.happens(200) {
             // Acknowledgements cause turns that would make up for a missing wake-up.
             loop.turn(at: world.now)
             world.expect(sendFrames() == 0, "the scheduler had more to do, and did not ask for a turn")
         }
-        let (lineage, limit) = (loop.core.storedValueCounts.lineageBytes, world.setting.lineageBytesMax)
-        world.expect(lineage <= limit, "the lineage takes \(lineage) bytes, and may take \(limit)")
-        if world.auditor.turn % 8 == 0 { checkInvariants() }
+        // Durable sessions may exceed it with the attempts that were sent before it was reached.
+        let (lineage, mayExceed) = (
+            loop.core.storedValueCounts.lineageBytes, world.setting.isDurable && limit > 0
+        )
+        world.expect(
+            lineage <= limit || mayExceed, "the lineage takes \(lineage) bytes, and may take \(limit)")
+        if loop.isLeader, world.auditor.turn % 8 == 0 { checkInvariants() }
         wake(at: max(loop.wakeUp, world.now + .microseconds(1)))
     }
 

@@ -13,9 +13,14 @@ struct ObjectSetting {
     static let giantBytes = 30_000
     /// A store of this size never has to evict anything.
     static let ampleBytes = 64 << 20
+    /// For what is drawn apart from all other numbers. With this one, the seeds that have found bugs in a
+    /// plain cluster get a plain cluster.
+    private static let salt: UInt64 = 10_544 << 32
 
     /// One value goes to many equal workers over equal links, and nothing else happens.
     let isBroadcast: Bool
+    /// The scheduler has a durable store, and may crash.
+    let isDurable: Bool
     let workers: Int
     let objectBytesMin: Int
     let chunkBytes: Int
@@ -38,6 +43,8 @@ struct ObjectSetting {
     init(_ options: SimulationOptions, _ random: inout RandomNumbers) {
         isBroadcast = random.happens(20)
         let isPlain = isBroadcast
+        var apart = RandomNumbers(seed: options.seed ^ Self.salt)
+        isDurable = apart.happens(400) && !isPlain
         workers = isPlain ? 24 : options.nodes > 8 ? options.nodes : random.number(1...options.nodes)
         objectBytesMin = random.element(of: [4_096, 4_096, 6_000])
         chunkBytes = random.element(of: [2_500, 4_096, 64_000])
@@ -59,6 +66,11 @@ struct ObjectSetting {
         hasShortWindow = !isPlain && random.happens(150)
         oddness = random.element(of: [0, 40, 150])
     }
+
+    /// The time in which the clients and faults of a wave act.
+    var waveLength: Interval { (delayMax * 8 + runTimeMax + diskDelayMax) * 4 }
+    /// How long a new leader waits for workers. It is far more than the round trips of their return.
+    var workerLease: Interval { waveLength }
 
     /// Whether a store may be unable to take an object, however long one waits.
     var mayLackRoom: Bool { isTight || hasGiants }

@@ -11,6 +11,8 @@ final class ObjectTask {
     var kind = ExecutorKind.python
     /// Identifies the definition of its function. The numbers on the wire are used again.
     var function = 0
+    var functionNumber: UInt32 = 0
+    var isDurable = false
     var argumentBytes = Contents.bytesMin
     var resultBytes = Contents.bytesMin
     /// The size of the result when it is computed again.
@@ -31,6 +33,7 @@ final class ObjectTask {
     var hasOutcome = false
     /// It has the value, or knows that there is none.
     var isAnswered = false
+    var isFunctionNumberReused = false
 
     // What the auditor has seen.
     /// The turns of the scheduler in which it was submitted, and in which it ended.
@@ -45,6 +48,8 @@ final class ObjectTask {
     var isOutcomeSent = false
     /// Its value, while that is an object.
     var object: ObjectID?
+    /// The object that its outcome refers to. Only this one can be brought back.
+    var firstObject: ObjectID?
     var isMissing = false
     var wasMissing = false
     /// Its value was lost when a second copy would not have been enough, or was not possible.
@@ -53,6 +58,15 @@ final class ObjectTask {
     var hasRaised = false
     /// The workers that got an attempt of it, of a recomputation or of a conversion.
     var workers: [SessionID] = []
+
+    // What the present leader has found in the store of the state.
+    var isEndStored = false
+    /// Its dispatch was stored without an outcome.
+    var wasInterrupted = false
+    /// Its value has been missing since this leader took over, and was not computed again.
+    var awaitsCopy = false
+    /// The number of its function, if a snapshot had its submission.
+    var numberInSnapshot: UInt32?
 
     init(number: Int, id: TaskID, inputs: [ObjectTask]) {
         self.number = number
@@ -63,8 +77,8 @@ final class ObjectTask {
 
     var codec: Codec { kind == .swift ? .neutral : .pickle }
     var bytesMax: Int { max(resultBytes, laterResultBytes) }
-    /// Whether it was promised a second copy.
-    var isProtected: Bool { isPut || !isIdempotent || replicas > 1 }
+    /// Whether it was promised a second copy. A durable session has what it puts in the store of the state.
+    var isProtected: Bool { isPut ? !isDurable : !isIdempotent || replicas > 1 }
 
     var summary: String {
         "\(id) \(isPut ? "put" : "\(kind)") of \(inputs.map(\.id.sequence)), arguments \(argumentBytes), "

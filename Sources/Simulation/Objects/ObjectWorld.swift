@@ -17,11 +17,15 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
     let setting: ObjectSetting
     private(set) var wave = 0
     private(set) lazy var auditor = ObjectAuditor(world: self)
-    private(set) lazy var scheduler = ObjectScheduler(world: self)
+    /// Nil unless it is durable.
+    private(set) lazy var state = setting.isDurable ? DelayedStore(world: self) : nil
+    private(set) lazy var scheduler = ObjectScheduler(epoch: 1, world: self)
     private(set) var workers: [StoreWorker] = []
     private var clients: [ObjectClient] = []
-    /// By session, from 1.
+    /// By their numbers, from 1.
     var lines: [Line] = []
+    /// The process of each session of a worker.
+    var workerLives: [SessionID: Int] = [:]
     var functionsDefined = 0
     private(set) var hasDiskFailed = false
 
@@ -50,7 +54,7 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
         run(for: .seconds(1))
         if setting.isBroadcast {
             clients[0].submitBroadcast(to: setting.workers)
-            clients[0].line.flush()
+            clients[0].flush()
             settle()
         } else {
             for _ in 0..<random.number(2...3) where violation == nil { playWave() }
@@ -61,7 +65,7 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
     private func playWave() {
         wave += 1
         note("wave \(wave) begins")
-        let length = (setting.delayMax * 8 + setting.runTimeMax + setting.diskDelayMax) * 4
+        let length = setting.waveLength
         func sometime(_ event: @escaping () -> Void) { plan(after: random.interval(.zero, length), event) }
         for _ in 0..<random.number(1...3) { sometime { [unowned self] in act { $0.submitGraph() } } }
         for _ in 0..<random.number(0...10) { sometime { [unowned self] in act(interfere) } }
@@ -83,7 +87,7 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
     private func finish() {
         for client in clients where !client.hasLeft && random.happens(700) {
             for task in client.held { client.want(task) }
-            client.line.flush()
+            client.flush()
         }
         let hasEnded = settle()
         for client in clients where !client.hasLeft {
@@ -92,7 +96,7 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
                 client.leave()
             } else {
                 for task in client.held { client.release(task) }
-                client.line.flush()
+                client.flush()
             }
         }
         run(for: .seconds(600))
@@ -102,6 +106,7 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
         for worker in workers where !worker.isGone {
             worker.store?.checkEmpty()
             expect(worker.attempts.isEmpty, "worker \(worker.line.session) ends with attempts")
+            expect(worker.unrecorded.isEmpty, "worker \(worker.line.session) ends with unrecorded outcomes")
             expect(worker.heldValues.isEmpty, "worker \(worker.line.session) ends with held values")
         }
     }
@@ -109,14 +114,15 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
     /// Returns whether everything has ended. It need not if a store says that it cannot make room.
     @discardableResult private func settle() -> Bool {
         run(for: .seconds(setting.isTight ? 30 : 300))
+        let isInTrouble = { [self] in stores.contains { !$0.local.report.trouble.isEmpty } }
+        // A new leader waits for minutes for a client whose goodbye was lost.
+        if setting.isTight, scheduler.epoch > 1, !isInTrouble() { run(for: Limits.returnTimeMax) }
         scheduler.checkInvariants()
         for store in stores { note("\(store.local.report)") }
         let open = auditor.ordered.first {
             !$0.isReleased && (!$0.hasOutcome || $0.isWanted && !$0.isAnswered)
         }
-        if open != nil || !isAtRest, setting.isTight,
-            stores.contains(where: { !$0.local.report.trouble.isEmpty })
-        {
+        if open != nil || !isAtRest, setting.isTight, isInTrouble() {
             count(.stalled)
             return false
         }
@@ -139,9 +145,9 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
 
     private func act(_ action: (ObjectClient) -> Void) {
         let client = random.element(of: clients)
-        if client.hasLeft { return }
+        if client.hasLeft || !client.wasWelcome { return }
         action(client)
-        if !client.hasLeft { client.line.flush() }
+        client.flush()
     }
 
     private func interfere(_ client: ObjectClient) {
@@ -164,7 +170,7 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
     private func addWorker(isEmbedded: Bool = false) {
         let transport = isEmbedded ? "inproc" : setting.isBroadcast || random.happens(600) ? "tcp" : "ipc"
         let hasStore = isEmbedded || !setting.hasStoreless || random.happens(600)
-        workers.append(StoreWorker(transport: transport, hasStore: hasStore, world: self))
+        workers.append(StoreWorker(workers.count + 1, transport: transport, hasStore: hasStore, world: self))
     }
 
     /// An embedded worker only ends with its scheduler.
@@ -185,6 +191,7 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
     }
 
     private func injectFault(lasting length: Interval) {
+        if setting.isDurable, random.happens(400) { return planFailovers() }
         let disk = random.element(of: stores).disk
         switch random.below(10) {
         case 0...3:
@@ -195,6 +202,43 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
         case 6: (disk.failsWrites, hasDiskFailed) = (true, true)
         case 7: disk.lacksMemory = true
         case _: disk.damagesNextRead = true
+        }
+    }
+
+    /// The leader dies in the middle of some work, and sometimes the next one does while its peers return.
+    private func planFailovers() {
+        act { $0.submitGraph() }
+        // A worker that hands its objects over gives them up, even if their outcomes are not stored yet.
+        if random.happens(300) { plan(after: setting.delayMax * 2) { [unowned self] in drainWorker() } }
+        var time = Interval.zero
+        for _ in 0..<(random.happens(250) ? 2 : 1) {
+            time = time + random.interval(.zero, (setting.delayMax * 4 + setting.runTimeMax) * 2)
+            plan(after: time) { [unowned self] in replaceLeader() }
+        }
+    }
+
+    private func replaceLeader() {
+        guard let state else { return }
+        note("the leader crashes")
+        count(.failover)
+        scheduler.crash()
+        state.lose()
+        let awaited = auditor.noteFailover(state.log)
+        scheduler = ObjectScheduler(epoch: scheduler.epoch + 1, world: self)
+        // Values that were put fill its store at once, and their outcomes have to replace damaged ones.
+        scheduler.store.disk.damagesNextRead = random.happens(700)
+        scheduler.takeOver()
+        for worker in workers { worker.loseLeader(isAwaited: awaited.contains(UInt64(worker.life))) }
+        if setting.hasEmbedded { addWorker(isEmbedded: true) }
+        for (index, client) in clients.enumerated() {
+            client.loseLeader()
+            if client.hasLeft { clients[index] = ObjectClient(world: self) }
+        }
+        // Values are needed while workers are awaited, and afterwards.
+        for _ in 0..<3 {
+            plan(after: random.interval(.zero, setting.workerLease * 2)) { [unowned self] in
+                act { random.happens(500) ? $0.submitGraph() : interfere($0) }
+            }
         }
     }
 }

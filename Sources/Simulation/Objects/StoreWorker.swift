@@ -10,6 +10,9 @@ final class StoreWorker {
         enum State { case waiting, queued, running }
 
         let head: Wire.Assignment
+        /// The session in which it was assigned.
+        let line: Line
+        let needsWholeValue: Bool
         /// The arguments, and then the inputs. Nil for those that are in the store, or come from the
         /// predecessor.
         var payloads: [StoredValue?] = []
@@ -21,8 +24,10 @@ final class StoreWorker {
         var resultBytes = 0
         var awaitsPredecessor: Bool
 
-        init(_ head: Wire.Assignment) {
+        init(_ head: Wire.Assignment, flags: UInt8, over line: Line) {
             self.head = head
+            self.line = line
+            needsWholeValue = flags & Wire.Record.needsWholeValue != 0
             awaitsPredecessor = head.predecessor != nil
         }
 
@@ -33,6 +38,8 @@ final class StoreWorker {
     /// Nil for a worker that gets bytes, as engines do.
     let store: AuditedStore?
     let slots: Int
+    /// Counts the workers from 1, and is their process token.
+    let life: Int
     private let transport: String
     private(set) var line: Line
     private(set) var isWelcome = false
@@ -49,23 +56,37 @@ final class StoreWorker {
     var heldValues: [TaskID: StoredValue] = [:]
     /// The size of the next result of each function.
     var resultSizes: [Int: Int] = [:]
+    /// No two workers use the same.
+    var lastObjectNumber: UInt32
 
-    init(transport: String, hasStore: Bool, world: ObjectWorld) {
+    /// Whether a durable scheduler has welcomed it; see `StoreWorkerReturning.swift`.
+    var keepsWork = false
+    var unrecorded: [Report] = []
+    var awaitsAdoption = false
+    /// The last leader that has accepted all its work.
+    var adoptedIn = Epoch(0)
+    /// The present leader has to wait for it, and it returns well within the lease.
+    var isPunctual = false
+
+    init(_ life: Int, transport: String, hasStore: Bool, world: ObjectWorld) {
         self.world = world
+        self.life = life
+        lastObjectNumber = UInt32(life * 10_000)
         self.transport = transport
         slots = world.setting.isBroadcast ? 1 : world.random.number(1...3)
         let settings = world.setting.store(&world.random)
         store =
             hasStore
             ? AuditedStore(settings, isSafe: transport == "inproc", cachesCopies: true, world: world) : nil
-        line = Self.join(transport, slots, store, world)
+        line = Self.join(life, transport, slots, store, world)
         listen()
         guard let disk = store?.disk else { return }
         disk.onResult = { [unowned self] in perform { [self] in store?.local.noteInput() } }
     }
 
     private static func join(
-        _ transport: String, _ slots: Int, _ store: AuditedStore?, _ world: ObjectWorld
+        _ life: Int, _ transport: String, _ slots: Int, _ store: AuditedStore?, _ world: ObjectWorld,
+        more: [Field] = []
     ) -> Line {
         var fields = [
             Field("slots", .unsigned(UInt64(slots))), Field("python", .string("3.11")),
@@ -73,22 +94,31 @@ final class StoreWorker {
         ]
         let memory = store?.local.settings.memoryMax
         if let memory { fields.append(Field("object_memory", .unsigned(UInt64(memory)))) }
-        let line = Line(.worker, fields: fields, world: world)
+        if world.setting.isDurable { fields.append(Field("life", .unsigned(UInt64(life)))) }
+        let line = Line(.worker, fields: fields + more, world: world)
+        world.workerLives[line.session] = life
         world.note("worker \(line.session) joins: \(transport), \(slots) slots, store of \(memory ?? 0)")
+        if !more.isEmpty {
+            world.note("worker \(line.session) is process \(life), and returns with its work")
+        }
         return line
     }
 
     private func listen() {
         line.receiver = { [unowned self] records in
             perform { [self] in
+                if !isWelcome { noteWelcome() }
                 isWelcome = true
                 for record in records { world.attempt { try take(record) } }
             }
         }
-        line.onRefusal = { [unowned self] in perform { [self] in beginAnew() } }
+        line.onRefusal = { [unowned self, session = line.session] in
+            perform { [self] in if line.session == session { takeRefusal() } }
+        }
     }
 
     var isEmbedded: Bool { transport == "inproc" }
+    var isPaused: Bool { backlog != nil }
 
     // MARK: Turns
 
@@ -101,7 +131,7 @@ final class StoreWorker {
         if let store, world.now >= store.local.wakeUp { tendStore() }
         startAttempts()
         if isWelcome { line.flush() }
-        if isDrainConfirmed, attempts.isEmpty, store?.local.keepsObjects != true {
+        if isDrainConfirmed, attempts.isEmpty, unrecorded.isEmpty, store?.local.keepsObjects != true {
             world.note("worker \(line.session) has drained")
             world.count(.drained)
             isGone = true
@@ -112,7 +142,7 @@ final class StoreWorker {
         world.plan(at: due) { [self] in if planned == due { perform { [self] in planned = .distantFuture } } }
     }
 
-    func tendStore() {
+    func tendStore(isAnnouncing: Bool = false) {
         guard let store else { return }
         for (_, object) in attempts.flatMap(\.objects) { store.evictions.wanted(object.id) }
         store.turn()
@@ -120,9 +150,9 @@ final class StoreWorker {
         while let output = store.local.nextOutput() {
             switch output {
             case .message(let message, let attachments):
-                guard isWelcome else { continue }
+                guard isWelcome || keepsWork else { continue }
                 store.sends(message)
-                world.auditor.workerSends(message, from: line.session)
+                world.auditor.workerSends(message, from: line.session, isAnnouncing: isAnnouncing)
                 line.link.write(message, attachments)
                 line.endRecord()
             case .warning: break
@@ -153,18 +183,22 @@ final class StoreWorker {
     func drain() {
         if isDraining { return }
         isDraining = true
-        world.auditor.draining.insert(line.session)
         if store?.local.keepsObjects == true { world.count(.handedOver) }
-        line.write(.report) { link in
-            link.writer.uint32(1)
-            link.writer.uint32(0)
-            link.writer.fields([Field("draining", .flag(true))])
-        }
+        reportDraining()
         for attempt in attempts where attempt.state != .running { giveBack(attempt) }
         world.plan(after: .seconds(world.setting.mayLackRoom ? 10 : 200)) { [self] in
             if isGone { return }
             world.expect(world.setting.mayLackRoom, "worker \(line.session) does not finish its drain")
             kill()
+        }
+    }
+
+    func reportDraining() {
+        world.auditor.draining.insert(line.session)
+        line.write(.report) { link in
+            link.writer.uint32(1)
+            link.writer.uint32(0)
+            link.writer.fields([Field("draining", .flag(true))])
         }
     }
 
@@ -177,7 +211,9 @@ final class StoreWorker {
     }
 
     func pause(for time: Interval, beyondLease: Bool) {
-        guard backlog == nil else { return }
+        // `Line.cut` only ends a session whose `holding` has arrived.
+        guard backlog == nil, !awaitsAdoption else { return }
+        isPunctual = false
         world.note("worker \(line.session) pauses, beyond its lease: \(beyondLease)")
         backlog = []
         world.plan(after: time) { [self] in
@@ -189,16 +225,24 @@ final class StoreWorker {
         }
     }
 
-    private func beginAnew() {
-        world.expect(line.isCut, "the scheduler refuses worker \(line.session)")
+    private func takeRefusal() {
+        world.expect(line.isCut || line.hasLostLeader, "the scheduler refuses worker \(line.session)")
         (line.receiver, line.onRefusal, isWelcome) = (nil, nil, false)
+        if keepsWork { returnWithWork() } else { beginAnew() }
+    }
+
+    private func beginAnew() {
         if isDraining { return isGone = true }
         world.count(.expelled)
         for attempt in attempts where attempt.state == .waiting { remove(attempt) }
         store?.expel()
         for attempt in attempts { remove(attempt) }
         (functions, heldValues) = ([:], [:])
-        line = Self.join(transport, slots, store, world)
+        joinAgain(fields: [])
+    }
+
+    func joinAgain(fields: [Field]) {
+        line = Self.join(life, transport, slots, store, world, more: fields)
         listen()
     }
 }

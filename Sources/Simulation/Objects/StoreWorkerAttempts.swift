@@ -45,6 +45,10 @@ extension StoreWorker {
             for attempt in attempts where attempt.id.task.session == session { remove(attempt) }
             functions = functions.filter { $0.key.session != session }
             heldValues = heldValues.filter { $0.key.session != session }
+        case .disown: disown(try received.read { body, _ in try body.attempts() })
+        case .recorded:
+            let last = received.body.number(at: 0)
+            unrecorded.removeAll { $0.frame <= last }
         case .drain:
             isDrainConfirmed = true
             drain()
@@ -85,7 +89,9 @@ extension StoreWorker {
 
     private func decode(_ received: LineRecord) throws -> Attempt {
         try received.read { body, bytes in
-            let attempt = Attempt(try Wire.Assignment(decoding: &body, flags: received.record.flags))
+            let flags = received.record.flags
+            let attempt = Attempt(
+                try Wire.Assignment(decoding: &body, flags: flags), flags: flags, over: line)
             var skipped = 0
             for position in 0...attempt.head.dependencies {
                 let payload = try body.payload()
@@ -133,11 +139,11 @@ extension StoreWorker {
         store.local.release(claim, now: world.now)
     }
 
-    private func followers(of predecessor: Attempt) -> [Attempt] {
+    func followers(of predecessor: Attempt) -> [Attempt] {
         attempts.filter { $0.head.predecessor?.attempt == predecessor.id && $0.state == .queued }
     }
 
-    private func write(_ type: RecordType, _ attempt: AttemptID, flags: UInt8 = 0) {
+    func write(_ type: RecordType, _ attempt: AttemptID, flags: UInt8 = 0) {
         line.write(type, flags: flags) { link in
             link.writer.uint32(1)
             link.writer.uint32(0)
@@ -157,7 +163,7 @@ extension StoreWorker {
 
     private func start(_ attempt: Attempt) {
         attempt.state = .running
-        guard let task = world.auditor.starts(attempt, on: line) else { return }
+        guard let task = world.auditor.starts(attempt, on: self) else { return }
         let time =
             world.setting.isBroadcast ? .seconds(1) : world.random.interval(.zero, world.setting.runTimeMax)
         if time > .milliseconds(1) { write(.workerStarted, attempt.id) }
@@ -170,13 +176,14 @@ extension StoreWorker {
         let isFirst = attempt.id.task == task.id
         let isConversion = attempt.head.function == .max
         let bytes = isFirst || isConversion ? task.resultBytes : task.laterResultBytes
+        let store = attempt.needsWholeValue ? nil : store
         let isObject = store != nil && bytes > world.setting.objectBytesMin
         let raises = !isConversion && (isFirst ? task.raises : task.raisesLater)
         if raises || bytes > store?.local.settings.memoryMax ?? .max {
             task.hasRaised = true
             if !isFirst { world.count(.recomputationFailed) }
             if raises { return finish(attempt, .exception, .none) }
-            world.auditor.oversized[attempt.id] = (task, bytes)
+            world.auditor.note(.oversized(task, bytes: bytes), of: attempt.id, on: self)
             return finish(attempt, .exception, .limitExceeded, OutcomeHead.summary(resultBytes: bytes))
         }
         let expected = max(isObject ? bytes : 0, (resultSizes[attempt.function] ?? 0) / 8 * 7)
@@ -200,22 +207,21 @@ extension StoreWorker {
         world.note("worker \(line.session) finishes \(attempt.id) with \(value.byteCount) bytes")
         let isHeld = !isObject && value.byteCount >= Limits.heldValueBytesMin && world.random.happens(700)
         if isHeld { heldValues[attempt.id.task] = value }
+        lastObjectNumber += 1
+        let id = ObjectID(task: attempt.id.task, number: lastObjectNumber)
+        world.auditor.note(isObject ? .object(id) : .whole(bytes: value.byteCount), of: attempt.id, on: self)
         line.write(.workerFinished, flags: isHeld ? Wire.Record.valueIsHeld : 0) { link in
             var head = OutcomeHead(
                 attempt: attempt.id, status: .value, reason: .none, parts: 1, worker: line.session)
             head.ranMicroseconds = time.wireMicroseconds
             link.writer.outcomeHead(head)
             link.writer.outcomePartHead(.value)
-            let id = ObjectID(task: attempt.id.task, number: attempt.id.number)
-            guard isObject, let store else {
-                // If it replaces a lost value, the scheduler makes an object of it.
-                world.auditor.returnedBytes[attempt.id] = value.byteCount
-                return link.appendPayload(value)
-            }
-            world.auditor.made(SizedObject(id, bytes: value.byteCount), by: line.session)
+            guard isObject, let store else { return link.appendPayload(value) }
+            world.auditor.made(SizedObject(id, bytes: value.byteCount), over: line)
             store.evictions.stored(id, isKept: true)
             link.writer.stored(store.local.add(value, as: id, now: world.now))
         }
+        keepOutcome(of: attempt.id, object: isObject ? id : nil)
     }
 
     private func finish(
@@ -231,6 +237,7 @@ extension StoreWorker {
             link.writer.outcomePartHead(.exceptionSummary)
             link.writer.inlinePayload(.neutral, summary)
         }
+        keepOutcome(of: attempt.id)
         remove(attempt)
         for follower in followers(of: attempt) { giveBack(follower) }
     }

@@ -8,6 +8,7 @@ struct StoredEntry: Hashable {
         case sessionOpened = 1
         case sessionClosed, defined, submitted, submittedAndEnded, dispatched, cancelled, ended, released
         case watermark, clientLeft, clientReturned, fetched, restarted, snapshot, workerJoined, workerLeft
+        case endedWithObject
     }
 
     let kind: Kind
@@ -39,7 +40,7 @@ struct StoredEntry: Hashable {
             (kind == .submitted || kind == .submittedAndEnded) && session == submission.task.session
         case .dispatched(let task, _): kind == .dispatched && session == task.session
         case .cancelled(let task): kind == .cancelled && session == task.session
-        case .ended(let end): kind == .ended && session == end.task.session
+        case .ended(let end): (kind == .ended || kind == .endedWithObject) && session == end.task.session
         case .released(let id, _, _): kind == .released && session == id
         case .restarted: kind == .restarted
         }

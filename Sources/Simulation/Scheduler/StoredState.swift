@@ -43,7 +43,7 @@ struct StoredState {
         case .dispatched:
             sessions[id]?.tasks[content.number(at: 0)]?.dispatched = content.number(at: 8, bytes: 4)
         case .cancelled: sessions[id]?.tasks[content.number(at: 0)]?.isCancelled = true
-        case .ended:
+        case .ended, .endedWithObject:
             let head = entry.outcomeStart
             var end = Array(content[8..<head - Wire.Record.headerBytes])
             end += content[head + 20..<head + 22]
