@@ -181,7 +181,9 @@ extension SchedulerLoop {
             if let upload {
                 let replicas = isPut ? asked.replicas : nil
                 begin(
-                    ClientUpload(task, sequence: submission.sequence, upload, replicasOfPut: replicas),
+                    ClientUpload(
+                        task, sequence: submission.sequence, upload,
+                        chunkBytes: configuration.objects.chunkBytes, replicasOfPut: replicas),
                     from: client)
             } else if isPut {
                 keepPut(arguments, record, of: frame, for: task, replicas: asked.replicas, from: client)

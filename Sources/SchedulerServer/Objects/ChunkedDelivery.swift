@@ -153,7 +153,8 @@ extension SchedulerLoop {
             else { return }
             // A value that was computed again may have other bytes.
             if delivery.offered?.object != object {
-                delivery.offered = (object, ChunkCursor(value.layout, chunkBytes: Limits.pieceBytesMax))
+                let start = ChunkCursor(value.layout, chunkBytes: configuration.objects.chunkBytes)
+                delivery.offered = (object, start)
                 client.link.write(.offer(delivery.sequence, sizes: value.layout.sizes))
                 client.deliveries.active = [delivery] + active.filter { $0 !== delivery }
             }

@@ -20,11 +20,11 @@ final class ClientUpload {
     /// The next chunk to request.
     var requested: ChunkCursor
 
-    init(_ task: TaskHandle, sequence: UInt64, _ layout: ObjectLayout, replicasOfPut: Int?) {
+    init(_ task: TaskHandle, sequence: UInt64, _ layout: ObjectLayout, chunkBytes: Int, replicasOfPut: Int?) {
         self.task = task
         self.sequence = sequence
         self.replicasOfPut = replicasOfPut
-        builder = ValueBuilder(layout, chunkBytes: Limits.pieceBytesMax)
+        builder = ValueBuilder(layout, chunkBytes: chunkBytes)
         requested = builder.next
     }
 }
