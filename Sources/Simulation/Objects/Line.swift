@@ -49,6 +49,7 @@ final class Line {
     let link = OutgoingLink()
     /// Called with the records of each frame, the first time with none. Nil when the peer is gone.
     var receiver: (([LineRecord]) -> Void)?
+    var welcome: [Field] = []
     var onRefusal: (() -> Void)?
     /// The scheduler has ended the session.
     private(set) var isCut = false

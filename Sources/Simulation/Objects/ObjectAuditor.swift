@@ -49,6 +49,8 @@ final class ObjectAuditor {
     /// The turn in which the scheduler accepted each session.
     var joined: [SessionID: Int] = [:]
     var draining: Set<SessionID> = []
+    /// The sessions of clients that may have become batches.
+    var abandoned: Set<SessionID> = []
     var lostWorkers: Set<SessionID> = []
     /// The failures since the world was last at rest.
     var failures = 0
@@ -223,7 +225,8 @@ final class ObjectAuditor {
         guard flags & Wire.Record.needsWholeValue == 0 else {
             world.count(.wholeValue)
             return world.expect(
-                task.isDurable && (!task.isIdempotent || mayLackLineage), "a result may not be an object", id)
+                task.isDurable && (!task.isIdempotent || mayLackLineage || abandoned.contains(id.session)),
+                "a result may not be an object", id)
         }
         // A blocked link sends what was written in earlier turns.
         let lacksLineage = !task.isIdempotent || isLineageFull && !world.setting.hasShortWindow
@@ -252,7 +255,8 @@ extension ObjectAuditor: SchedulerObserver {
     func refused(_ task: TaskID) { tasks[task]?.foundDiskFull = world.scheduler.store.local.isInTrouble }
 
     func expels(_ session: SessionID, _ reason: String) {
-        world.expect(world.lines[Int(session.rawValue) - 1].isCut, "\(session) is expelled: \(reason)")
+        world.expect(
+            world.lines.last { $0.session == session }?.isCut == true, "\(session) is expelled: \(reason)")
     }
 
     func submitted(_ task: TaskID, _ admission: Admission) {

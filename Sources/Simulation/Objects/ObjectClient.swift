@@ -8,11 +8,12 @@ final class ObjectClient {
     private(set) var line: Line
     private(set) var tasks: [ObjectTask] = []
     private(set) var hasLeft = false
-    private(set) var wasWelcome = false
     private unowned let world: ObjectWorld
     private let isDurable: Bool
     private let hello: [Field]
     private var isWelcome = false
+    private var incarnation: UInt64?
+    private var chunks: ClientChunks
     private var accepted: UInt64 = 0
     /// The identities of the definitions, by their numbers. Odd numbers are Python functions.
     private var functions: [UInt32: Int] = [:]
@@ -27,25 +28,43 @@ final class ObjectClient {
         if world.random.happens(800) { fields.append(Field("value_bytes", .unsigned(4_096))) }
         isDurable = world.setting.isDurable && world.random.happens(800)
         if world.setting.isDurable, !isDurable { fields.append(Field("durability", .string("none"))) }
+        if world.setting.hasTransfers { fields.append(Field("transfers", .flag(true))) }
         hello = fields
         line = Line(.client, fields: fields, world: world)
+        chunks = ClientChunks(over: line, world: world)
         listen()
     }
 
+    var wasWelcome: Bool { incarnation != nil }
     var held: [ObjectTask] { tasks.filter { !$0.isReleased } }
 
     // MARK: The session
 
     private func listen() {
         line.receiver = { [unowned self] records in
-            if !isWelcome {
-                isWelcome = true
-                if wasWelcome { repeatAll() }
-                wasWelcome = true
-            }
-            for record in records { world.attempt { try take(record) } }
+            if !isWelcome { takeWelcome() }
+            for record in records where !hasLeft { world.attempt { try take(record) } }
             flush()
         }
+        line.onRefusal = { [unowned self] in
+            world.expect(line.isCut || line.hasLostLeader, "the scheduler refuses client \(line.session)")
+            (line.receiver, line.onRefusal, isWelcome) = (nil, nil, false)
+            line = Line(.client, fields: hello, session: line.session, world: world)
+            chunks = ClientChunks(over: line, world: world)
+            listen()
+        }
+        chunks.onProgress = { [unowned self] in interrupt(tasks[Int($0) - 1]) }
+    }
+
+    private func takeWelcome() {
+        isWelcome = true
+        let new = line.welcome["incarnation"]?.unsigned
+        guard let old = exchange(&incarnation, with: new) else { return }
+        if new == old { return repeatAll() }
+        // The scheduler does not keep the session of a lost client that has no tasks.
+        let kept = held.first { $0.id.sequence <= accepted }
+        world.expect(kept == nil, "a session with accepted tasks is gone", kept?.id)
+        leave()
     }
 
     func flush() { if isWelcome, !hasLeft { line.flush() } }
@@ -53,16 +72,22 @@ final class ObjectClient {
     /// The leader has crashed. What is written until the next welcome is lost.
     func loseLeader() {
         if hasLeft || line.epoch + 1 < world.scheduler.epoch { return }
-        guard isDurable else {
-            world.count(.sessionLost)
-            return giveUp()
-        }
-        line.onRefusal = { [unowned self] in
-            (line.receiver, line.onRefusal, isWelcome) = (nil, nil, false)
-            line = Line(.client, fields: hello, session: line.session, world: world)
-            listen()
-        }
-        line.reset(after: world.random.interval(.zero, world.setting.workerLease))
+        if isDurable { return line.reset(after: world.random.interval(.zero, world.setting.workerLease)) }
+        world.count(.sessionLost)
+        giveUp()
+    }
+
+    /// Its lease ends, and it returns to the same leader.
+    func cutOff() {
+        guard isDurable, isWelcome else { return }
+        world.note("client \(line.session) is cut off")
+        world.count(.clientCutOff)
+        world.auditor.abandoned.insert(line.session)
+        line.cut()
+    }
+
+    func checkAtRest() {
+        world.expect(hasLeft || chunks.isEmpty, "client \(line.session) rests in the middle of a transfer")
     }
 
     /// Follows "Returning clients" in docs/wire-protocol.md.
@@ -95,6 +120,7 @@ final class ObjectClient {
         switch received.record.type {
         case .accepted: accepted = max(accepted, received.body.number(at: 0))
         case .outcome: try take(outcome: received)
+        case .transfer: try chunks.take(received)
         case _: break
         }
     }
@@ -103,7 +129,11 @@ final class ObjectClient {
         let (head, value) = try received.read { body, _ -> (OutcomeHead, StoredValue?) in
             let head = try OutcomeHead(decoding: &body)
             guard head.status == .value, head.parts > 0 else { return (head, nil) }
-            return (head, received.value(try body.outcomePart().payload))
+            let payload = try body.outcomePart().payload
+            guard received.record.flags & Wire.Record.valueIsTransferred != 0 else {
+                return (head, received.value(payload))
+            }
+            return (head, try chunks.takeValue(of: head.attempt.task.sequence, payload.codec))
         }
         guard let task = world.auditor.tasks[head.attempt.task] else { throw WireError("an unknown outcome") }
         task.hasOutcome = true
@@ -169,11 +199,14 @@ final class ObjectClient {
 
     private func writeSubmission(of task: ObjectTask) {
         let (options, payload) = submissions[Int(task.id.sequence) - 1]
-        write(.submit, flags: task.isPut ? Wire.Submission.isValue : 0) { link in
+        let isUploaded = UInt64(payload.byteCount) > line.welcome["upload_bytes"]?.unsigned ?? .max
+        let flags = (task.isPut ? Wire.Submission.isValue : 0) | (isUploaded ? Wire.Submission.isUploaded : 0)
+        write(.submit, flags: flags) { link in
             link.writer.submissionHead(
                 sequence: task.id.sequence, function: task.functionNumber, options: options, kind: task.kind,
                 parent: nil, dependencies: task.inputs.map(\.id.sequence))
-            link.appendPayload(payload)
+            guard isUploaded else { return link.appendPayload(payload) }
+            chunks.announce(payload, of: task.id.sequence, over: link)
         }
     }
 
@@ -253,6 +286,17 @@ final class ObjectClient {
 
     private func writeForgetting(of number: UInt32) { write(.forgetFunction) { $0.writer.uint32(number) } }
 
+    /// Acts in the middle of a transfer.
+    private func interrupt(_ task: ObjectTask) {
+        guard !task.isReleased, world.random.happens(world.setting.oddness) else { return }
+        switch world.random.below(10) {
+        case 0: leave()
+        case 1 where world.options.faults != .none: cutOff()
+        case ...5: release(task)
+        case _: cancel(task)
+        }
+    }
+
     func want(_ task: ObjectTask) {
         guard !task.isWanted, !task.isAnswered else { return }
         world.note("the client wants \(task.id)")
@@ -289,6 +333,7 @@ final class ObjectClient {
 
     private func giveUp() {
         (hasLeft, line.receiver, line.onRefusal) = (true, nil, nil)
+        world.auditor.abandoned.insert(line.session)
         for task in tasks { task.isReleased = true }
     }
 }

@@ -54,7 +54,8 @@ final class ObjectScheduler {
         configuration.core.dropsPerTurnMax = world.random.element(of: [3, Limits.dropsPerTurnMax])
         configuration.core.sentValueBytesMax = world.random.element(of: [20_000, 1 << 20])
         configuration.functionsRemovedMin = 1
-        (configuration.workerLease, configuration.resultsRetention) = (setting.workerLease, .zero)
+        configuration.workerLease = setting.workerLease
+        configuration.resultsRetention = ObjectSetting.resultsRetention
         // Each entry is a commit then, so a crash can separate any two.
         if setting.isDurable, world.random.happens(500) { configuration.commitBytes = 0 }
         var sessions = AcceptorConfiguration(addresses: [], epoch: Epoch(1))
@@ -151,6 +152,7 @@ final class ObjectScheduler {
             world.attempt {
                 if bytes.first == 0 {
                     let handshake = try message.withBytes { try Handshake(decoding: $0) }
+                    if handshake.kind == .welcome { line.welcome = handshake.fields }
                     return handshake.kind == .welcome ? line.deliver([], number: nil) : line.refuse()
                 }
                 let header = try message.withBytes { try FrameHeader(decoding: $0) }

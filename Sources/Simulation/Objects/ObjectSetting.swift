@@ -13,6 +13,8 @@ struct ObjectSetting {
     static let giantBytes = 30_000
     /// A store of this size never has to evict anything.
     static let ampleBytes = 64 << 20
+    /// Far longer than a client takes to return.
+    static let resultsRetention = Interval.seconds(60)
     /// For what is drawn apart from all other numbers. With this one, the seeds that have found bugs in a
     /// plain cluster get a plain cluster.
     private static let salt: UInt64 = 10_544 << 32
@@ -21,6 +23,8 @@ struct ObjectSetting {
     let isBroadcast: Bool
     /// The scheduler has a durable store, and may crash.
     let isDurable: Bool
+    /// Clients send and get objects in chunks, as they do over TCP.
+    let hasTransfers: Bool
     let workers: Int
     let objectBytesMin: Int
     let chunkBytes: Int
@@ -45,6 +49,7 @@ struct ObjectSetting {
         let isPlain = isBroadcast
         var apart = RandomNumbers(seed: options.seed ^ Self.salt)
         isDurable = apart.happens(400) && !isPlain
+        hasTransfers = apart.happens(250) && !isPlain
         workers = isPlain ? 24 : options.nodes > 8 ? options.nodes : random.number(1...options.nodes)
         objectBytesMin = random.element(of: [4_096, 4_096, 6_000])
         chunkBytes = random.element(of: [2_500, 4_096, 64_000])

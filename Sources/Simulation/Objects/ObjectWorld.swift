@@ -115,8 +115,10 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
     @discardableResult private func settle() -> Bool {
         run(for: .seconds(setting.isTight ? 30 : 300))
         let isInTrouble = { [self] in stores.contains { !$0.local.report.trouble.isEmpty } }
-        // A new leader waits for minutes for a client whose goodbye was lost.
-        if setting.isTight, scheduler.epoch > 1, !isInTrouble() { run(for: Limits.returnTimeMax) }
+        // A scheduler waits for minutes for a durable client, and then keeps its results for a while.
+        if setting.isTight, setting.isDurable, !isInTrouble() {
+            run(for: Limits.returnTimeMax + ObjectSetting.resultsRetention)
+        }
         scheduler.checkInvariants()
         for store in stores { note("\(store.local.report)") }
         let open = auditor.ordered.first {
@@ -131,6 +133,7 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
         )
         expect(isAtRest, "the world does not come to rest")
         for store in stores { store.checkAtRest() }
+        for client in clients { client.checkAtRest() }
         (auditor.failures, hasDiskFailed) = (0, false)
         return !setting.isTight
     }
@@ -192,6 +195,7 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
 
     private func injectFault(lasting length: Interval) {
         if setting.isDurable, random.happens(400) { return planFailovers() }
+        if setting.isDurable, random.happens(200) { return act { $0.cutOff() } }
         let disk = random.element(of: stores).disk
         switch random.below(10) {
         case 0...3:
