@@ -174,6 +174,8 @@ extension SchedulerLoop {
         guard core.isCurrent(task),
             worker.disowned.remove(AttemptID(task: core.id(of: task), number: attempt)) != nil
         else { return false }
+        // The core counts on these being there from now on, whatever happens to the attempt.
+        sendAhead(to: worker)
         absorb(.attemptReturned(task, attempt: attempt, by: worker.handle))
         returning.hasNews = true
         return true
