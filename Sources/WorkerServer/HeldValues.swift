@@ -92,6 +92,8 @@ extension WorkerLoop {
     func hold(
         _ value: ValuePlace, of record: ExecutorRecord, _ head: OutcomeHead, _ process: ExecutorProcess
     ) -> Bool {
+        // The attempt may be disowned. The request to forget its value could then hit that of the next one.
+        if awaitsAdoption { return false }
         let bytes = value.byteCount(in: record)
         guard bytes >= Limits.heldValueBytesMin, heldValues.hasRoom(forMade: bytes) else { return false }
         heldValues.keep(

@@ -205,7 +205,8 @@ extension StoreWorker {
 
     private func report(_ value: StoredValue, of attempt: Attempt, isObject: Bool, _ time: Interval) {
         world.note("worker \(line.session) finishes \(attempt.id) with \(value.byteCount) bytes")
-        let isHeld = !isObject && value.byteCount >= Limits.heldValueBytesMin && world.random.happens(700)
+        let fits = !isObject && value.byteCount >= Limits.heldValueBytesMin && world.random.happens(700)
+        let isHeld = fits && !awaitsAdoption
         if isHeld { heldValues[attempt.id.task] = value }
         lastObjectNumber += 1
         let id = ObjectID(task: attempt.id.task, number: lastObjectNumber)
