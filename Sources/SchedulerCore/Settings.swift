@@ -18,6 +18,7 @@ package struct SchedulerSettings: Sendable {
     package var sentValueBytesMax = Limits.heldValuesBytesMax / 2
     /// How many bytes may be kept to compute stored values again.
     package var lineageBytesMax = Limits.lineageBytesMax
+    package var smallLineagesBytesMax = Limits.smallLineagesBytesMax
 
     package init() {}
 }

@@ -94,6 +94,7 @@ final class ClientPeer {
     var hasEverLeft = false
     /// Whether its session may outlive its client or its scheduler; see `LastingValues.swift`.
     var isLasting: Bool { isDurable || batch != nil }
+    var isLoggedWithoutLineage = false
     /// The definitions that are not in the store yet, each with the last submission before it. They are
     /// stored with the next one.
     var unstored: [(definition: StoredRecord, after: UInt64)] = []

@@ -81,6 +81,9 @@ extension Limits {
     /// and at most `lineageBytesMax`. Values beyond this get a second copy instead.
     package static let lineageShare = 16
     package static let lineageBytesMax = 1 << 30
+    /// How much more is allowed for lineages that are smaller than the values which a durable session would
+    /// have to record without them.
+    package static let smallLineagesBytesMax = 1 << 30
     /// What a task counts for it, in addition to its payloads: its rows, and values too small to be counted.
     package static let lineageBytesPerTask = 4 << 10
     /// The longest chain of tasks that runs again for one lost value. The next value of a longer chain gets a

@@ -157,10 +157,24 @@ def test_a_result_beyond_the_limits_of_the_lineage_is_recorded(cluster: Cluster,
     client = cluster.client()
     value = client.submit(plus, block(1, 4), 2, str(log))
     settle(client, value)
+    assert "lineage is too long or too large" in cluster.log("up")
     cluster.kill("up")
     up(cluster)
     assert number_of(value.result(DEADLINE_SECONDS)) == 3
     assert runs(log) == [2]
+
+
+def test_a_small_lineage_is_granted_when_large_ones_have_taken_the_room(cluster: Cluster) -> None:
+    up(cluster, "--object-memory", "32MiB")
+    plain, client = cluster.client(durability="none"), cluster.client()
+    # These arguments leave a few pages of the 2 MiB that lineages may take.
+    hoarded = plain.submit(bytes, bytes(2 * MEBIBYTE - 12_000))
+    settle(plain, hoarded)
+    values = []
+    for number in range(6):
+        values.append(client.submit(block, number))
+        settle(client, values[-1])
+    assert sum(file.stat().st_size for file in (cluster.directory / "state").iterdir()) < MEBIBYTE
 
 
 def test_a_value_that_was_put_is_fetched_once_and_never_lost(cluster: Cluster) -> None:
@@ -248,7 +262,7 @@ def test_a_stopping_process_does_not_move_its_values(cluster: Cluster, tmp_path:
     arguments = ("--object-memory", "16MiB", "--spill-max", "64MiB", "--spill", str(tmp_path))
     up(cluster, *arguments)
     client = cluster.client()
-    values = [client.submit(block, number) for number in range(20)]
+    values = [client.put(block(0)), *(client.submit(block, number) for number in range(1, 20))]
     settle(client, *values)
     assert cluster.verb("drain", cluster.nodes()[0]["name"]).returncode == 0
     eventually(lambda: not cluster.nodes(), "the worker leaves")

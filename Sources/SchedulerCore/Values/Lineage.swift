@@ -70,16 +70,19 @@ struct StoredValues {
 
 extension Scheduler {
     /// Whether the value of an unfinished task can have a lineage. O(number of dependencies).
-    /// - Parameter submissionBytes: what the server would have to keep to run the task again.
-    package func canRecompute(_ task: TaskHandle, submissionBytes: Int) -> Bool {
+    /// - Parameters:
+    ///   - submissionBytes: what the server would have to keep to run the task again.
+    ///   - savedBytes: what it would have to keep at least without a lineage. A smaller lineage is granted
+    ///     beyond the limit, so that a few large ones do not make all other values expensive.
+    package func canRecompute(_ task: TaskHandle, submissionBytes: Int, savedBytes: Int = 0) -> Bool {
         guard isIdempotent(task) else { return false }
         let inputs = inputs(of: task.row)
         var (bytes, counted) = (Limits.lineageBytesPerTask + submissionBytes, Set<TaskRow>())
         for input in inputs where stored.ancestors[input] == nil && counted.insert(input).inserted {
             bytes += retainedBytes(of: input)
         }
-        return depth(above: inputs) <= Limits.lineageDepthMax
-            && stored.lineageBytes + bytes <= settings.lineageBytesMax
+        let limit = settings.lineageBytesMax + (bytes < savedBytes ? settings.smallLineagesBytesMax : 0)
+        return depth(above: inputs) <= Limits.lineageDepthMax && stored.lineageBytes + bytes <= limit
     }
 
     /// Whether a task may run more than once.

@@ -155,6 +155,9 @@ extension SchedulerLoop {
         keepEndedName(of: tasks[task])
         (tasks[task].choice, tasks[task].estimatedMicroseconds) = core.placement(of: task)
         tasks.keep(ended.outcome, for: task, waitedMicroseconds: waited.wireMicroseconds)
+        if ended.report.valueBytes > objectBytesMin, ended.stored == nil {
+            noteRecordedValue(of: ended.report)
+        }
         if ended.hasOutput { keepOutput(of: head.attempt.task, ended.outcome) }
         if head.status != .value { noteFailure(head, ended.outcome) }
         if head.status == .value, let objects = objectsInUse {

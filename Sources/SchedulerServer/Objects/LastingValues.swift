@@ -10,6 +10,7 @@
 // nobody has is computed again when it is needed, like any lost value. The object of a recomputation is not
 // recorded, so only this leader knows it.
 
+import Logging
 import ObjectCore
 import ObjectStore
 import SchedulerCore
@@ -22,7 +23,39 @@ extension SchedulerLoop {
     /// the attempt is sent, so attempts that run at the same time can exceed the limits of the lineage.
     func needsWholeValue(_ task: TaskHandle, of client: ClientPeer) -> Bool {
         if objectsInUse?.tasks[task.index]?.original != nil { return false }
-        return client.batch != nil || !core.canRecompute(task, submissionBytes: lineageBytes(of: task))
+        return client.batch != nil
+            || !core.canRecompute(task, submissionBytes: lineageBytes(of: task), savedBytes: objectBytesMin)
+    }
+
+    /// Tells the operator once for each session that a large result is recorded for lack of a lineage.
+    func noteRecordedValue(of report: AttemptReport) {
+        guard let client = peers.client(tasks[report.task].client), client.isDurable, client.batch == nil,
+            !client.isLoggedWithoutLineage, core.isIdempotent(report.task),
+            core.original(of: report.task) == nil, peers.worker(report.worker)?.store != nil
+        else { return }
+        client.isLoggedWithoutLineage = true
+        logger.warning(
+            """
+            large results of this client are recorded and stay in the scheduler's memory, because their \
+            lineage is too long or too large; let tasks read large inputs themselves, or raise the \
+            scheduler's --object-memory
+            """, metadata: metadata(client.about))
+    }
+
+    /// A worker in this process drains, usually because the process is about to end. If no other worker can
+    /// take the values of durable sessions, they are dropped. Moving them to the scheduler's store, perhaps
+    /// from disk to disk, would only delay the end.
+    func dropBeforeStop(at worker: WorkerPeer, _ objects: ObjectTables) {
+        guard worker.storeSite == .embedded,
+            peers.allWorkers().allSatisfy({ $0 === worker || $0.store == nil })
+        else { return }
+        for client in peers.allClients() where client.isDurable {
+            for task in core.tasks(of: client.handle) where objects[task].protection.isRecomputable {
+                guard let id = objects[task].value?.object.id else { continue }
+                send(.command(.free(id)), to: worker.about.session)
+                objects.absorb(.noticed(.dropped(id), by: worker.about.session), now)
+            }
+        }
     }
 
     // MARK: Values that are put
@@ -58,22 +91,6 @@ extension SchedulerLoop {
     }
 
     // MARK: A new leader
-
-    /// A worker in this process drains, usually because the process is about to end. If no other worker can
-    /// take the results of durable sessions, they are dropped. Moving them to the scheduler's store, perhaps
-    /// from disk to disk, would only delay the end.
-    func dropBeforeStop(at worker: WorkerPeer, _ objects: ObjectTables) {
-        guard worker.storeSite == .embedded,
-            peers.allWorkers().allSatisfy({ $0 === worker || $0.store == nil })
-        else { return }
-        for client in peers.allClients() where client.isDurable {
-            for task in core.tasks(of: client.handle) where objects[task].lineage != nil {
-                guard let id = objects[task].value?.object.id else { continue }
-                send(.command(.free(id)), to: worker.about.session)
-                objects.absorb(.noticed(.dropped(id), by: worker.about.session), now)
-            }
-        }
-    }
 
     /// Notes the object of a recorded outcome, if it has one. Call it while the task has its submission.
     mutating func restoreValue(_ outcome: inout StoredRecord, _ end: Fact.End, of task: TaskHandle)

@@ -49,6 +49,7 @@ final class ObjectScheduler {
         // The budget for lineage is a share of this, and would be nothing with such small stores.
         configuration.objects.memoryMax = Limits.lineageBytesMax
         configuration.core.lineageBytesMax = setting.lineageBytesMax
+        configuration.core.smallLineagesBytesMax = 0
         configuration.core.strategy = setting.strategy
         configuration.core.unservableGrace = nil
         configuration.core.dropsPerTurnMax = world.random.element(of: [3, Limits.dropsPerTurnMax])
