@@ -372,11 +372,11 @@ def test_an_unknown_subcommand_is_refused() -> None:
     assert "nonsense" in done.stderr
 
 
-def test_without_a_cluster(tmp_path: Path) -> None:
-    done = run("status", XDG_RUNTIME_DIR=str(tmp_path))
+def test_without_a_cluster(short_directory: Path) -> None:
+    done = run("status", XDG_RUNTIME_DIR=str(short_directory))
     assert done.returncode == 3
     assert "isthmus up" in done.stderr
-    done = run("status", "--control", str(tmp_path / "control.sock"))
+    done = run("status", "--control", str(short_directory / "control.sock"))
     assert done.returncode == 3
     assert "isthmus up" in done.stderr
 
