@@ -30,6 +30,20 @@ import Testing
         #expect(actions.contains(.unload(copy.id)) && !actions.contains(.unload(spilled.id)))
     }
 
+    @Test func aFreedCopyThatIsStillInUseIsNotAnnounced() {
+        var store = Store(StoreBounds(memoryMax: 100, spillMax: 0))
+        var actions: [StoreAction] = []
+        let (kept, freed) = (Self.object(1, bytes: 20), Self.object(2, bytes: 20))
+        let claim = StoreEvent.claimed(ClaimID(1), [freed], resultBytes: 0, mayWait: false)
+        for event in [.added(kept), .added(freed), claim, .commanded(.free(freed.id))] {
+            store.absorb(event, now: .origin, into: &actions)
+            store.decide(now: .origin, into: &actions)
+        }
+        actions = []
+        store.absorb(.directoryReplaced, now: .origin, into: &actions)
+        #expect(actions == [.notify(.stored(kept.id, isKept: true))])
+    }
+
     @Test func onlyAClaimForTheSameObjectsIsJoined() throws {
         let store = try LocalStore(.unbounded, cachesCopies: true)
         let (first, second) = (Self.object(1, bytes: 1), Self.object(2, bytes: 1))

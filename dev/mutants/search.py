@@ -18,7 +18,7 @@ WORLDS = {
     r"Sources/\w+/Objects/|.*/(Lineage|Recomputation|Uploads)\.swift": ["objects"],
     r"Sources/StateStore/Journal/": ["journal"],
     r"Sources/StateStore/|.*/AttachedTasks\.swift": ["failover"],
-    r"Sources/(SchedulerServer/(State|Batches)|SchedulerCore/Facts)/": ["failover", FIRST_WORLD],
+    r"Sources/(SchedulerServer/(State|Batches)|SchedulerCore/Facts)/": ["failover", FIRST_WORLD, "objects"],
     r"Sources/WorkerCore/|.*/Backends/": [FIRST_WORLD],
     r"": [FIRST_WORLD, "failover", "objects"],
 }
