@@ -123,7 +123,7 @@ def test_values_are_computed_again_after_everything_was_killed(
         return plus(array, offset + large[0], str(log))
 
     # Each change makes the client forget the last definition of the function.
-    for offset in (100, 100, 100, 200, 200, 200):  # noqa: B007
+    for offset in (100, 100, 100, 200, 200, 200):  # noqa: B007 - `shifted` reads it
         value = client.submit(shifted, value, block(0))
     settle(client, value, unused, once)
     if has_snapshot:
