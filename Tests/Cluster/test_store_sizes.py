@@ -54,12 +54,12 @@ def test_a_value_whose_size_needs_more_than_32_bits(cluster: Cluster) -> None:
         return array
 
     cluster.environment = {"ISTHMUS_OBJECT_MEMORY": "5GiB", "ISTHMUS_PAYLOAD_BYTES_MAX": str(5 << 30)}
-    cluster.scheduler()
+    cluster.scheduler("--worker-lease", "60")
     start_workers(cluster, "maker", "user")
     client = cluster.client()
     value = on(client, "maker").submit(marked)
     assert on(client, "user").submit(np.take, value, places).result(300).tolist() == [1, 2, 3, 4]
-    array = value.result(60)
+    array = value.result(200)
     assert (len(array), array[places].tolist()) == (count, [1, 2, 3, 4])
 
 

@@ -60,7 +60,7 @@ def test_a_registered_task_that_was_given_up_does_not_run_later(
 ) -> None:
     engine.kill("worker")
     future = client.submit(shop.hold, str(tmp_path))
-    eventually(lambda: not cluster.nodes(), "its first attempt is given up", 30)
+    eventually(lambda: not cluster.nodes(), "its first attempt is given up")
     engine.start_again("worker")
     eventually(future.running, "the client knows that it runs")
     assert not future.cancel()

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
+import pickle
 import signal
 import sys
 import time
@@ -15,8 +17,11 @@ from cluster_kit import eventually
 from test_contract import hold, started
 
 import isthmus
+from isthmus_bridge.backends import base, loading
+from isthmus_bridge.calls import PICKLE
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
 
     from backend_engines import Engine
@@ -28,13 +33,19 @@ LOST_SECONDS = 30
 """The maximum time until the tasks of a killed worker run again, regardless of the engine's own timeouts."""
 
 
+def wait_for_slots(cluster: Cluster, count: int) -> None:
+    eventually(lambda: [node["slots"] for node in cluster.nodes()] == [count], f"there are {count} slots")
+
+
 def test_tasks_survive_a_killed_worker(client: TaskView, engine: Engine, tmp_path: Path) -> None:
     futures = [client.submit(hold(str(tmp_path))) for _ in range(4)]
     first = eventually(lambda: len(started(tmp_path)) == 2 and started(tmp_path), "both slots are taken")
     began = time.monotonic()
     if engine.worker == engine.head:
         for pid in first:
-            os.kill(pid, signal.SIGKILL)
+            # A pool ends its other processes when one has died.
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
     else:
         engine.kill(engine.worker)
         engine.start_again(engine.worker)
@@ -54,6 +65,7 @@ def test_tasks_wait_for_a_killed_engine(
     assert not any(future.done() for future in futures)
     engine.restart()
     assert all(engine.is_worker(future.result(SECONDS)) for future in futures)
+    wait_for_slots(cluster, 2)
 
 
 @pytest.mark.engines(*FOREIGN)
@@ -77,12 +89,73 @@ def test_a_terminated_backend_worker_finishes_running_tasks(
     engine.terminate("backend")
     eventually(lambda: cluster.nodes()[0]["state"] == "draining", "it takes nothing new")
     (tmp_path / "gate").touch()
-    assert engine.processes["backend"].wait(SECONDS) == 0
-    done = eventually(lambda: [one for one in futures if one.done()][1:] and futures, "what ran has ended")
-    assert {future.result(0) for future in done if future.done()} == set(first)
-    engine.start_again("backend")
+    try:
+        assert engine.processes["backend"].wait(SECONDS) == 0
+        eventually(lambda: sum(one.done() for one in futures) == len(started(tmp_path)), "what ran has ended")
+        assert {future.result(0) for future in futures if future.done()} >= set(first)
+    finally:
+        engine.start_again("backend")
     assert all(future.result(SECONDS) > 0 for future in futures)
     assert len(started(tmp_path)) == 4
+
+
+@pytest.mark.engines("ray", "celery")
+def test_taking_tasks_back_does_not_interrupt_running_ones(
+    client: TaskView, engine: Engine, cluster: Cluster, tmp_path: Path
+) -> None:
+    def hold_with_default_handlers(held: Callable[[], int]) -> int:
+        # Each worker has them between the end of a call and its reply. A signal would lose the outcome.
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        signal.signal(signal.SIGUSR1, signal.default_int_handler)
+        return held()
+
+    def has_only_running_tasks() -> bool:
+        node = cluster.nodes()[0]
+        return (node["state"], node["running"], node["queued"]) == ("draining", 2, 0)
+
+    futures = [client.submit(hold_with_default_handlers, hold(str(tmp_path))) for _ in range(4)]
+    eventually(lambda: len(started(tmp_path)) == 2, "both slots are taken")
+    engine.terminate("backend")
+    try:
+        eventually(has_only_running_tasks, "the waiting tasks are back")
+        (tmp_path / "gate").touch()
+        assert engine.processes["backend"].wait(SECONDS) == 0
+    finally:
+        engine.start_again("backend")
+    assert all(future.result(SECONDS) > 0 for future in futures)
+    assert len(started(tmp_path)) == 4
+
+
+@pytest.mark.engines("dask")
+def test_a_worker_that_joins_later_leaves_out_what_was_taken_back(
+    client: TaskView, engine: Engine, cluster: Cluster, tmp_path: Path
+) -> None:
+    def touch(number: int) -> base.Call:
+        arguments = pickle.dumps((os.mkdir, (tmp_path / str(number),), {}))
+        return base.Call(base.CallId(1, number, 1), None, (PICKLE, arguments, ()), ())
+
+    def statuses(count: int) -> list[int]:
+        found: list[base.Outcome] = []
+        while len(found) < count:
+            found += eventually(backend.outcomes, "a call ends")
+        return [outcome.status for outcome in found]
+
+    with contextlib.closing(loading.load(engine.address)) as backend:
+        eventually(lambda: backend.health().is_ready, "the backend is ready")
+        # Now it knows that these calls are short, and puts several into a group.
+        backend.submit([touch(1)])
+        assert statuses(1) == [base.VALUE]
+        engine.kill("worker")
+        try:
+            eventually(lambda: not cluster.nodes(), "Dask knows that its workers are gone")
+            backend.submit([touch(number) for number in (2, 3, 4, 5)])
+            backend.cancel([touch(2).id], running=False)
+            assert statuses(1) == [base.CANCELLED]
+        finally:
+            engine.start_again("worker")
+        assert statuses(3) == [base.VALUE] * 3
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["1", "3", "4", "5"]
+    wait_for_slots(cluster, 2)
 
 
 def test_tasks_wait_for_a_paused_scheduler(client: TaskView, cluster: Cluster) -> None:
@@ -139,10 +212,7 @@ def test_an_engine_that_is_connected_but_cannot_run_tasks_leaves(
 
 @pytest.mark.engines("dask")
 def test_a_busy_engine_can_grow(client: TaskView, engine: Engine, cluster: Cluster, tmp_path: Path) -> None:
-    def has_slots(count: int) -> bool:
-        return [node["slots"] for node in cluster.nodes()] == [count]
-
-    eventually(partial(has_slots, 2), "both workers are there")
+    wait_for_slots(cluster, 2)
     futures = [client.options(idempotent=False).submit(hold(str(tmp_path))) for _ in range(3)]
     eventually(lambda: len(started(tmp_path)) == 2, "both slots are taken")
     address = engine.address.replace("dask", "tcp")
@@ -151,4 +221,4 @@ def test_a_busy_engine_can_grow(client: TaskView, engine: Engine, cluster: Clust
     (tmp_path / "gate").touch()
     assert sorted(future.result(SECONDS) for future in futures) == sorted(started(tmp_path))
     engine.kill("third")
-    eventually(partial(has_slots, 2), "the engine has its former size")
+    wait_for_slots(cluster, 2)

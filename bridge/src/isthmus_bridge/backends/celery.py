@@ -269,13 +269,11 @@ class CeleryBackend(GroupingBackend):
 
     def _look_for_claims(self) -> None:
         """Find out which groups were started: their workers have claimed them."""
-        groups = self.doubtful()
-        if groups and time.monotonic() >= self._looked + BEGUN_SECONDS:
+        names = [group.name for group in self.doubtful()]
+        if names and time.monotonic() >= self._looked + BEGUN_SECONDS:
             self._looked = time.monotonic()
-            claims = self.store.mget([f"{group.name}:claim" for group in groups])
-            for group, claim in zip(groups, claims, strict=True):
-                if claim is not None:
-                    self.begun(group.name)
+            for name in self.claims(names):
+                self.begun(name)
 
     def outcomes(self) -> list[Outcome]:
         """See `Backend`."""

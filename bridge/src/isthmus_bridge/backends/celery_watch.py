@@ -163,7 +163,8 @@ class Watch:
         dead = []
         for name, claim in claims.items():
             worker, _, pid = claim.partition(" ")
-            children = self._children.get(worker)
+            # An earlier list of processes may lack one that was started since then.
+            children = self._children[worker] if self._heard.get(worker) == self.looked else None
             if children and int(pid) not in children:
                 dead.append((name, f"the process that ran it on {worker} died"))
         if dead and not self._backend.wait_closed(REPLY_SECONDS):

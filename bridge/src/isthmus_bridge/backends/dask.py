@@ -2,7 +2,8 @@
 
 A group of calls is one Dask task. A worker plugin provides this package's code, so it need not be installed
 on the workers. Dask runs a task again if it loses the worker or the value. A group is therefore claimed at
-Dask's scheduler before it runs, so that it starts only once.
+Dask's scheduler before it runs, so that it starts only once. The claim also tells the worker which calls
+have been taken back in the meantime.
 """
 
 from __future__ import annotations
@@ -67,17 +68,25 @@ class Claims(SchedulerPlugin):
 
     async def start(self, scheduler):
         self.claimed = set()
+        self.left_out = {}
         self.tasks = scheduler.tasks
         scheduler.handlers["isthmus_await"] = self.await_keys
         scheduler.handlers["isthmus_claim"] = self.claim
         scheduler.handlers["isthmus_claimed"] = self.which
+        scheduler.handlers["isthmus_leave_out"] = self.leave_out
         scheduler.handlers["isthmus_resources"] = lambda: [w.resources for w in scheduler.workers.values()]
 
     def claim(self, name):
-        if name in self.claimed:
-            return False
+        # A worker may begin a task that was just cancelled and forgotten.
+        if name in self.claimed or f"{name}-run" not in self.tasks:
+            return None
         self.claimed.add(name)
-        return True
+        return list(self.left_out.pop(name, ()))
+
+    def leave_out(self, places):
+        for name in places.keys() - self.claimed:
+            self.left_out.setdefault(name, set()).update(places[name])
+        return self.which(places)
 
     def which(self, names):
         return [name for name in names if name in self.claimed]
@@ -93,7 +102,9 @@ class Claims(SchedulerPlugin):
 
     def transition(self, key, start, finish, *args, **kwargs):
         if finish == "forgotten":
-            self.claimed.discard(str(key).removesuffix("-run"))
+            name = str(key).removesuffix("-run")
+            self.claimed.discard(name)
+            self.left_out.pop(name, None)
 """
 
 _WORKER_TEXT = """
@@ -120,13 +131,16 @@ def run_group(name, data, given, replies, *buffers):
     problem = sys.modules["isthmus_boot"].problem
     if problem:
         return problem
+    worker = get_worker()
+    left_out = sync(worker.loop, worker.scheduler.isthmus_claim, name=name)
+    if left_out is None:
+        return None
     if any(reply is None for reply in replies):
         # Dask had lost a reply, and ran its group again in vain.
         return False
-    worker = get_worker()
-    if not sync(worker.loop, worker.scheduler.isthmus_claim, name=name):
-        return None
     remote = importlib.import_module("isthmus_bridge.backends.remote")
+    if left_out:
+        remote.order(name, left_out, ())
     is_alone = worker.state.nthreads == 1
     data, buffers = remote.run(name, (data, list(buffers)), is_alone=is_alone, given=given, replies=replies)
     # Dask can determine the size of a memoryview.
@@ -134,7 +148,8 @@ def run_group(name, data, given, replies, *buffers):
 
 def order_groups(orders):
     remote = importlib.import_module("isthmus_bridge.backends.remote")
-    return [name for name, *places in orders if remote.order(name, *places)]
+    for name, (waiting, running) in orders.items():
+        remote.order(name, waiting, running)
 """
 
 
@@ -414,31 +429,25 @@ class DaskBackend(GroupingBackend):
         return asyncio.run_coroutine_threadsafe(work, self._client.loop.asyncio_loop)
 
     def stop(self, group: Group) -> None:
-        # Every worker has to be asked, so `watch` asks about all groups at once.
+        # `watch` sends the orders for all groups at once.
         self._stopping[group.name] = group
         self.notify()
 
     async def _stop_there(self, client: Any, groups: dict[str, Group]) -> None:
-        orders = [(name, *group.to_stop()) for name, group in groups.items()]
+        orders = {name: group.to_stop() for name, group in groups.items()}
+        places = {name: [*waiting, *running] for name, (waiting, running) in orders.items()}
         with contextlib.suppress(OSError):
-            answers = await client._run(_ORDER, orders, on_error="return")
-            if any(isinstance(answer, BaseException) for answer in answers.values()):
-                # That worker may still start any of the groups, so only their replies can tell.
-                return
-            found = {name for names in answers.values() for name in names}
-            # The worker that has started a group may no longer exist.
-            found.update(await client.scheduler.isthmus_claimed(names=list(groups)))
+            claimed = await client.scheduler.isthmus_leave_out(places=places)
             unwanted = []
-            for name, waiting, running in orders:
-                if name in found:
-                    continue
-                # It has not started. If it still does, these calls are left out.
-                self.left_out(name, [*waiting, *running])
+            for name in groups.keys() - claimed:
+                self.left_out(name, places[name])
                 group = groups[name]
-                if len(group.stopped) == len(group.calls) and group.handle is not None:
+                if len(places[name]) == len(group.calls) and group.handle is not None:
                     unwanted.append(group.handle)
             if unwanted:
                 await client._cancel(unwanted)
+            if claimed:
+                await client._run(_ORDER, {name: orders[name] for name in claimed}, on_error="return")
 
     def kill(self, group: Group) -> None:
         # Dask cannot end a thread, but nobody has to wait for it.

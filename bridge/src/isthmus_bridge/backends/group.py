@@ -23,8 +23,8 @@ class Group:
     """Calls that form one task of the engine."""
 
     __slots__ = (
-        "calls", "handle", "has_begun", "is_direct", "is_late", "name", "options", "references", "replies",
-        "since", "stopped", "task", "told", "until",
+        "calls", "handle", "has_begun", "is_direct", "is_late", "is_withdrawn", "name", "options",
+        "references", "replies", "since", "stopped", "task", "told", "until",
     )  # fmt: skip
 
     def __init__(self, name: str, calls: list[Call], task: Packed, replies: list[Any]) -> None:
@@ -46,6 +46,8 @@ class Group:
         """Whether the group is known to be running."""
         self.stopped: dict[int, bool] = {}
         """The indexes of calls that have to stop; True means even if they are running."""
+        self.is_withdrawn = False
+        """Whether it is certain that none of its calls has started or will start."""
         self.until = float("inf")
         """The time at which the group is ended by force."""
         self.is_late = False

@@ -326,6 +326,8 @@ class GroupingBackend(Backend):
 
     def outcomes(self) -> list[Outcome]:
         """See `Backend`."""
+        # Before `watch`, which must not find a group that `send` has failed to send.
+        self._read_mail()
         self.watch()
         now = time.monotonic()
         for group in [group for group in self._groups.values() if group.until <= now]:
@@ -333,6 +335,11 @@ class GroupingBackend(Backend):
             # If several calls share a time limit, it is not known which of them exceeded it.
             group.is_late = not group.stopped and len(group.calls) == 1
             self.kill(group)
+        self._read_mail()
+        ready, self._ready = self._ready, []
+        return ready
+
+    def _read_mail(self) -> None:
         while self._mail:
             event = self._mail.popleft()
             found = self._groups.get(event.name)
@@ -340,8 +347,6 @@ class GroupingBackend(Backend):
                 del self._groups[event.name]
                 for call in found.calls:
                     del self._places[call.id]
-        ready, self._ready = self._ready, []
-        return ready
 
     def started(self) -> Sequence[CallId]:
         """See `Backend`."""

@@ -3,6 +3,11 @@
 The client keeps Ray's runtime out of this process, so there are no signal handlers, and this process does not
 end with the cluster. A cluster started by this backend is a `ray start` that ends together with this process.
 A group of calls is one Ray task.
+
+Ray cannot cancel a task only if it has not started, and it reports a task that it interrupts as cancelled
+even if all its calls have ended. So two keys in Ray's store decide. A worker writes the *claim* of a group
+and then reads its *order*; this backend writes the order and then reads the claim. At least one of them sees
+the other's key: either the calls do not start, or they are known to have started.
 """
 
 from __future__ import annotations
@@ -45,6 +50,8 @@ CLIENT_PORT = 10001
 """The port on which `ray start --head` listens for clients."""
 LOOK_SECONDS = 2.0
 """How often the cluster's resources are checked."""
+GROUPS_PER_FOLDER = 256
+"""So many groups have their keys under one prefix, which a single request deletes."""
 START_SECONDS = 60.0
 RECONNECT_SECONDS = "10"
 """How long Ray's client tries to reconnect to its session."""
@@ -91,7 +98,7 @@ def provided(package, origins):
     found = [ray.cloudpickle.loads(bytes.fromhex(key)) for key in keys.values()]
     return dict(zip(keys, ray.get(found)))
 
-def run_group(package, signals, begun_seconds, name, data, origins, replies, *buffers):
+def run_group(package, signals, begun_seconds, name, folder, data, origins, replies, *buffers):
     import pickle
     import threading
     import ray
@@ -100,13 +107,14 @@ def run_group(package, signals, begun_seconds, name, data, origins, replies, *bu
 
     def ask(name):
         from isthmus_bridge.backends.remote import Order
-        told = internal_kv._internal_kv_get(("isthmus-order:" + name).encode())
+        told = internal_kv._internal_kv_get(f"{folder}order:{name}".encode())
         return Order(*map(frozenset, pickle.loads(told))) if told else Order()
 
     try:
         replies = list(map(pickle.loads, ray.get(replies)))
     except RayError:
         return None
+    internal_kv._internal_kv_put(f"{folder}claim:{name}".encode(), b"")
     begun = ("isthmus-begun:" + name).encode()
     timer = threading.Timer(begun_seconds, internal_kv._internal_kv_put, (begun, b""))
     timer.daemon = True
@@ -136,6 +144,12 @@ def _function() -> Callable[..., Any]:
     space: dict[str, Any] = {"__name__": "__main__"}
     exec(boot_text() + _WORKER_TEXT, space)
     return space["run_group"]  # type: ignore[no-any-return]
+
+
+def _folder(name: str) -> str:
+    """The prefix of the claim and the order of a group."""
+    backend, _, number = name.rpartition("-")
+    return f"isthmus-groups:{backend}:{int(number) // GROUPS_PER_FOLDER}:"
 
 
 class RayBackend(GroupingBackend):
@@ -174,6 +188,8 @@ class RayBackend(GroupingBackend):
         self._cpus = 1
         self._looked = self._counted = 0.0
         self._is_looking = False
+        self._folders: dict[str, None] = {}
+        """The prefixes under which Ray may have keys of this backend, the newest last."""
         # Runs requests that wait for an answer, so that the driver's thread never waits.
         self._control = ThreadPoolExecutor(1, "isthmus-ray")
         self.start()
@@ -309,13 +325,12 @@ class RayBackend(GroupingBackend):
     def _look(self) -> None:
         from ray.experimental.internal_kv import _internal_kv_del, _internal_kv_list
 
-        orders = f"isthmus-order:{self._prefix}".encode()
         try:
             if time.monotonic() >= self._counted + LOOK_SECONDS:
                 self._counted = time.monotonic()
                 self._count_resources()
-                if not self._groups:
-                    _internal_kv_del(orders, del_by_prefix=True)
+                # The newest folder may get another group at any moment.
+                self._delete_unused(list(self._folders)[:-1])
             if self.doubtful():
                 for key in _internal_kv_list(f"isthmus-begun:{self._prefix}".encode()):
                     self.begun(key.decode().partition(":")[2])
@@ -325,15 +340,23 @@ class RayBackend(GroupingBackend):
         finally:
             self._is_looking = False
 
+    def _delete_unused(self, folders: list[str]) -> None:
+        from ray.experimental.internal_kv import _internal_kv_del
+
+        for folder in set(folders) - set(map(_folder, list(self._groups))):
+            _internal_kv_del(folder.encode(), del_by_prefix=True)
+            self._folders.pop(folder, None)
+
     def send(self, group: Group) -> None:
         data, buffers = group.task
         # Ray's workers cannot unpickle classes of this package before they run the group.
         origins = {text: tuple(origin) for text, origin in group.references.items()}
         # A call that holds the GIL would keep a later report, and with it its time limit, from happening.
         begun_seconds = group.begun_seconds if group.options.timeout is None else 0
-        group.handle = self._with(group.options).remote(
-            self._package, (signal.SIGINT,), begun_seconds, group.name, data, origins, group.replies, *buffers
-        )
+        folder = _folder(group.name)
+        self._folders[folder] = None
+        arguments = (self._package, (signal.SIGINT,), begun_seconds, group.name, folder, data, origins)
+        group.handle = self._with(group.options).remote(*arguments, group.replies, *buffers)
         group.handle.future().add_done_callback(partial(self._done, group.name))
 
     def _done(self, name: str, future: Future[Any]) -> None:
@@ -348,9 +371,8 @@ class RayBackend(GroupingBackend):
         known = self._ray.exceptions
         words = _summary(error)
         if isinstance(error, known.TaskCancelledError):
-            # If only waiting calls were cancelled, running ones continue.
             group = self._groups.get(name)
-            may_have_run = group is None or any(group.stopped.values()) or not group.stopped
+            may_have_run = group is None or not group.is_withdrawn
             self.failed(name, base.CLIENT_REQUEST, "Ray cancelled it", may_have_run=may_have_run)
         elif isinstance(error, (known.RuntimeEnvSetupError, ValueError, TypeError)):
             # Ray's client server returns the last two for invalid options. Another attempt would not help.
@@ -374,12 +396,17 @@ class RayBackend(GroupingBackend):
         self._control.submit(self._stop_there, group, waiting, running)
 
     def _stop_there(self, group: Group, waiting: list[int], running: list[int]) -> None:
-        from ray.experimental.internal_kv import _internal_kv_put
+        from ray.experimental.internal_kv import _internal_kv_exists, _internal_kv_put
 
-        # The worker reads this when it starts a group and when it is interrupted.
+        if group.name not in self._groups:
+            return
+        claim, order = (f"{_folder(group.name)}{key}:{group.name}".encode() for key in ("claim", "order"))
+        # The worker reads the order when it starts a group and when it is interrupted.
         with contextlib.suppress(Exception):
-            _internal_kv_put(f"isthmus-order:{group.name}".encode(), pickle.dumps((waiting, running)))
-            if running or len(group.stopped) == len(group.calls):
+            _internal_kv_put(order, pickle.dumps((waiting, running)))
+            if (running or len(waiting) == len(group.calls)) and not _internal_kv_exists(claim):
+                group.is_withdrawn = True
+            if running or group.is_withdrawn:
                 self._ray.cancel(group.handle, force=False, recursive=False)
 
     def kill(self, group: Group) -> None:
@@ -389,10 +416,16 @@ class RayBackend(GroupingBackend):
         """See `Backend`."""
         super().close()
         self._control.shutdown(wait=False, cancel_futures=True)
-        ended = threading.Thread(target=self._ray.shutdown, daemon=True)
+        ended = threading.Thread(target=self._leave, daemon=True)
         ended.start()
         ended.join(5)
         self._end_cluster()
+
+    def _leave(self) -> None:
+        if self.is_connected:
+            with contextlib.suppress(Exception):
+                self._delete_unused(list(self._folders))
+        self._ray.shutdown()
 
 
 def make(address: Address) -> RayBackend:

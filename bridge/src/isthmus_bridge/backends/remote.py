@@ -8,7 +8,6 @@ raising an exception in them, and abandons the thread if a call does not stop.
 from __future__ import annotations
 
 import asyncio
-import collections
 import contextvars
 import ctypes
 import pickle
@@ -130,8 +129,6 @@ _orders: dict[str, Order] = {}
 """Orders for groups that may still arrive here, the newest last."""
 _ORDERS_MAX = 10_000
 _runs: dict[str, _Run] = {}
-_ended: collections.deque[str] = collections.deque(maxlen=_ORDERS_MAX)
-"""The last groups that ran here. An order may arrive before the backend has their replies."""
 
 
 def run(
@@ -166,7 +163,6 @@ def run(
         else:
             here.run_beside(is_alone=is_alone)
     finally:
-        _ended.append(name)
         del _runs[name]
     return _pack([result and _shared_result(result) for result in here.results])
 
@@ -182,21 +178,18 @@ def run_bytes(data: bytes, signals: Sequence[int] = (), ask: Callable[[str], Ord
     return pickle.dumps(run(name, packed, signals, ask), 5)
 
 
-def order(name: str, waiting: Sequence[int], running: Sequence[int]) -> bool:
-    """Stop calls of a group that runs in a thread here, or may still arrive. Returns whether it started."""
+def order(name: str, waiting: Sequence[int], running: Sequence[int]) -> None:
+    """Stop calls of a group that runs in a thread here, or may still arrive."""
     told = Order(frozenset(waiting), frozenset(running))
     here = _runs.get(name)
     if here is None:
-        if name in _ended:
-            return True
         while len(_orders) >= _ORDERS_MAX:
             del _orders[next(iter(_orders))]
         before = _orders.pop(name, Order())
         _orders[name] = Order(before.waiting | told.waiting, before.running | told.running)
-        return False
+        return
     here.order = Order(here.order.waiting | told.waiting, here.order.running | told.running)
     here.wake.set()
-    return True
 
 
 def running() -> list[str]:
