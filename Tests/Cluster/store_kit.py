@@ -64,6 +64,16 @@ def nested_plus(value: Any, levels: int) -> Any:
     return client.submit(nested_plus, client.submit(plus, value, 1), levels - 1).result()
 
 
+def late_child(made: str, gate: str, log: str) -> int:
+    """Let another worker make a `block`, create the first file, and fetch the block once the other exists."""
+    child = isthmus.get_client().submit(block, 6, 2, log)
+    # Waiting would run the child inside this task.
+    eventually(child.done, "the child has ended")
+    Path(made).touch()
+    wait_for_file(gate)
+    return number_of(child.result())
+
+
 def number_of(value: Any) -> int:
     """The number of a `block`, after checking all of it."""
     number = int(value[0])

@@ -15,6 +15,7 @@ import pytest
 from cluster_kit import RELEASE, Cluster, eventually
 from store_kit import (
     block,
+    late_child,
     lose,
     mixed,
     number_of,
@@ -73,6 +74,18 @@ def test_a_client_gets_a_value_that_was_lost(cluster: Cluster, client: isthmus.C
     assert [number_of(value.result(60)) for value in values] == [6, 7, 8, 9]
 
 
+def test_a_task_gives_up_the_only_slot_for_a_lost_value(cluster: Cluster, tmp_path: Path) -> None:
+    made, gate, log = (tmp_path / name for name in ("made", "gate", "log"))
+    cluster.scheduler("--worker-lease", "3")
+    start_workers(cluster, "parent", "child")
+    parent = on(cluster.client(), "parent").submit(late_child, str(made), str(gate), str(log))
+    eventually(made.exists, "the value is made")
+    lose(cluster, "child")
+    gate.touch()
+    assert parent.result(60) == 6
+    assert runs(log) == [6, 6]
+
+
 def test_a_long_chain_runs_again_only_in_part(
     cluster: Cluster, client: isthmus.Client, tmp_path: Path
 ) -> None:
@@ -84,6 +97,26 @@ def test_a_long_chain_runs_again_only_in_part(
     replace(cluster)
     assert number_of(value.result(60)) == 300
     assert 300 < len(runs(log)) < 400
+
+
+@pytest.mark.parametrize("step", [1, -1], ids=["first to last", "last to first"])
+def test_values_that_share_a_chain_run_it_again_only_once(
+    cluster: Cluster, client: isthmus.Client, tmp_path: Path, step: int
+) -> None:
+    log = tmp_path / "log"
+    link, leaves = client.submit(block, 0), []
+    for _ in range(20):
+        link = client.submit(plus, link, 1, str(log))
+        leaves.append(client.submit(plus, link, 100, str(log)))
+    del link
+    concurrent.futures.wait(leaves)
+    eventually(lambda: stores(client)["first"].objects == 20, "the chain is freed")
+    log.write_text("")
+    replace(cluster)
+    numbers = [client.submit(number_of, leaf).result(60) for leaf in leaves[::step]]
+    assert numbers[::step] == list(range(101, 121))
+    assert sorted(runs(log)) == [1] * 20 + [100] * 20
+    eventually(lambda: stores(client)["second"].objects == 20, "the chain is freed again")
 
 
 @pytest.mark.parametrize("others", [(), ("other",)], ids=["at the scheduler", "at a worker"])

@@ -136,7 +136,10 @@ extension Scheduler {
     private mutating func replay(_ end: Fact.End, _ storage: ValueStorage, _ actions: inout [Action]) {
         guard let task = unended(end.task) else { return }
         addStoredValue(of: task, storage)
-        if stored.isInUse, stored.rows[task] != nil { markAbsent(task, into: &actions) }
+        if stored.isInUse, stored.rows[task] != nil {
+            markAbsent(task, into: &actions)
+            reviewValues([task], into: &actions)
+        }
         let ending = Ending(
             at: end.at, status: end.status, reason: end.reason, codec: end.codec,
             value: holdValue(of: task, TaskEnd(end)), cause: .none, causeGeneration: 0)

@@ -44,6 +44,7 @@ extension Scheduler {
         guard stored.isInUse else { return nil }
         var (rows, missing, bytes) = (0, 0, 0)
         var descendants = [Int](repeating: 0, count: tasks.rows.count)
+        var missed = descendants
         for index in tasks.rows.indices where tasks.rows[index].phase.name != .vacant {
             let task = TaskRow(index)
             bytes += stored.ancestors[task]?.bytes ?? 0
@@ -51,10 +52,23 @@ extension Scheduler {
             rows += 1
             bytes += value.lineageBytes
             if value.state != .present { missing += 1 }
-            if isOpen(task) { for input in value.inputs ?? [] { descendants[Int(input)] += 1 } }
+            guard isOpen(task) else { continue }
+            for input in value.inputs ?? [] {
+                descendants[Int(input)] += 1
+                if value.isMissed { missed[Int(input)] += 1 }
+            }
+            if value.state == .present, value.isMissed {
+                return InvariantViolation(rule: "a present value is not missed", row: index)
+            }
+            if stored.spares.contains(task), stored.ancestors[task]?.missedDescendants ?? 0 == 0 {
+                return InvariantViolation(rule: "a spare value has a missed descendant", row: index)
+            }
         }
-        for index in tasks.rows.indices
-        where descendants[index] != stored.ancestors[TaskRow(index)]?.descendants ?? 0 {
+        for index in tasks.rows.indices {
+            let ancestor = stored.ancestors[TaskRow(index)] ?? Ancestor(descendants: 0, bytes: 0)
+            if (descendants[index], missed[index]) == (ancestor.descendants, ancestor.missedDescendants) {
+                continue
+            }
             if tasks.rows[index].phase.name == .vacant || isOpen(TaskRow(index)) {
                 return InvariantViolation(rule: "an ancestor counts its descendants", row: index)
             }

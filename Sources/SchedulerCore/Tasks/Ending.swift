@@ -74,6 +74,8 @@ extension Scheduler {
     /// graph.
     mutating func announce(now: Instant, into actions: inout [Action]) {
         while let task = scratch.unannounced.popLast() {
+            // A conversion goes with the last consumer of its source, which may have ended since.
+            if case .vacant = tasks[task].phase { continue }
             guard let ending = tasks[task].phase.ending else {
                 preconditionFailure("only ends are announced")
             }
@@ -212,11 +214,16 @@ extension Scheduler {
         }
     }
 
+    /// Whether the client and all consumers of a task are done with it.
+    func isUnused(_ task: TaskRow) -> Bool {
+        guard case .settled = tasks[task].phase else { return false }
+        return tasks[task].consumers == .none && tasks[task].flags.contains(.released)
+            && !tasks[task].flags.contains(.conversion)
+    }
+
     mutating func forgetIfUnneeded(_ task: TaskRow, into actions: inout [Action]) {
-        guard case .settled(let ending) = tasks[task].phase, tasks[task].consumers == .none,
-            tasks[task].flags.contains(.released), !tasks[task].flags.contains(.conversion)
-        else { return }
-        if stored.isInUse, isKeptForLineage(task) { return discardIfRecomputable(task, into: &actions) }
+        guard isUnused(task), let ending = tasks[task].phase.ending else { return }
+        if stored.isInUse, isKeptForLineage(task) { return reviewValues([task], into: &actions) }
         if ending.conversion != .none {
             guard case .settled = tasks[ending.conversion].phase else { return }
             drop(ending.conversion, into: &actions)

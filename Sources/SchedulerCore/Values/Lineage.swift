@@ -36,11 +36,14 @@ struct StoredValue {
     /// The tasks that wait until it is back, and whether its client does.
     var waiters: [TaskHandle] = []
     var isWanted = false
+    /// Whether its inputs count it among their missed descendants; see `SpareValues.swift`.
+    var isMissed = false
 }
 
 /// A task that is in the lineage of stored values.
 struct Ancestor: BitwiseCopyable {
     var descendants: Int
+    var missedDescendants = 0
     /// What its value counts for, because it has to stay.
     let bytes: Int
 }
@@ -53,6 +56,8 @@ struct StoredValues {
     var lineageBytes = 0
     /// The number of values that are not present.
     var missing = 0
+    /// Values that only stay because missing ones would need them. Some may be in use again.
+    var spares: Set<TaskRow> = []
     /// For a recomputation, the task whose value it computes.
     var originals: [TaskRow: TaskRow] = [:]
     /// For a task that was ready, the value that it waits for.
@@ -153,30 +158,21 @@ extension Scheduler {
             || stored.rows[conversion]?.state == .recomputing
     }
 
-    /// Frees the value of a task that only stays for the lineage of others, if it can be computed again.
-    mutating func discardIfRecomputable(_ task: TaskRow, into actions: inout [Action]) {
-        guard let value = stored.rows[task], value.state == .present, value.inputs != nil,
-            !isBeingConverted(task)
-        else { return }
-        markAbsent(task, into: &actions)
-        actions.append(.discardValue(tasks.handle(task)))
-    }
-
-    private func isBeingConverted(_ task: TaskRow) -> Bool {
-        guard let conversion = tasks[task].phase.ending?.conversion, conversion != .none else { return false }
-        return tasks[conversion].phase.ending == nil
-    }
-
     /// Removes what is noted about a task that was dropped, and forgets the ancestors that only it needed.
     /// - Parameter isOpen: false if its whole session is being dropped.
     mutating func dropLineage(of task: TaskRow, isOpen: Bool, into actions: inout [Action]) {
         (stored.originals[task], stored.awaited[task], stored.postponed[task]) = (nil, nil, nil)
         stored.uploading.remove(task)
+        stored.spares.remove(task)
         if let ancestor = stored.ancestors.removeValue(forKey: task) { stored.lineageBytes -= ancestor.bytes }
         guard let value = stored.rows.removeValue(forKey: task) else { return }
         if value.state != .present { stored.missing -= 1 }
         stored.lineageBytes -= value.lineageBytes
         guard isOpen, let inputs = value.inputs else { return }
+        if value.isMissed {
+            for input in inputs { stored.ancestors[input]?.missedDescendants -= 1 }
+            reviewValues(inputs, into: &actions)
+        }
         stored.orphans += inputs
         // A list instead of recursion, because a lineage may be deep.
         if stored.isReleasing { return }

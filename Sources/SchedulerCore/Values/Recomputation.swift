@@ -44,12 +44,15 @@ extension Scheduler {
             guard let value = presentValue(of: task), workers.isCurrent(worker) else { return }
             heldValues.remove(value, from: worker.row)
         case .lost(let task):
-            if presentValue(of: task) != nil { markAbsent(task.row, into: &actions) }
+            guard presentValue(of: task) != nil else { return }
+            markAbsent(task.row, into: &actions)
+            reviewValues([task.row], into: &actions)
         case .found(let task):
             guard lacksValue(task) else { return }
             stored.rows[task.row]?.state = .present
             stored.missing -= 1
             endWaits(for: task.row, now: now, into: &actions)
+            reviewValues([task.row], into: &actions)
             forgetIfUnneeded(task.row, into: &actions)
         case .wanted(let task):
             guard isLive(task), let value = stored.rows[task.row] else { return }
@@ -58,6 +61,7 @@ extension Scheduler {
             stored.needed.append(task)
         case .roomLacked(let task, let attempt, let worker):
             postpone(task, attempt, worker, now: now, into: &actions)
+            discardSpareValues(into: &actions)
         case .outgrew(let task, let attempt, let worker, let requirement):
             outgrow(task, attempt, worker, requirement, now: now, into: &actions)
         }
@@ -180,6 +184,7 @@ extension Scheduler {
         drop(task, into: &actions)
         let owner = tasks.handle(tasks[original].source == .none ? original : tasks[original].source)
         endWaits(for: original, now: now, into: &actions)
+        reviewValues([original], into: &actions)
         if isLive(owner) { forgetIfUnneeded(owner.row, into: &actions) }
     }
 

@@ -35,10 +35,13 @@ final class ObjectAuditor {
     /// The process on which the present leader counts for each attempt.
     var runners: [AttemptID: Int] = [:]
     var turn = 0
+    var retractions = 0
     /// The session whose record the scheduler takes.
     private(set) var sender = SessionID.scheduler
     /// Whether the lineage has had no room at any time in this turn.
     var isLineageFull = false
+    /// The last turn in which a worker has returned an attempt because its store was full.
+    var roomLackedIn = 0
     /// The turns in which the present leader has begun and ended to wait for workers.
     var waitForWorkers = (from: 0, until: 0)
     /// The last leader before the present one that has written to the store of the state.
@@ -287,6 +290,7 @@ extension ObjectAuditor: SchedulerObserver {
 
     func absorbs(_ event: Event) {
         if case .workersReturned = event { waitForWorkers.until = turn }
+        if case .value(.roomLacked) = event { roomLackedIn = turn }
         if case .value(.lost(let handle)) = event { declaresLost(byHandle[handle]) }
         if case .value(.found(let handle)) = event, let task = byHandle[handle] { finds(task) }
     }
@@ -296,12 +300,8 @@ extension ObjectAuditor: SchedulerObserver {
         guard let id else { return }
         switch action {
         case .recompute(_, let original): if let task = byHandle[original] { recomputes(task, as: id) }
-        case .discardValue:
-            world.note("the scheduler discards the value of \(id)")
-            world.count(.discarded)
-            guard let task = tasks[id] else { return }
-            world.expect(task.isReleased, "a value is discarded that its client holds", id)
-            (task.object, task.isMissing, task.wasMissing) = (nil, true, true)
+        case .retract: retractions += 1
+        case .discardValue: if let task = tasks[id] { discards(task) }
         case .conclude(_, let status, let reason, _):
             world.note("the scheduler concludes \(id): \(status), \(reason)")
             tasks[id]?.hasFailed = true

@@ -32,7 +32,7 @@ extension ObjectAuditor {
         guard let object = task.object.take() else {
             return world.expect(false, "no object is lost", task.id)
         }
-        (task.isMissing, task.wasMissing) = (true, true)
+        (task.isMissing, task.wasMissing, task.lostIn) = (true, true, turn)
         world.expect(harmed.contains(object), "\(object) is lost, and no failure has touched it", task.id)
         let keepers = (keepers[object] ?? []).subtracting(lostWorkers)
         world.expect(
@@ -43,6 +43,19 @@ extension ObjectAuditor {
         } else {
             world.expect(!task.isProtected, "a value with a second copy is lost by a single failure", task.id)
         }
+    }
+
+    /// A value that a lost one would need is only discarded to make room.
+    func discards(_ task: ObjectTask) {
+        world.note("the scheduler discards the value of \(task.id)")
+        world.count(.discarded)
+        world.expect(task.isReleased, "a value is discarded that its client holds", task.id)
+        (task.object, task.isMissing, task.wasMissing) = (nil, true, true)
+        guard roomLackedIn < turn, !mayLackLineage else { return }
+        let isMissed = task.consumers.map { ordered[$0] }.contains {
+            $0.isMissing && $0.lostIn < turn && $0.isIdempotent && !$0.isReleased
+        }
+        world.expect(!isMissed, "a value is discarded that a lost one needs", task.id)
     }
 
     func recomputes(_ task: ObjectTask, as id: TaskID) {

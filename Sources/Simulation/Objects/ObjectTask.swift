@@ -52,6 +52,8 @@ final class ObjectTask {
     var firstObject: ObjectID?
     var isMissing = false
     var wasMissing = false
+    /// The turn in which the scheduler last declared its value lost.
+    var lostIn = 0
     /// Its value was lost when a second copy would not have been enough, or was not possible.
     var wasLostBeyondProtection = false
     /// A worker has reported that an attempt failed.
