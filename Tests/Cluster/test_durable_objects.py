@@ -177,6 +177,25 @@ def test_a_small_lineage_is_granted_when_large_ones_have_taken_the_room(cluster:
     assert sum(file.stat().st_size for file in (cluster.directory / "state").iterdir()) < MEBIBYTE
 
 
+def test_values_that_are_put_cannot_fill_the_memory_of_the_scheduler(cluster: Cluster) -> None:
+    def is_refused(value: isthmus.Future[Any]) -> bool:
+        return isinstance(value.exception(DEADLINE_SECONDS), isthmus.LimitExceeded)
+
+    up(cluster, "--object-memory", "20MiB")
+    client = cluster.client()
+    values = [client.put(block(number, 8)) for number in range(2)]
+    settle(client, *values)
+    with pytest.raises(isthmus.LimitExceeded, match=r"at most 20.* MiB; .*--object-memory"):
+        client.put(block(2, 8)).result(DEADLINE_SECONDS)
+    cluster.kill("up")
+    up(cluster, "--object-memory", "20MiB")
+    assert is_refused(client.put(block(2, 8)))
+    assert not is_refused(cluster.client(durability="none").put(block(2, 8)))
+    del values[0]
+    eventually(lambda: not is_refused(client.put(block(2, 8))), "a released value makes room")
+    assert client.submit(number_of, values[0]).result(DEADLINE_SECONDS) == 1
+
+
 def test_a_value_that_was_put_is_fetched_once_and_never_lost(cluster: Cluster) -> None:
     up(cluster)
     eventually(cluster.nodes, "its own worker joins")

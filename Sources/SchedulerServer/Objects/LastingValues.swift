@@ -60,6 +60,18 @@ extension SchedulerLoop {
 
     // MARK: Values that are put
 
+    /// Without this limit, a client could fill the memory of the scheduler, and then that of each successor.
+    func checkRoom(forLastingPut bytes: Int) throws(SubmitRefusal) {
+        let (used, limit) = (objects?.lastingPutBytes ?? 0, configuration.objects.memoryMax)
+        guard bytes > objectBytesMin, used + bytes > limit else { return }
+        throw SubmitRefusal(
+            reason: .limitExceeded,
+            message:
+                "it has \(sizeText(bytes)), and \(sizeText(used)) are in use. What durable sessions and "
+                + "batches put stays in the scheduler's memory, at most \(sizeText(limit)); release values, "
+                + "raise the scheduler's --object-memory, or put it in a session that is neither")
+    }
+
     func isServedFromStore(put bytes: Int) -> Bool {
         bytes > objectBytesMin && objects != nil && bytes <= configuration.objects.memoryMax
     }
@@ -72,6 +84,7 @@ extension SchedulerLoop {
         objects[task].putOutcome = whole
         let reference = Self.value(of: whole).reference(as: ObjectID(task: tasks[task].id, number: 0))
         expectValue(reference, of: task, objects)
+        objects.lastingPutBytes += reference.object.bytes
         // One copy is enough, because the outcome can replace it.
         objects[task].protection.isRecomputable = true
         return outcome(ofPut: task, whole.frame.header) { $0.writer.stored(reference) }

@@ -78,6 +78,8 @@ final class ObjectTables {
     /// Values that clients have put. Their outcomes wait until they are within the bounds of a store, which
     /// slows down a client that puts faster than the disk can write.
     var unsettledPuts: [TaskHandle] = []
+    /// The size of all values with a `putOutcome`. They stay in memory even if their objects are spilled.
+    var lastingPutBytes = 0
     /// The clients that wait for values in chunks, and when something has to be done for them.
     var receivers: [ClientPeer] = []
     var deliveriesDue = Instant.distantFuture
@@ -130,8 +132,8 @@ extension SchedulerLoop {
         objects = ObjectTables(store, now: now)
     }
 
-    /// The number of objects in the cluster, and of the tasks that refer to any.
-    package var objectCounts: (objects: Int, tasks: Int) {
-        (objects?.directory.objectCount ?? 0, objects?.tasks.count ?? 0)
+    /// The number of objects in the cluster, that of the tasks that refer to any, and `lastingPutBytes`.
+    package var objectCounts: (objects: Int, tasks: Int, lastingPutBytes: Int) {
+        (objects?.directory.objectCount ?? 0, objects?.tasks.count ?? 0, objects?.lastingPutBytes ?? 0)
     }
 }

@@ -30,6 +30,7 @@ extension SchedulerLoop {
     /// Refuses a value that is put while the store cannot make room for it. Arguments need no such check: the
     /// credit of their client bounds them, and they go when their task has run.
     func checkRoom(forPut bytes: Int, of client: ClientPeer) throws(SubmitRefusal) {
+        if client.isLasting { return try checkRoom(forLastingPut: bytes) }
         guard isObject(bytes: bytes, of: client), let store = objects?.store, store.isInTrouble,
             store.freeBytes < bytes
         else { return }
@@ -290,6 +291,7 @@ extension SchedulerLoop {
         if entry.isDeliveryOwed, let client = peers.client(tasks[task].client) {
             sendAbandoned(tasks[task].id, to: client)
         }
+        if entry.putOutcome != nil { objects.lastingPutBytes -= entry.valueBytes }
         objects.remove(entry.arguments?.object.id, now)
         objects.remove(entry.value?.object.id, now)
         guard let original = entry.original, core.isCurrent(original), objects[original].value == nil,
