@@ -124,8 +124,12 @@ final class ObjectScheduler {
         _ = sendFrames()
         if loop.wakeUp > world.now, world.random.happens(200) {
             // Acknowledgements cause turns that would make up for a missing wake-up.
+            let retractions = world.auditor.retractions
             loop.turn(at: world.now)
-            world.expect(sendFrames() == 0, "the scheduler had more to do, and did not ask for a turn")
+            // Each turn may steal more, and the objects of a stolen attempt are no longer fetched.
+            world.expect(
+                sendFrames() == 0 || world.auditor.retractions > retractions,
+                "the scheduler had more to do, and did not ask for a turn")
         }
         // Durable sessions may exceed it with the attempts that were sent before it was reached.
         let (lineage, mayExceed) = (
@@ -174,6 +178,7 @@ final class ObjectScheduler {
             ("tasks", Int(status.waiting + status.ready + status.held + status.kept)),
             ("payloads", loop.tasksKept), ("bytes of arguments", loop.argumentBytes),
             ("objects", loop.objectCounts.objects), ("tasks with objects", loop.objectCounts.tasks),
+            ("bytes that were put", loop.objectCounts.lastingPutBytes),
             ("held values", Int(loop.core.heldValueCounts.values)),
             ("stored values", loop.core.storedValueCounts.count),
             ("bytes of lineage", loop.core.storedValueCounts.lineageBytes),

@@ -80,10 +80,10 @@ struct ObjectSetting {
     /// Whether a store may be unable to take an object, however long one waits.
     var mayLackRoom: Bool { isTight || hasGiants }
 
-    func store(_ random: inout RandomNumbers) -> StoreSettings {
+    func store(_ random: inout RandomNumbers, hasLargeDisk: Bool = false) -> StoreSettings {
         var settings = StoreSettings(
             memoryMax: random.element(of: memorySizes), spillFolder: "disk",
-            spillMax: isTight ? random.element(of: [0, 30_000, 100_000]) : 1 << 30)
+            spillMax: isTight && !hasLargeDisk ? random.element(of: [0, 30_000, 100_000]) : 1 << 30)
         (settings.objectBytesMin, settings.chunkBytes) = (objectBytesMin, chunkBytes)
         return settings
     }

@@ -99,6 +99,8 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
                 client.flush()
             }
         }
+        // The tasks of a lost durable client wait for room until an operator provides it.
+        if !hasEnded, setting.isDurable { addWorker(hasLargeDisk: true) }
         run(for: .seconds(600))
         expect(isAtRest, "the world does not come to rest in the end")
         scheduler.checkInvariants()
@@ -170,10 +172,13 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
         }
     }
 
-    private func addWorker(isEmbedded: Bool = false) {
+    private func addWorker(isEmbedded: Bool = false, hasLargeDisk: Bool = false) {
         let transport = isEmbedded ? "inproc" : setting.isBroadcast || random.happens(600) ? "tcp" : "ipc"
-        let hasStore = isEmbedded || !setting.hasStoreless || random.happens(600)
-        workers.append(StoreWorker(workers.count + 1, transport: transport, hasStore: hasStore, world: self))
+        let hasStore = isEmbedded || hasLargeDisk || !setting.hasStoreless || random.happens(600)
+        workers.append(
+            StoreWorker(
+                workers.count + 1, transport: transport, hasStore: hasStore, hasLargeDisk: hasLargeDisk,
+                world: self))
     }
 
     /// An embedded worker only ends with its scheduler.

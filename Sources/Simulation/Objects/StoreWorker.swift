@@ -68,13 +68,13 @@ final class StoreWorker {
     /// The present leader has to wait for it, and it returns well within the lease.
     var isPunctual = false
 
-    init(_ life: Int, transport: String, hasStore: Bool, world: ObjectWorld) {
+    init(_ life: Int, transport: String, hasStore: Bool, hasLargeDisk: Bool, world: ObjectWorld) {
         self.world = world
         self.life = life
         lastObjectNumber = UInt32(life * 10_000)
         self.transport = transport
         slots = world.setting.isBroadcast ? 1 : world.random.number(1...3)
-        let settings = world.setting.store(&world.random)
+        let settings = world.setting.store(&world.random, hasLargeDisk: hasLargeDisk)
         store =
             hasStore
             ? AuditedStore(settings, isSafe: transport == "inproc", cachesCopies: true, world: world) : nil
