@@ -250,7 +250,9 @@ package struct Scheduler: ~Copyable {
     /// This bit is set in the sequence numbers of internal tasks. The other bits contain generation and row.
     static let internalBit: UInt64 = 1 << 63
 
-    func taskID(_ row: TaskRow) -> TaskID {
-        TaskID(session: sessions[tasks[row].session].id, sequence: tasks[row].sequence)
+    func taskID(_ row: TaskRow) -> TaskID { taskID(tasks[row]) }
+
+    func taskID(_ task: TaskRecord) -> TaskID {
+        TaskID(session: sessions[task.session].id, sequence: task.sequence)
     }
 }

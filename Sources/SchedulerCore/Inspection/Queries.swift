@@ -130,7 +130,7 @@ extension Scheduler {
             }
             return .waitsForDependencies(missing: missing, first: firstMissing(handle.row))
         case .delayed(let until):
-            if let worker = stored.postponed[handle.row] { return .waitsForRoom(worker) }
+            if let worker = stored.postponed[taskID(row)] { return .waitsForRoom(worker) }
             return .waitsForRetry(attempt: row.attempt + 1, until: until)
         case .ready:
             return explainReady(row)

@@ -110,7 +110,7 @@ extension PlacementView where Self: ~Copyable {
         return (now - oldest.since).nanoseconds > 2_000 * Int64(oldest.charged)
     }
 
-    private func mayHold(_ worker: WorkerRow, _ task: TaskRecord, _ limit: LoadLimit) -> Bool {
+    func mayHold(_ worker: WorkerRow, _ task: TaskRecord, _ limit: LoadLimit) -> Bool {
         let requirement = task.requirement
         guard placement.canRun(requirement, ofGroup: placement.members[Int(worker)].group),
             placement.usable.contains(workers[worker].backend)

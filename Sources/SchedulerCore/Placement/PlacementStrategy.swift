@@ -40,15 +40,15 @@ extension Scheduler {
     /// The worker for a ready task, in the usable backends; none if there is no room for it.
     mutating func chooseWorker(_ task: TaskRecord, _ limit: LoadLimit) -> WorkerRow {
         let requirement = task.requirement
+        if stored.isInUse, !stored.postponed.isEmpty, let worker = nextWorkerAfterFullStore(of: task, limit) {
+            return worker
+        }
         if demands.isSpread(requirement) {
             let worker = leastAlike(task, limit)
             if worker != .none {
                 placement.endTurn(of: worker)
                 return worker
             }
-        }
-        if stored.isInUse, !stored.postponed.isEmpty, let worker = nextWorkerAfterFullStore(of: task, limit) {
-            return worker
         }
         if strategy.followsValues, task.producers != .none || task.source != .none {
             let worker = chooseByValues(task, limit)
@@ -72,17 +72,18 @@ extension Scheduler {
         return placement.leastLoaded(requirement, limit)
     }
 
-    /// A task that was returned because a store was full tries the workers in turn. The full one would seem
-    /// to be the least loaded every time.
+    /// A task that was returned because a store was full tries all workers in turn. The full one would seem
+    /// to be the least loaded every time. O(workers) if few of them can run it.
     private mutating func nextWorkerAfterFullStore(of task: TaskRecord, _ limit: LoadLimit) -> WorkerRow? {
-        guard demands.isPlain(task.requirement),
-            let handle = self.task(sessions.handle(task.session), sequence: task.sequence),
-            stored.postponed[handle.row] != nil
-        else { return nil }
-        let worker = placement.nextInTurn(task.requirement, limit)
-        if worker == .none { return nil }
-        placement.endTurn(of: worker)
-        return worker
+        guard let full = stored.postponed[taskID(task)] else { return nil }
+        let count = placement.members.count
+        for distance in 1...count {
+            let worker = WorkerRow((Int(full.row) + distance) % count)
+            guard mayHold(worker, task, limit) else { continue }
+            placement.endReservation(of: task.requirement, servedBy: worker)
+            return worker
+        }
+        return nil
     }
 
     private mutating func chooseByValues(_ task: TaskRecord, _ limit: LoadLimit) -> WorkerRow {

@@ -103,7 +103,7 @@ extension Scheduler {
     mutating func retry(_ task: TaskRow, now: Instant) {
         tasks[task].retriesLeft -= 1
         counters.retried += 1
-        if stored.isInUse { stored.postponed[task] = nil }
+        if stored.isInUse { stored.postponed[taskID(task)] = nil }
         let row = tasks[task]
         if row.policy == .none {
             requeue(task, now: now)

@@ -67,7 +67,7 @@ struct StoredValues {
     /// Missing values that somebody needs; see `Recomputation.swift`.
     var needed: [TaskHandle] = []
     /// For a task that was returned because a store was full, the last such worker.
-    var postponed: [TaskRow: WorkerHandle] = [:]
+    var postponed: [TaskID: WorkerHandle] = [:]
     /// Ancestors that have lost a descendant, and whether a call is going through them.
     var orphans: [TaskRow] = []
     var isReleasing = false
@@ -161,7 +161,7 @@ extension Scheduler {
     /// Removes what is noted about a task that was dropped, and forgets the ancestors that only it needed.
     /// - Parameter isOpen: false if its whole session is being dropped.
     mutating func dropLineage(of task: TaskRow, isOpen: Bool, into actions: inout [Action]) {
-        (stored.originals[task], stored.awaited[task], stored.postponed[task]) = (nil, nil, nil)
+        (stored.originals[task], stored.awaited[task], stored.postponed[taskID(task)]) = (nil, nil, nil)
         stored.uploading.remove(task)
         stored.spares.remove(task)
         if let ancestor = stored.ancestors.removeValue(forKey: task) { stored.lineageBytes -= ancestor.bytes }

@@ -92,7 +92,7 @@ extension Scheduler {
         returned(task, attempt, worker, now: now, into: &actions)
         guard isCurrent, isLive(task), case .ready = tasks[task.row].phase else { return }
         stored.isInUse = true
-        stored.postponed[task.row] = worker
+        stored.postponed[taskID(task.row)] = worker
         queues.remove(task.row, &tasks)
         delay(task.row, until: now + Limits.storeRetryDelay)
     }
