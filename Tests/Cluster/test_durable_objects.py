@@ -192,7 +192,9 @@ def test_values_that_are_put_cannot_fill_the_memory_of_the_scheduler(cluster: Cl
     assert is_refused(client.put(block(2, 8)))
     assert not is_refused(cluster.client(durability="none").put(block(2, 8)))
     del values[0]
-    eventually(lambda: not is_refused(client.put(block(2, 8))), "a released value makes room")
+    for number in range(10):
+        # Each takes the room of the one before, whose future has just been deleted.
+        assert number_of(client.put(block(number, 8)).result(DEADLINE_SECONDS)) == number
     assert client.submit(number_of, values[0]).result(DEADLINE_SECONDS) == 1
 
 

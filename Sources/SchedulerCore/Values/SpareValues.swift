@@ -8,7 +8,7 @@
 //
 // A value is in use while its client or an unfinished task refers to it. Each ancestor counts its missed
 // descendants, so a change only visits the values whose state it changes. Spare values only save work: they
-// are all discarded when a store has no room.
+// are all discarded when an attempt finds its store full.
 
 import TaskModel
 

@@ -62,14 +62,20 @@ extension SchedulerLoop {
 
     /// Without this limit, a client could fill the memory of the scheduler, and then that of each successor.
     func checkRoom(forLastingPut bytes: Int) throws(SubmitRefusal) {
-        let (used, limit) = (objects?.lastingPutBytes ?? 0, configuration.objects.memoryMax)
-        guard bytes > objectBytesMin, used + bytes > limit else { return }
+        guard bytes > objectBytesMin, let objects else { return }
+        var used = objects.lastingPutBytes
+        // A release may have arrived just before.
+        for case .forget(let task) in actions where objects[task].putOutcome != nil {
+            used -= objects[task].valueBytes
+        }
+        let limit = configuration.objects.memoryMax
+        guard used + bytes > limit else { return }
         throw SubmitRefusal(
             reason: .limitExceeded,
             message:
                 "it has \(sizeText(bytes)), and \(sizeText(used)) are in use. What durable sessions and "
                 + "batches put stays in the scheduler's memory, at most \(sizeText(limit)); release values, "
-                + "raise the scheduler's --object-memory, or put it in a session that is neither")
+                + "forget batches with `isthmus results`, or raise the scheduler's --object-memory")
     }
 
     func isServedFromStore(put bytes: Int) -> Bool {

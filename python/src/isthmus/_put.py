@@ -36,6 +36,8 @@ def put(engine: Engine, submitter: Submitter, value: T, options: int) -> Future[
         # Only an executor has the values of the futures, and writes other codecs.
         del packed
         return submitter.submit(calls.put, (value,), {}, options)
+    if packed.size >= limits.INLINE_BYTES_MAX:
+        engine.release_now()
     payload = wire.Payload(wire.PICKLE, packed.data, packed.buffers)
     number = submitter.importable_number(calls.put)
     return submitter.add(number, options, wire.KIND_PYTHON, payload, [], flags=wire.IS_VALUE)

@@ -16,6 +16,7 @@ import sys
 import threading
 import time
 import warnings
+import zlib
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -60,14 +61,18 @@ _WORKER_DIED = "the Dask worker that ran it died, or was killed at its memory li
 
 _CLAIMS_TEXT = """
 import asyncio
+import collections
 from distributed.diagnostics.plugin import SchedulerPlugin
 
+FORGOTTEN_MAX = 10_000
+
 class Claims(SchedulerPlugin):
-    name = "isthmus-claims"
+    name = plugin_name
     idempotent = True
 
     async def start(self, scheduler):
         self.claimed = set()
+        self.forgotten = collections.deque()
         self.left_out = {}
         self.tasks = scheduler.tasks
         scheduler.handlers["isthmus_await"] = self.await_keys
@@ -103,8 +108,11 @@ class Claims(SchedulerPlugin):
     def transition(self, key, start, finish, *args, **kwargs):
         if finish == "forgotten":
             name = str(key).removesuffix("-run")
-            self.claimed.discard(name)
             self.left_out.pop(name, None)
+            # Dask also forgets a running task that has lost its arguments, before its backend hears of it.
+            self.forgotten.append(name)
+            if len(self.forgotten) > FORGOTTEN_MAX:
+                self.claimed.discard(self.forgotten.popleft())
 """
 
 _WORKER_TEXT = """
@@ -172,7 +180,8 @@ class _Plugin(_RemoteExpression, WorkerPlugin):  # type: ignore[misc]
 
 
 class _Claims(_RemoteExpression, SchedulerPlugin):  # type: ignore[misc]
-    name = "isthmus-claims"
+    # Dask keeps a plugin of the same name, and a scheduler may have that of another release.
+    name = f"isthmus-claims-{zlib.crc32(_CLAIMS_TEXT.encode()):08x}"
     idempotent = True
 
 
@@ -234,7 +243,9 @@ class DaskBackend(GroupingBackend):
             )
         try:
             self.check(client.get_versions())
-            client.register_plugin(_Claims("exec(text, globals()) or Claims()", text=_CLAIMS_TEXT))
+            client.register_plugin(
+                _Claims("exec(text, globals()) or Claims()", text=_CLAIMS_TEXT, plugin_name=_Claims.name)
+            )
             package = carried()
             text = boot_text() + _WORKER_TEXT
             client.register_plugin(
@@ -412,7 +423,7 @@ class DaskBackend(GroupingBackend):
             return
         error = future.exception()
         if isinstance(error, distributed.KilledWorker):
-            if group is not None and group.replies and str(error.task) != f"{name}-run":
+            if group is not None and group.replies and not group.has_begun and error.task != f"{name}-run":
                 self.lost_reply(name)
                 return
             self.failed(name, base.EXECUTOR_CRASHED, f"{_WORKER_DIED}. {error}", may_have_run=True)

@@ -50,7 +50,7 @@ CLIENT_PORT = 10001
 """The port on which `ray start --head` listens for clients."""
 LOOK_SECONDS = 2.0
 """How often the cluster's resources are checked."""
-GROUPS_PER_FOLDER = 256
+GROUPS_PER_PREFIX = 256
 """So many groups have their keys under one prefix, which a single request deletes."""
 START_SECONDS = 60.0
 RECONNECT_SECONDS = "10"
@@ -98,7 +98,7 @@ def provided(package, origins):
     found = [ray.cloudpickle.loads(bytes.fromhex(key)) for key in keys.values()]
     return dict(zip(keys, ray.get(found)))
 
-def run_group(package, signals, begun_seconds, name, folder, data, origins, replies, *buffers):
+def run_group(package, signals, begun_seconds, name, prefix, data, origins, replies, *buffers):
     import pickle
     import threading
     import ray
@@ -107,14 +107,13 @@ def run_group(package, signals, begun_seconds, name, folder, data, origins, repl
 
     def ask(name):
         from isthmus_bridge.backends.remote import Order
-        told = internal_kv._internal_kv_get(f"{folder}order:{name}".encode())
+        told = internal_kv._internal_kv_get(f"{prefix}order:{name}".encode())
         return Order(*map(frozenset, pickle.loads(told))) if told else Order()
 
     try:
         replies = list(map(pickle.loads, ray.get(replies)))
     except RayError:
         return None
-    internal_kv._internal_kv_put(f"{folder}claim:{name}".encode(), b"")
     begun = ("isthmus-begun:" + name).encode()
     timer = threading.Timer(begun_seconds, internal_kv._internal_kv_put, (begun, b""))
     timer.daemon = True
@@ -124,6 +123,7 @@ def run_group(package, signals, begun_seconds, name, folder, data, origins, repl
         timer.run()
     try:
         given = provided(package, origins) if origins else None
+        internal_kv._internal_kv_put(f"{prefix}claim:{name}".encode(), b"")
         reply = run(*package, name, (data, list(buffers)), signals, ask, given=given, replies=replies)
     except (LookupError, RayTaskError) as error:
         # An argument is a value of another cluster, or of a task that has failed.
@@ -146,10 +146,10 @@ def _function() -> Callable[..., Any]:
     return space["run_group"]  # type: ignore[no-any-return]
 
 
-def _folder(name: str) -> str:
+def _key_prefix(name: str) -> str:
     """The prefix of the claim and the order of a group."""
     backend, _, number = name.rpartition("-")
-    return f"isthmus-groups:{backend}:{int(number) // GROUPS_PER_FOLDER}:"
+    return f"isthmus-groups:{backend}:{int(number) // GROUPS_PER_PREFIX}:"
 
 
 class RayBackend(GroupingBackend):
@@ -188,7 +188,7 @@ class RayBackend(GroupingBackend):
         self._cpus = 1
         self._looked = self._counted = 0.0
         self._is_looking = False
-        self._folders: dict[str, None] = {}
+        self._key_prefixes: dict[str, None] = {}
         """The prefixes under which Ray may have keys of this backend, the newest last."""
         # Runs requests that wait for an answer, so that the driver's thread never waits.
         self._control = ThreadPoolExecutor(1, "isthmus-ray")
@@ -329,8 +329,8 @@ class RayBackend(GroupingBackend):
             if time.monotonic() >= self._counted + LOOK_SECONDS:
                 self._counted = time.monotonic()
                 self._count_resources()
-                # The newest folder may get another group at any moment.
-                self._delete_unused(list(self._folders)[:-1])
+                # The newest prefix may get another group at any moment.
+                self._delete_unused(list(self._key_prefixes)[:-1])
             if self.doubtful():
                 for key in _internal_kv_list(f"isthmus-begun:{self._prefix}".encode()):
                     self.begun(key.decode().partition(":")[2])
@@ -340,12 +340,12 @@ class RayBackend(GroupingBackend):
         finally:
             self._is_looking = False
 
-    def _delete_unused(self, folders: list[str]) -> None:
+    def _delete_unused(self, prefixes: list[str]) -> None:
         from ray.experimental.internal_kv import _internal_kv_del
 
-        for folder in set(folders) - set(map(_folder, list(self._groups))):
-            _internal_kv_del(folder.encode(), del_by_prefix=True)
-            self._folders.pop(folder, None)
+        for prefix in set(prefixes) - set(map(_key_prefix, list(self._groups))):
+            _internal_kv_del(prefix.encode(), del_by_prefix=True)
+            self._key_prefixes.pop(prefix, None)
 
     def send(self, group: Group) -> None:
         data, buffers = group.task
@@ -353,9 +353,9 @@ class RayBackend(GroupingBackend):
         origins = {text: tuple(origin) for text, origin in group.references.items()}
         # A call that holds the GIL would keep a later report, and with it its time limit, from happening.
         begun_seconds = group.begun_seconds if group.options.timeout is None else 0
-        folder = _folder(group.name)
-        self._folders[folder] = None
-        arguments = (self._package, (signal.SIGINT,), begun_seconds, group.name, folder, data, origins)
+        prefix = _key_prefix(group.name)
+        self._key_prefixes[prefix] = None
+        arguments = (self._package, (signal.SIGINT,), begun_seconds, group.name, prefix, data, origins)
         group.handle = self._with(group.options).remote(*arguments, group.replies, *buffers)
         group.handle.future().add_done_callback(partial(self._done, group.name))
 
@@ -400,7 +400,7 @@ class RayBackend(GroupingBackend):
 
         if group.name not in self._groups:
             return
-        claim, order = (f"{_folder(group.name)}{key}:{group.name}".encode() for key in ("claim", "order"))
+        claim, order = (f"{_key_prefix(group.name)}{key}:{group.name}".encode() for key in ("claim", "order"))
         # The worker reads the order when it starts a group and when it is interrupted.
         with contextlib.suppress(Exception):
             _internal_kv_put(order, pickle.dumps((waiting, running)))
@@ -424,7 +424,7 @@ class RayBackend(GroupingBackend):
     def _leave(self) -> None:
         if self.is_connected:
             with contextlib.suppress(Exception):
-                self._delete_unused(list(self._folders))
+                self._delete_unused(list(self._key_prefixes))
         self._ray.shutdown()
 
 

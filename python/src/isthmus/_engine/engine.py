@@ -147,6 +147,14 @@ class Engine(Cancelling):
                 outbox.close_frame()
         self.push()
 
+    def release_now(self) -> None:
+        """Put the releases of deleted futures ahead of the next task, which may need their room."""
+        ledger = self.ledger
+        # A signal handler may have interrupted this thread while it held a lock.
+        if ledger.refusal is None and not ledger.link_lock._is_owned() and not ledger.is_changing_here():
+            with ledger.link_lock:
+                self.link.release()
+
     def push(self) -> None:
         """Send the outbox. If another thread is using the link, wake that thread instead."""
         link, lead, lock = self.link, self.lead, self.ledger.link_lock
