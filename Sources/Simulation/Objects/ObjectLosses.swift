@@ -107,7 +107,9 @@ extension ObjectAuditor {
         case .refused: return reason == .limitExceeded && mayBeRefused(task)
         case .lost:
             // The answer to a request for the value of a task that was released meanwhile, or refused.
-            if reason == .sessionClosed { return task.isReleased || task.isOutcomeSent && task.hasFailed }
+            if reason == .sessionClosed {
+                return task.isReleased || task.isOutcomeSent && (task.hasFailed || mayBeRefused(task))
+            }
             if reason == .valueLost { return mayStayMissing(task) || mayLackInput(task) }
             if reason == .limitExceeded {
                 return task.bytesMax > world.scheduler.store.local.settings.memoryMax
