@@ -5,8 +5,6 @@ package enum Limits {
     /// Maximum payload of one task, in bytes. The scheduler keeps each in memory, and so bounds what a peer
     /// can make it allocate. Python processes have a lower limit, which depends on their machine.
     package static let payloadBytesMax = 16 << 30
-    /// Maximum size of one string, byte string or array in a neutral value: MessagePack has 32-bit lengths.
-    package static let neutralBytesMax = Int(UInt32.max)
     /// Smaller byte strings and arrays are copied when they are decoded: a view keeps its whole payload.
     package static let neutralViewBytesMin = 1 << 20
     /// Maximum size of an outcome without its value. Output, log, traceback and summary are each cut to 64

@@ -1,7 +1,7 @@
 import TaskModel
 
 // Encoding of neutral values as MessagePack, with integers and lengths in their shortest form. MessagePack
-// is big-endian.
+// is big-endian. Its lengths have at most 32 bits, so longer ones use the one marker that it leaves unused.
 
 extension ByteWriter {
     /// Large buffers are left out and added to `large`.
@@ -15,11 +15,9 @@ extension ByteWriter {
         case .unsigned(let number): marked(0xcf, number)
         case .float(let number): marked(0xcb, number.bitPattern)
         case .string(let text):
-            try checkNeutralSize(text.utf8.count, "a string")
             neutralLength(text.utf8.count, fix: (0xa0, 32), 0xd9, 0xda, 0xdb)
             self.text(text)
         case .bytes(let bytes):
-            try checkNeutralSize(bytes.count, "a byte string")
             neutralLength(bytes.count, fix: nil, 0xc4, 0xc5, 0xc6)
             neutralBuffer(bytes, &large)
         case .array(let elements):
@@ -34,7 +32,7 @@ extension ByteWriter {
                 try neutral(pair.key, depth: depth + 1, &large)
                 try neutral(pair.value, depth: depth + 1, &large)
             }
-        case .ndArray(let array): try neutralArray(array, &large)
+        case .ndArray(let array): neutralArray(array, &large)
         case .uuid(let number):
             uint8(0xd8)
             uint8(NeutralExtension.uuid)
@@ -73,11 +71,8 @@ extension ByteWriter {
         }
     }
 
-    private mutating func neutralArray(
-        _ array: NeutralArray, _ large: inout [NeutralEncoding.Insertion]
-    ) throws(NeutralError) {
+    private mutating func neutralArray(_ array: NeutralArray, _ large: inout [NeutralEncoding.Insertion]) {
         let headBytes = 2 + array.dtype.utf8.count + 8 * array.shape.count
-        try checkNeutralSize(headBytes + array.buffer.count, "an array")
         neutralLength(headBytes + array.buffer.count, fix: nil, 0xc7, 0xc8, 0xc9)
         uint8(NeutralExtension.array)
         uint8(UInt8(array.dtype.utf8.count))
@@ -96,7 +91,7 @@ extension ByteWriter {
     }
 
     /// Writes a length in its shortest form: inside the marker (`fix`: the marker and the first length that
-    /// does not fit), or in 8, 16 or 32 bits.
+    /// does not fit), or in 8, 16, 32 or 64 bits.
     private mutating func neutralLength(
         _ count: Int, fix: (UInt8, Int)?, _ short: UInt8?, _ medium: UInt8, _ long: UInt8
     ) {
@@ -106,8 +101,11 @@ extension ByteWriter {
             marked(short, UInt8(count))
         } else if count < 0x1_0000 {
             marked(medium, UInt16(count))
+        } else if let count = UInt32(exactly: count) {
+            marked(long, count)
         } else {
-            marked(long, UInt32(clamping: count))
+            uint8(0xc1)
+            marked(long, UInt64(count))
         }
     }
 
@@ -128,14 +126,6 @@ enum NeutralExtension {
 private func checkNeutralDepth(_ depth: Int) throws(NeutralError) {
     guard depth < Limits.neutralDepthMax else {
         throw NeutralError("lists and maps more than \(Limits.neutralDepthMax) deep inside each other")
-    }
-}
-
-private func checkNeutralSize(_ count: Int, _ what: StaticString) throws(NeutralError) {
-    guard count <= Limits.neutralBytesMax else {
-        throw NeutralError(
-            "\(what) of \(count) bytes, more than neutralBytesMax (\(Limits.neutralBytesMax) bytes): "
-                + "split it into a list of smaller ones")
     }
 }
 
@@ -222,7 +212,23 @@ extension ByteReader {
         case 0xde: return try neutralMap(Int(try bigEndian(UInt16.self)), depth, source)
         case 0xdf: return try neutralMap(Int(try bigEndian(UInt32.self)), depth, source)
         case 0xe0...0xff: return .int(Int64(Int8(bitPattern: marker)))
-        default: throw NeutralError("byte 0xc1 at \(offset - 1) begins no value")
+        default: return try neutralWithLongLength(source)
+        }
+    }
+
+    /// Reads what follows the marker 0xc1: the marker of a 32-bit form, a length of 64 bits, and the content.
+    @_lifetime(self: copy self)
+    private mutating func neutralWithLongLength(_ source: NeutralBuffer?) throws -> NeutralValue {
+        let marker = try uint8("marker of a long value")
+        let length = try bigEndian(UInt64.self)
+        guard length > UInt32.max, length <= remaining else {
+            throw NeutralError("a long value of \(length) bytes, with \(remaining) bytes left")
+        }
+        switch marker {
+        case 0xc6: return .bytes(try buffer(Int(length), source))
+        case 0xc9: return try neutralExtension(Int(length), source)
+        case 0xdb: return .string(try string(Int(length), "string"))
+        default: throw NeutralError("the marker \(marker) has no long form")
         }
     }
 

@@ -11,7 +11,7 @@ package struct NeutralEncoding: Sendable {
     /// The size in bytes.
     package let count: Int
 
-    /// Throws if the value is nested too deeply, or if it or a part of it is too large.
+    /// Throws if the value is nested too deeply, or if it is too large.
     package init(_ value: NeutralValue) throws(NeutralError) {
         var writer = ByteWriter()
         var large: [Insertion] = []

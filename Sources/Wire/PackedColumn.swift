@@ -96,8 +96,9 @@ extension PackedColumn {
             for column in [.texts(keys)] + columns {
                 let start = writer.count
                 writer.uint32(0)
-                guard column.write(&writer, depth + 1) else { return false }
-                writer.patch(UInt32(clamping: writer.count - start - 4), at: start)
+                guard column.write(&writer, depth + 1), let size = UInt32(exactly: writer.count - start - 4)
+                else { return false }
+                writer.patch(size, at: start)
             }
         }
         return true

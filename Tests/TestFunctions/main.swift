@@ -54,6 +54,7 @@ registry.register("sum") { (array: NDArray) throws -> Double in
 }
 registry.register("bytes") { (count: Int) in [UInt8](repeating: 7, count: count) }
 registry.register("sameData") { (data: Data) in data }
+registry.register("sameArray") { (array: NDArray) in array }
 registry.register("countBytes") { (parts: [Data]) in parts.reduce(0) { $0 + $1.count } }
 /// Whether both arguments are views, and whether a write to the first leaves the second unchanged.
 registry.register("scribble") { (first: Data, second: Data) throws -> [Bool] in

@@ -1,3 +1,4 @@
+import Foundation
 import TaskModel
 import Testing
 import Wire
@@ -10,6 +11,22 @@ import Wire
 
         func withBytes<Result>(_ body: (RawSpan) -> Result) -> Result {
             NeutralBuffer.array(bytes).withBytes(body)
+        }
+    }
+
+    /// A head, and zeros that take no memory.
+    private final class Sparse: ByteOwner {
+        let data: Data
+
+        init(head: [UInt8], zeros: Int) {
+            var data = Data(count: head.count + zeros)
+            for (offset, byte) in head.enumerated() { data[offset] = byte }
+            self.data = data
+        }
+
+        func withBytes<Result>(_ body: (RawSpan) -> Result) -> Result {
+            // Safe: the span does not outlive the data.
+            unsafe data.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in body(unsafe bytes.bytes) }
         }
     }
 
@@ -33,19 +50,33 @@ import Wire
         #expect(viewed.elements(as: UInt16.self) == array.elements(as: UInt16.self))
     }
 
-    @Test func `A value may be as large as the format allows, and the error names the limit`() throws {
-        let largest = NeutralValue.bytes(Self.unread(Limits.neutralBytesMax))
-        #expect(
-            try NeutralEncoding(.array([largest, largest])).count == 1 + 2 * (5 + Limits.neutralBytesMax))
-        let array = try NeutralArray(dtype: "<f8", shape: [1 << 29], buffer: Self.unread(1 << 32))
-        let refused: [(NeutralValue, String)] = [
-            (.bytes(Self.unread(1 << 32)), "neutralBytesMax (4294967295 bytes)"),
-            (.ndArray(array), "neutralBytesMax (4294967295 bytes)"),
-            (.array(Array(repeating: largest, count: 5)), "payloadBytesMax"),
-        ]
-        for (value, limit) in refused {
-            let error = #expect(throws: NeutralError.self) { _ = try NeutralEncoding(value) }
-            #expect(error?.description.contains(limit) == true)
+    @Test func `A length has 64 bits only if it needs them`() throws {
+        let longest = Int(UInt32.max)
+        #expect(try NeutralEncoding(.bytes(Self.unread(longest))).count == 5 + longest)
+        #expect(try NeutralEncoding(.bytes(Self.unread(longest + 1))).count == 10 + longest + 1)
+    }
+
+    @Test(
+        arguments: [
+            [0xc1, 0xc6, 0, 0, 0, 1, 0, 0, 0, 0],
+            [0xc1, 0xc9, 0, 0, 0, 1, 0, 0, 0, 13, 1, 3, 0x7c, 0x75, 0x31, 1, 0, 0, 0, 0, 1, 0, 0, 0],
+        ] as [[UInt8]])
+    func `Bytes and arrays of 4 GiB are read and written`(head: [UInt8]) throws {
+        let owner = Sparse(head: head, zeros: 1 << 32)
+        let encoding = try NeutralEncoding(try NeutralValue(viewing: .view(owner, 0..<owner.data.count)))
+        var sizes: [Int] = []
+        var written = ByteWriter()
+        encoding.forEachPiece { piece in
+            if sizes.isEmpty { written.raw(piece) }
+            sizes.append(piece.byteCount)
         }
+        let bytes = written.take()
+        #expect(bytes == head && sizes == [head.count, 1 << 32, 0])
+    }
+
+    @Test func `The error for a value that is too large names the limit`() {
+        let half = NeutralValue.bytes(Self.unread(Limits.payloadBytesMax / 2))
+        let error = #expect(throws: NeutralError.self) { _ = try NeutralEncoding(.array([half, half])) }
+        #expect(error?.description.contains("payloadBytesMax") == true)
     }
 }

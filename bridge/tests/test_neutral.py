@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import math
+import mmap
 import random
 import sys
+import tracemalloc
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
@@ -112,6 +114,41 @@ def test_an_array_that_is_not_contiguous() -> None:
     assert (unpack(pack(array)) == array).all()
 
 
+def test_large_buffers_keep_their_places() -> None:
+    times = np.arange(60_000).astype("<M8[s]").reshape(3, -1)
+    back = unpack(pack([1, b"a" * 70_000, {"times": times, "swapped": times.T}, bytearray(70_000), 2]))
+    arrays = back.pop(2)
+    assert back == [1, b"a" * 70_000, bytes(70_000), 2]
+    assert np.array_equal(arrays["times"], times)
+    assert np.array_equal(arrays["swapped"], times.T)
+
+
+def test_a_large_array_is_copied_once_in_each_direction() -> None:
+    array = np.arange(1 << 20)
+    data = pack(array)
+    for step in lambda: pack(array), lambda: unpack(data):
+        tracemalloc.start()
+        try:
+            step()
+            assert tracemalloc.get_traced_memory()[1] < 1.1 * array.nbytes
+        finally:
+            tracemalloc.stop()
+    assert unpack(data).flags.aligned
+
+
+def test_an_array_whose_size_needs_more_than_32_bits() -> None:
+    count = 1 << 32
+    head = b"\xc1\xc9" + (count + 13).to_bytes(8, "big") + b"\x01\x03|u1\x01" + count.to_bytes(8, "little")
+    # Both directions stop before the copy, which would take 4 GiB. Zeros that are only mapped take nothing.
+    packer = neutral._Packer(bytearray(), None)
+    packer.write(np.zeros(count, np.uint8), 0)
+    assert packer.out == head
+    sparse = mmap.mmap(-1, len(head) + count, mmap.MAP_PRIVATE)
+    sparse[: len(head)] = head[:-8] + (3).to_bytes(8, "little")
+    with pytest.raises(NeutralError, match=f"{count} bytes instead of 3"):
+        unpack(memoryview(sparse))
+
+
 def test_arrays_without_numpy(monkeypatch: pytest.MonkeyPatch) -> None:
     data = pack(np.arange(3, dtype="<i2"))
     monkeypatch.setitem(sys.modules, "numpy", None)
@@ -129,6 +166,7 @@ def test_arrays_without_numpy(monkeypatch: pytest.MonkeyPatch) -> None:
         ({(1, 2): 3}, r"a dict key of type tuple has no neutral form"),
         ({1, 2}, "set has no neutral form"),
         (np.array([object()]), "NumPy array of dtype object has no neutral form"),
+        (np.ma.array(["a", "b"], mask=[False, True]), "an array with masked elements has no neutral form"),
         (np.complex128(1), "numpy.complex128 has no neutral form"),
         ("\ud800", "a str that is not valid Unicode"),
         (datetime(2024, 1, 1), "a datetime without a time zone"),

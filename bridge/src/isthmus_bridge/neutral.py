@@ -8,14 +8,13 @@ scalar to a Python number. Everything else raises a `NeutralError` that names th
 
 from __future__ import annotations
 
-import math
-import re
 import struct
 import sys
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import neutral_runs, neutral_scalars
-from isthmus_bridge._limits import NEUTRAL_DEPTH_MAX
+from isthmus_bridge import neutral_arrays, neutral_runs, neutral_scalars
+from isthmus_bridge._limits import INLINE_BYTES_MAX, NEUTRAL_DEPTH_MAX
+from isthmus_bridge.neutral_arrays import NeutralArray
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -24,6 +23,8 @@ __all__ = ["NeutralArray", "NeutralError", "Packed", "list_header", "pack", "unp
 
 EXTENSION_ARRAY = 1
 EXTENSION_DEPENDENCY = 2
+#: MessagePack leaves this marker unused. The marker of a 32-bit form and a length of 64 bits follow.
+_LONG_LENGTH = 0xC1
 
 _pack_f64 = struct.Struct(">Bd").pack
 _pack_u8 = struct.Struct(">BB").pack
@@ -40,34 +41,6 @@ _KEY_TYPES = (str, int, float, bytes, bool, type(None))
 
 class NeutralError(TypeError):
     """A value has no neutral form, or data is not a valid neutral value."""
-
-
-class NeutralArray:
-    """An n-dimensional array, used if NumPy is not installed.
-
-    `dtype` is as in NumPy's array interface; C order.
-
-    This is not a dataclass, because that would add 5 ms to the start of each executor.
-    """
-
-    __slots__ = ("data", "dtype", "shape")
-
-    def __init__(self, dtype: str, shape: tuple[int, ...], data: bytes) -> None:
-        self.dtype = dtype
-        self.shape = shape
-        self.data = data
-
-    def _key(self) -> tuple[str, tuple[int, ...], bytes]:
-        return self.dtype, self.shape, self.data
-
-    def __eq__(self, other: object) -> bool:
-        return self._key() == other._key() if isinstance(other, NeutralArray) else NotImplemented
-
-    def __hash__(self) -> int:
-        return hash(self._key())
-
-    def __repr__(self) -> str:
-        return f"NeutralArray(dtype={self.dtype!r}, shape={self.shape}, {len(self.data)} bytes)"
 
 
 class Packed:
@@ -95,9 +68,9 @@ def pack(value: object, *, dependency: Callable[[Any], int | None] | None = None
     """
     if isinstance(value, Packed):
         return value.data
-    out = bytearray()
-    _Packer(out, dependency).write(value, 0)
-    return bytes(out)
+    packer = _Packer(bytearray(), dependency)
+    packer.write(value, 0)
+    return packer.joined()
 
 
 def unpack(data: bytes | bytearray | memoryview, *, dependency: Callable[[int], Any] | None = None) -> Any:
@@ -122,6 +95,24 @@ class _Packer:
         self.out = out
         self.dependency = dependency
         self.path: list[object] = []
+        #: Large buffers and the offsets in `out` where they belong, so that they are copied only once.
+        self.large: list[tuple[int, bytes | bytearray | memoryview]] = []
+
+    def joined(self) -> bytes:
+        if not self.large:
+            return bytes(self.out)
+        pieces: list[bytes | bytearray | memoryview] = []
+        small, start = memoryview(self.out), 0
+        for offset, data in self.large:
+            pieces += small[start:offset], data
+            start = offset
+        return b"".join([*pieces, small[start:]])
+
+    def buffer(self, data: bytes | bytearray | memoryview) -> None:
+        if len(data) >= INLINE_BYTES_MAX:
+            self.large.append((len(self.out), data))
+        else:
+            self.out += data
 
     def write(self, value: Any, depth: int) -> None:
         if value is None:
@@ -137,7 +128,7 @@ class _Packer:
         elif isinstance(value, (bytes, bytearray, memoryview)):
             data = memoryview(value).tobytes() if isinstance(value, memoryview) else value
             self.header(len(data), None, 0xC4, 0xC5, 0xC6)
-            self.out += data
+            self.buffer(data)
         elif isinstance(value, (list, tuple)):
             self.sequence(value, depth)
         elif isinstance(value, dict):
@@ -180,9 +171,9 @@ class _Packer:
             raise self.error(f"an integer of {value.bit_length()} bits has no neutral form, 64 are the most")
 
     def header(self, count: int, fix: tuple[int, int] | None, short: int, medium: int, long: int) -> None:
-        """Write the marker and length of text, bytes, a list or a map.
+        """Write the marker and length of text, bytes, an extension, a list or a map.
 
-        `short` is 0 if there is no such form.
+        `short` is 0 for lists and maps, which have no lengths of 8 or 64 bits.
         """
         if fix is not None and count < fix[1]:
             self.out.append(fix[0] | count)
@@ -192,6 +183,9 @@ class _Packer:
             self.out += _pack_u16(medium, count)
         elif count < 1 << 32:
             self.out += _pack_u32(long, count)
+        elif short:
+            self.out.append(_LONG_LENGTH)
+            self.out += _pack_u64(long, count)
         else:
             raise self.error(f"{count} elements are too many for a neutral value")
 
@@ -248,7 +242,9 @@ class _Packer:
         if numpy is not None and isinstance(value, numpy.ndarray):
             if value.dtype.hasobject or value.dtype.names is not None:
                 raise self.error(f"a NumPy array of dtype {value.dtype} has no neutral form")
-            self.array(value.dtype.str, value.shape, value.tobytes("C"))
+            if type(value) is not numpy.ndarray and numpy.ma.is_masked(value):
+                raise self.error("an array with masked elements has no neutral form: use its method `filled`")
+            self.array(value.dtype.str, value.shape, neutral_arrays.elements(value, numpy))
             return
         if numpy is not None and isinstance(value, (numpy.number, numpy.bool_)):
             number_value = value.item()
@@ -267,57 +263,20 @@ class _Packer:
             return
         raise self.error(f"{_name(value)} has no neutral form")
 
-    def array(self, dtype: str, shape: tuple[int, ...], data: bytes) -> None:
+    def array(self, dtype: str, shape: tuple[int, ...], data: bytes | memoryview) -> None:
         try:
-            expected = _array_bytes(dtype, shape)
+            head = neutral_arrays.head(dtype, shape, len(data))
         except ValueError as error:
-            raise self.error(f"an array of dtype {dtype!r} has no neutral form ({error})") from None
-        if expected != len(data):
-            raise self.error(f"an array of {len(data)} bytes whose dtype and shape need {expected}")
-        name = dtype.encode("ascii")
-        head = bytes((len(name),)) + name + bytes((len(shape),)) + struct.pack(f"<{len(shape)}Q", *shape)
-        count = len(head) + len(data)
-        if count < 1 << 8:
-            self.out += _pack_u8(0xC7, count)
-        elif count < 1 << 16:
-            self.out += _pack_u16(0xC8, count)
-        elif count < 1 << 32:
-            self.out += _pack_u32(0xC9, count)
-        else:
-            raise self.error(f"an array of {count} bytes is too large for a neutral value")
+            raise self.error(str(error)) from None
+        self.header(len(head) + len(data), None, 0xC7, 0xC8, 0xC9)
         self.out.append(EXTENSION_ARRAY)
         self.out += head
-        self.out += data
+        self.buffer(data)
 
 
 def _name(value: object) -> str:
     kind = type(value)
     return kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"
-
-
-_DTYPE = re.compile(
-    r"[<>|](?:b1|[iu][1248]|f(?:2|4|8|16)|c(?:8|16|32)|(?P<text>[SVU])(?P<size>[1-9][0-9]{0,9})"
-    r"|[mM]8(?:\[(?:[1-9][0-9]{0,8})?(?:Y|M|W|D|h|m|s|ms|us|ns|ps|fs|as)\])?)",
-    re.ASCII,
-)
-_DIMENSIONS_MAX = 64
-_ELEMENT_BYTES_MAX = 1 << 30
-
-
-def _array_bytes(dtype: str, shape: tuple[int, ...]) -> int:
-    """The size of an array in bytes. Raises ValueError if the array is impossible, with or without NumPy."""
-    match = _DTYPE.fullmatch(dtype)
-    if match is None:
-        raise ValueError("no such dtype")
-    size = int(match["size"] or dtype[2:].partition("[")[0]) * (4 if match["text"] == "U" else 1)
-    if size > _ELEMENT_BYTES_MAX:
-        raise ValueError(f"elements of {size} bytes, at most {_ELEMENT_BYTES_MAX}")
-    if len(shape) > _DIMENSIONS_MAX:
-        raise ValueError(f"{len(shape)} dimensions, at most {_DIMENSIONS_MAX}")
-    # Like NumPy, ignore dimensions of length 0 here.
-    if size * math.prod(length for length in shape if length) >= 1 << 63:
-        raise ValueError("the shape is impossible")
-    return size * math.prod(shape)
 
 
 _FIXED: dict[int, struct.Struct] = {
@@ -392,7 +351,16 @@ class _Unpacker:
             return self.sequence(self.length(marker - 0xDB), depth)
         if marker in (0xDE, 0xDF):
             return self.mapping(self.length(marker - 0xDD), depth)
-        raise NeutralError(f"unknown marker 0x{marker:02x} at byte {self.offset - 1} of a neutral value")
+        return self.with_long_length()
+
+    def with_long_length(self) -> Any:
+        start = self.offset - 1
+        marker, count = struct.unpack(">BQ", self.take(9))
+        if count < 1 << 32 or marker not in (0xC6, 0xC9, 0xDB):
+            raise NeutralError(f"the marker 0xc1 at byte {start} of a neutral value begins no long value")
+        if marker == 0xC6:
+            return bytes(self.take(count))
+        return self.extension(count) if marker == 0xC9 else self.text(count)
 
     def text(self, count: int) -> str:
         start = self.offset
@@ -439,7 +407,10 @@ class _Unpacker:
         kind = self.take(1)[0]
         body = self.take(count)
         if kind == EXTENSION_ARRAY:
-            return _array(body)
+            try:
+                return neutral_arrays.read(body)
+            except ValueError as error:
+                raise NeutralError(str(error)) from None
         if kind == EXTENSION_DEPENDENCY:
             if count != 4:
                 raise NeutralError(f"a dependency of {count} bytes in a neutral value")
@@ -452,28 +423,3 @@ class _Unpacker:
             except ValueError as error:
                 raise NeutralError(f"{error} in a neutral value") from None
         raise NeutralError(f"unknown extension type {kind} in a neutral value")
-
-
-def _array(body: memoryview) -> Any:
-    try:
-        name_end = 1 + body[0]
-        dtype = str(body[1:name_end], "ascii")
-        dimensions = body[name_end]
-        data_start = name_end + 1 + 8 * dimensions
-        shape = struct.unpack(f"<{dimensions}Q", body[name_end + 1 : data_start])
-    except (IndexError, struct.error, UnicodeDecodeError):
-        raise NeutralError("the head of an array in a neutral value is cut short") from None
-    data = bytes(body[data_start:])
-    try:
-        expected = _array_bytes(dtype, shape)
-        if expected != len(data):
-            raise ValueError(f"{len(data)} bytes instead of {expected}")
-        try:
-            import numpy as np
-        except ImportError:
-            return NeutralArray(dtype, shape, data)
-        return np.frombuffer(bytearray(data), np.dtype(dtype)).reshape(shape)
-    except (TypeError, ValueError) as error:
-        raise NeutralError(
-            f"array of dtype {dtype!r} and shape {shape} in a neutral value: {error}"
-        ) from None
