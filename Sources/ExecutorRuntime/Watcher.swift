@@ -45,6 +45,8 @@ extension ExecutorChannel {
                 abandoned()
             } else if found.contains(.readable) {
                 readWhatIsThere()
+            } else {
+                repeatStop()
             }
             for stream in captured { stream.trim() }
         }
@@ -53,6 +55,15 @@ extension ExecutorChannel {
         while sendWhatFits() {
             _ = socket.wait(
                 readable: false, writable: true, wake: wake, atMost: ExecutorLimits.outputTrimInterval)
+        }
+    }
+
+    /// Python overlooks a signal that arrives directly before a system call until that call returns.
+    private func repeatStop() {
+        state.withLock { state in
+            if let running = state.running, let reason = running.stop {
+                state.onStop?(running.attempt, reason)
+            }
         }
     }
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import signal
 import time
@@ -50,6 +51,22 @@ class TestStop:
         executor.define(1, driver.Payload(driver.NEUTRAL, neutral.pack({"source": source, "name": "late"})))
         task = executor.assign(driver.pickled(((), {})), 1)
         eventually((tmp_path / "on").exists, "the source to run")
+        executor.stop(task)
+        assert executor.outcome(task, 10).status == driver.CANCELLED
+
+    def test_a_task_that_misses_the_signal_gets_another(self, executor: Executor, tmp_path: Path) -> None:
+        def miss_one(path: str) -> None:
+            import signal
+            import time
+
+            signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGURG])
+            open(path, "w").close()
+            signal.sigwait([signal.SIGURG])
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGURG])
+            time.sleep(60)
+
+        task = executor.start(miss_one, str(tmp_path / "on"))
+        eventually((tmp_path / "on").exists, "the task to run")
         executor.stop(task)
         assert executor.outcome(task, 10).status == driver.CANCELLED
 
@@ -141,20 +158,22 @@ class TestRetract:
     def test_waiting_tasks_are_returned_while_a_task_holds_the_gil(
         self, executor: Executor, tmp_path: Path
     ) -> None:
-        def hold_the_gil(path: str, seconds: int) -> None:
+        def hold_the_gil(path: str, gate: str) -> None:
             import ctypes
+            import fcntl
 
-            open(path, "w").close()
-            ctypes.PyDLL(None).sleep(seconds)
+            with open(gate) as file:
+                open(path, "w").close()
+                ctypes.PyDLL(None).flock(file.fileno(), fcntl.LOCK_EX)
 
-        holding = executor.start(hold_the_gil, str(tmp_path / "on"), 2)
-        waiting = [executor.start(quick) for _ in range(5)]
-        eventually((tmp_path / "on").exists, "the task to run")
-        started = time.monotonic()
-        executor.retract(*waiting[2:], holding)
-        while not executor.returned:
-            executor.step(10)
-        assert time.monotonic() - started < 1.5
+        with open(tmp_path / "gate", "w") as gate:
+            fcntl.flock(gate, fcntl.LOCK_EX)
+            holding = executor.start(hold_the_gil, str(tmp_path / "on"), gate.name)
+            waiting = [executor.start(quick) for _ in range(5)]
+            eventually((tmp_path / "on").exists, "the task to run")
+            executor.retract(*waiting[2:], holding)
+            while not executor.returned:
+                executor.step(10)
         assert executor.returned == waiting[2:]
         assert executor.outcome(holding, 20).status == driver.VALUE
         assert [executor.outcome(task).value() for task in waiting[:2]] == [1, 1]
@@ -195,6 +214,7 @@ class TestRetract:
         for task in tasks:
             assert executor.outcome(task, 5).value() == 1
         assert time.monotonic() - started < 3
+        eventually((tmp_path / "on").exists, "the task to run")
         executor.stop(long)
         executor.outcome(long, 10)
 
@@ -339,17 +359,20 @@ class TestEnd:
             executor.start(leave)
             assert executor.process.wait(20) == 5
 
-    def test_outcomes_before_a_crash_are_not_lost(self, executor: Executor) -> None:
-        def leave() -> None:
+    def test_outcomes_before_a_crash_are_not_lost(self, executor: Executor, tmp_path: Path) -> None:
+        def leave(gate: str) -> None:
             import os
             import time
 
-            time.sleep(0.1)
+            while not os.path.exists(gate):
+                time.sleep(0.01)
             os._exit(5)
 
         tasks = [executor.start(quick) for _ in range(20)]
-        executor.start(leave)
-        assert [executor.outcome(task).value() for task in tasks] == [1] * 20
+        executor.start(leave, str(tmp_path / "gate"))
+        # Another thread sends the last outcomes while that task runs.
+        assert [executor.outcome(task, 5).value() for task in tasks] == [1] * 20
+        (tmp_path / "gate").touch()
         assert executor.process.wait(20) == 5
 
     def test_shutdown_completes_tasks_and_calls_exit_functions(
