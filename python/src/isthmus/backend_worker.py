@@ -50,6 +50,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         backend = load(_change_python(asked.address, sys.argv[1:] if arguments is None else arguments))
         channel = SchedulerChannel(partial(search_at, asked.scheduler, keys), _about(asked))
         _heed_signals(channel)
+        threading.Thread(target=channel.keep_alive, name="isthmus heartbeats", daemon=True).start()
         if asked.embedded:
             threading.Thread(target=_end_with, args=(os.getppid(),), daemon=True).start()
         ready = {"name": asked.name, "pid": os.getpid(), "scheduler": asked.scheduler}

@@ -10,6 +10,7 @@ import logging
 import math
 import secrets
 import select
+import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
@@ -40,6 +41,9 @@ class SchedulerChannel:
         self._notice: WorkerLink | None = None
         """A connection that only tells the scheduler why the engine is unavailable."""
         self._waker = Waker()
+        self._lock = threading.Lock()
+        """Protects the sessions and their links from `keep_alive`."""
+        self._turned_at = time.monotonic()
         self._health = Health(False)
         self._slots = 0
         self._offer: dict[str, wire.FieldValue] = {}
@@ -68,10 +72,11 @@ class SchedulerChannel:
         """See `driver.Channel`."""
         if self._leave_at < math.inf and not self._sessions:
             return None
-        self._turn()
-        if not self._work and not (room > 0 and any(one.has_waiting for one in self._sessions)):
-            self._sleep(seconds)
+        with self._lock:
             self._turn()
+            if not self._work and not (room > 0 and any(one.has_waiting for one in self._sessions)):
+                self._sleep(seconds)
+                self._turn()
         work = self._work.copy()
         self._work.clear()
         for session in self._sessions:
@@ -82,13 +87,25 @@ class SchedulerChannel:
 
     def report(self, outcomes: Sequence[Outcome]) -> None:
         """See `driver.Channel`."""
-        for session in self._sessions:
-            session.report(outcomes)
+        with self._lock:
+            for session in self._sessions:
+                session.report(outcomes)
 
     def started(self, calls: Sequence[CallId]) -> None:
         """See `driver.Channel`."""
-        for session in self._sessions:
-            session.started(calls)
+        with self._lock:
+            for session in self._sessions:
+                session.started(calls)
+
+    def keep_alive(self) -> None:
+        """Keep the leases while the driver's thread is blocked in the backend. Needs a thread of its own."""
+        while True:
+            time.sleep(limits.ENGINE_BLOCKS_LOOK_SECONDS)
+            with self._lock:
+                blocked = time.monotonic() - self._turned_at
+                if limits.ENGINE_BLOCKS_LOOK_SECONDS < blocked < limits.ENGINE_BLOCKS_SECONDS_MAX:
+                    for session in self._sessions:
+                        session.link.exchange()
 
     def tell(self, health: Health, slots: int, resources: Mapping[str, float]) -> None:
         """See `driver.Channel`."""
@@ -115,7 +132,7 @@ class SchedulerChannel:
         self._offer = {"slots": slots, **requirements.offered(resources)}
 
     def _turn(self) -> None:
-        now = time.monotonic()
+        now = self._turned_at = time.monotonic()
         if self._needs_session() and now >= self._join_at:
             self._join()
         for session in self._sessions:

@@ -1,7 +1,7 @@
 """A worker's session with a scheduler, over connections that may break.
 
 It uses the same state machine (`_session`) and the same channels as a client. It is simpler than a client's
-link, because only one thread sends and nobody waits for a particular record.
+link, because only one thread uses it at a time and nobody waits for a particular record.
 """
 
 from __future__ import annotations
@@ -94,7 +94,13 @@ class WorkerLink:
         self._act()
 
     def turn(self) -> list[Event]:
-        """Send queued records, receive frames, and maintain the connection."""
+        """Like `exchange`, and return the events that have occurred."""
+        self.exchange()
+        events, self._events = self._events, []
+        return events
+
+    def exchange(self) -> None:
+        """Send queued records, receive frames, and maintain the connection. The events wait for `turn`."""
         self._close_frame()
         channel = self.channel
         try:
@@ -115,8 +121,6 @@ class WorkerLink:
         except (wire.WireError, ClusterError) as error:
             channel.close()
             self._end("malformed", str(error))
-        events, self._events = self._events, []
-        return events
 
     def sleep_limit(self) -> float:
         """The longest time to sleep before the next `turn`, in seconds."""
