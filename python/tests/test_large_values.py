@@ -5,14 +5,19 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import gc
+import queue
 import threading
+import weakref
 from pathlib import Path
+from typing import Any
 
 import pytest
+from client_support import eventually
 
 import isthmus
 from isthmus import Client
 from isthmus import _limits as limits
+from isthmus._ledger import UNFETCHED, is_unfetched, settle
 
 LARGE = 8 * limits.VALUE_BYTES_UNASKED_MAX
 
@@ -65,8 +70,27 @@ def test_a_callback_can_read_the_value(cluster: Client, is_done: bool) -> None:
     if is_done:
         concurrent.futures.wait([future])
     future.add_done_callback(note)
+    # The future lasts until its callbacks have run, and no longer.
+    kept = weakref.ref(future)
+    del future
     assert called.wait(30)
     assert found == [LARGE]
+    eventually(lambda: kept() is None, "the future is freed")
+
+
+def test_a_callback_that_is_added_while_the_outcome_arrives_waits_for_the_value(
+    cluster: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lacks_value: queue.SimpleQueue[bool] = queue.SimpleQueue()
+
+    def add_and_settle(future: Any, head: Any, data: Any, stage: int, state: str | None) -> Any:
+        if stage == UNFETCHED:
+            future.add_done_callback(lambda done: lacks_value.put(is_unfetched(done)))
+        return settle(future, head, data, stage, state)
+
+    monkeypatch.setattr("isthmus._link.receiving.settle", add_and_settle)
+    cluster.submit(bytes, LARGE)
+    assert lacks_value.get(timeout=30) is False
 
 
 def test_several_threads_request_the_same_value(cluster: Client) -> None:

@@ -41,6 +41,10 @@ _unpack_plain = wire.PLAIN_OUTCOME.unpack_from
 #: all clients, because `wait` and `as_completed` of concurrent.futures lock all their futures at once.
 outcome_lock: Any = threading.RLock()
 
+#: Futures whose callbacks wait for a value that is still in the cluster. Their tasks have left the table, and
+#: the program need not keep a future to get its callbacks. `outcome_lock` protects this set.
+awaiting_values: Final[set[Entry[Any]]] = set()
+
 
 def reset_outcome_lock() -> None:
     """Reset the lock in a forked child, where the thread that held it does not exist."""
@@ -114,6 +118,13 @@ def settle(entry: Entry[Any], head: Any, data: Any, stage: int, state: str | Non
         sleepers, watchers.sleepers = watchers.sleepers, []
         for sleeper in sleepers:
             sleeper.release()
+        if stage == UNFETCHED:
+            # A callback that was added while the outcome arrived has requested the value, and waits for it.
+            if watchers.callbacks:
+                awaiting_values.add(entry)
+            return []
+        if awaiting_values:
+            awaiting_values.discard(entry)
         callbacks, watchers.callbacks = watchers.callbacks, []
     return callbacks
 

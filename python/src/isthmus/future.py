@@ -34,6 +34,7 @@ from ._ledger import (
     VALUE,
     Entry,
     Ledger,
+    awaiting_values,
     fail,
     has_failed,
     lacks_value,
@@ -151,6 +152,8 @@ class Future(Entry[T], pickling.Dependency):
     def cancel(self, *, running: bool = False) -> bool:
         """Cancel the task if it has not started. Returns whether the future is now cancelled.
 
+        This does not wait for the cluster, so a task that starts at this moment may still run.
+
         With `running`, a running task is stopped too: by an exception inside it, then by killing its
         executor. This also happens when an asyncio future that wraps this one is cancelled; see
         `asyncio.wrap_future`.
@@ -228,6 +231,8 @@ class Future(Entry[T], pickling.Dependency):
             waits = not self.done() or self._stage == UNFETCHED
             if waits:
                 sync.callbacks.append(fn)
+            if self._stage == UNFETCHED:
+                awaiting_values.add(self)
         if waits:
             self._owner.fetch(self)
         else:
