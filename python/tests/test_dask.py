@@ -32,6 +32,7 @@ from dask.utils_test import GetFunctionTestMixin, inc
 import isthmus
 from isthmus import Client
 from isthmus import _limits as limits
+from isthmus._engine.waiting import Condition
 from isthmus._graph.dask_callbacks import Observer
 from isthmus._graph.dask_graph import Graph
 from isthmus._graph.run import Plan
@@ -145,10 +146,11 @@ def test_graphs_are_submitted_in_dasks_order(monkeypatch: pytest.MonkeyPatch) ->
     # Dask's order of equivalent nodes depends on the order of the graph's dict, so the numbers differ
     # slightly.
     rank = order(graph)
-    waiting = values_waiting(plan.order, plan.inputs)
-    assert waiting <= 1.25 * values_waiting(sorted(plan.order, key=rank.__getitem__), plan.inputs)
+    bound = 1.25 * values_waiting(sorted(plan.order, key=rank.__getitem__), plan.inputs)
+    assert values_waiting(plan.order, plan.inputs) <= bound
+    # Without sorting, the order depends on the hashes of the keys, and needs 1.7 to 3 times as many values.
     monkeypatch.setattr(limits, "ORDERED_NODES_MAX", 0)
-    assert waiting < 0.5 * values_waiting(Plan(Graph(graph), wanted).order, plan.inputs)
+    assert values_waiting(Plan(Graph(graph), wanted).order, plan.inputs) > bound
 
 
 def test_bags() -> None:
@@ -248,6 +250,33 @@ def test_callbacks_as_arguments_and_after_a_failure(cluster: Client) -> None:
     with Watcher() as active, pytest.raises(KeyError, match="nowhere"):
         cluster.get(graph, "nowhere")
     assert active.told[-1][:2] == ("finish", True)
+
+
+def test_callbacks_learn_what_ended_before_a_failure_during_the_submission(cluster: Client) -> None:
+    class Step:
+        """An argument that runs an action while its node is submitted."""
+
+        def __init__(self, action: Callable[[], object]) -> None:
+            self.action = action
+
+        def __reduce__(self) -> Any:
+            self.action()
+            return int, ()
+
+    engine, may_call_back = cluster._engine, threading.Event()
+    failures = engine.ledger.failures
+    fail = Step(lambda: engine.wait_for(Condition(lambda: engine.ledger.failures != failures), 30))
+    graph = CHAIN | {"b": (operator.truediv, "a", 0), "c": (max, "b", fail)}
+    graph["d"] = (max, "c", Step(may_call_back.set))
+    watcher = Watcher()
+    # The client's thread is busy, so the failure arrives before the report that "a" has ended.
+    engine.later(lambda: may_call_back.wait(30))
+    try:
+        with pytest.raises(ZeroDivisionError):
+            cluster.get(graph, ["b", "d"], callbacks=[watcher])
+    finally:
+        may_call_back.set()
+    assert watcher.values["a"] == 4
 
 
 def test_only_posttask_needs_the_values_of_inner_nodes() -> None:

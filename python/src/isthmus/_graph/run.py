@@ -123,7 +123,8 @@ class Run:
                 uses[used] -= 1
                 if not uses[used]:
                     del values[used]
-            if self._raises and self._ledger.failures != self._failures:
+            # An observer raises a failure itself, after it has reported the tasks that ended before.
+            if self._raises and observer is None and self._ledger.failures != self._failures:
                 self.check(values.values())
         return values
 
