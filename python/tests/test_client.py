@@ -8,6 +8,7 @@ import gc
 import itertools
 import math
 import threading
+import time
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -168,11 +169,16 @@ def test_map_reads_a_limited_number_of_inputs_ahead(client: Client) -> None:
     assert next(drawn) < 500_000
 
 
-def test_map_honours_its_timeout(client: Client) -> None:
-    results = client.map(tasks.nap, [0.0, 2.0], timeout=0.5)
+def test_map_honours_its_timeout(client: Client, tmp_path: Path) -> None:
+    gate, began = tmp_path / "gate", time.monotonic()
+    results = client.map(tasks.wait_for_file, [str(tmp_path), str(gate)], timeout=0.5)
+    # A result that has arrived can be taken however late it is.
+    eventually(lambda: len(client._engine.table) <= 1, "the first call has ended")
     assert next(results) is None
     with pytest.raises(concurrent.futures.TimeoutError):
         next(results)
+    assert 0.5 <= time.monotonic() - began < 15
+    gate.touch()
 
 
 def test_map_of_futures_and_buffersize(client: Client) -> None:
@@ -194,15 +200,17 @@ def test_wait_and_as_completed_of_the_standard_library(client: Client) -> None:
     assert not missing
 
 
-def test_a_wait_may_time_out(client: Client) -> None:
-    slow = client.submit(tasks.nap, 0.4, "late")
+def test_a_wait_may_time_out(client: Client, tmp_path: Path) -> None:
+    gate = tmp_path / "gate"
+    slow = client.submit(tasks.wait_for_file, str(gate), "late")
     with pytest.raises(concurrent.futures.TimeoutError):
         slow.result(0.01)
+    gate.touch()
     assert slow.result(WAIT) == "late"
 
 
-def test_callbacks_never_run_in_the_thread_that_waits(client: Client) -> None:
-    lock = threading.Lock()
+def test_callbacks_never_run_in_the_thread_that_waits(client: Client, tmp_path: Path) -> None:
+    gate, lock = tmp_path / "gate", threading.Lock()
     called: list[tuple[int, Any]] = []
 
     def callback(future: Any) -> None:
@@ -210,8 +218,10 @@ def test_callbacks_never_run_in_the_thread_that_waits(client: Client) -> None:
             called.append((threading.get_ident(), future.result()))
 
     with lock:
-        future = client.submit(tasks.nap, 0.02, 5)
+        # The task takes a moment after the gate, so that this thread is waiting when it ends.
+        future = client.submit(lambda: tasks.nap(0.02, tasks.wait_for_file(str(gate), 5)))
         future.add_done_callback(callback)
+        gate.touch()
         assert future.result(WAIT) == 5
     eventually(lambda: called, "the callback runs")
     assert called[0][0] != threading.get_ident()
@@ -247,11 +257,27 @@ def test_a_task_that_has_not_started_can_be_cancelled(client: Client, tmp_path: 
     assert waiting.cancel()
     with pytest.raises(concurrent.futures.CancelledError):
         waiting.result(WAIT)
+    # The gate could open before the request has reached the cluster.
+    eventually(lambda: waiting.sequence not in client._engine.ledger.given_up, "the cluster has confirmed it")
     gate.touch()
     assert [blocker.result(WAIT) for blocker in blockers] == [None] * 4
     assert client.submit(tasks.add, 1, 1).result(WAIT) == 2
     assert not trace.exists()
     assert not blockers[0].cancel()
+
+
+def test_a_cancellation_is_sent_before_cancel_returns(stand_ins: StandIns, tmp_path: Path) -> None:
+    gate, is_busy, may_go_on = tmp_path / "gate", threading.Event(), threading.Event()
+    with Client(stand_ins.start("--slots", "1")) as client:
+        client.submit(tasks.wait_for_file, str(gate))
+        waiting = client.submit(abs, -1)
+        client._engine.later(lambda: (is_busy.set(), may_go_on.wait(WAIT)))
+        assert is_busy.wait(WAIT)
+        assert waiting.cancel()
+        is_sent = not client._engine.outbox
+        may_go_on.set()
+        gate.touch()
+    assert is_sent
 
 
 def test_futures_can_be_awaited(client: Client) -> None:
@@ -376,10 +402,13 @@ def test_shutdown_waits_and_may_cancel(stand_ins: StandIns, tmp_path: Path) -> N
         client.submit(tasks.append_line, str(trace), "ran")
     assert trace.exists()
     client = Client(stand_ins.start())
-    futures = [client.submit(tasks.nap, 0.05) for _ in range(50)]
+    gate = tmp_path / "gate"
+    futures = [client.submit(tasks.wait_for_file, str(gate)) for _ in range(50)]
+    # The two tasks that have a slot keep it until the last one is cancelled.
+    futures[-1].add_done_callback(lambda _: gate.touch())
     client.shutdown(cancel_futures=True)
     assert all(future.done() for future in futures)
-    assert sum(future.cancelled() for future in futures) > 30
+    assert all(future.cancelled() for future in futures[2:])
 
 
 def test_submit_blocks_when_the_credit_is_used_up(stand_ins: StandIns, tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any
 
 from .._interrupts import is_interactive
-from .._ledger import Ledger
+from .._ledger import Callbacks, Ledger
 from .._link.link import Link
 from ..future import Future, run_callbacks
 from .lead import Lead
@@ -33,6 +33,10 @@ class Cancelling(ABC):
     @abstractmethod
     def wake(self) -> None:
         """Wake the background thread."""
+
+    @abstractmethod
+    def push(self) -> None:
+        """Send the outbox."""
 
     @abstractmethod
     def later(self, action: Callable[[], object]) -> None:
@@ -88,10 +92,20 @@ class Cancelling(ABC):
             if future.sequence not in self.table:
                 return future.cancelled()
             callbacks = self.link.give_up(future, running)
-        run_callbacks(callbacks, future)
-        self.lead.waker.wake()
-        self.wake()
+        self._announce([(callbacks, future)])
         return True
+
+    def _announce(self, cancelled: list[tuple[Callbacks, Future[Any]]]) -> None:
+        """Send the requests to cancel these futures, and notify those who wait for them."""
+        try:
+            # A task may start until its request arrives, so that must not wait for the background thread.
+            if cancelled:
+                self.push()
+        finally:
+            for callbacks, future in cancelled:
+                run_callbacks(callbacks, future)
+            self.lead.waker.wake()
+            self.wake()
 
     def cancel_all(self, sequences: Iterable[int], running: bool = True) -> None:
         """Cancel unfinished tasks among these; if `running` is false, only those that are not running."""
@@ -105,10 +119,7 @@ class Cancelling(ABC):
                 if future is None or (future.running() and not running):
                     continue
                 cancelled.append((self.link.give_up(future, running), future))
-        for callbacks, future in cancelled:
-            run_callbacks(callbacks, future)
-        self.lead.waker.wake()
-        self.wake()
+        self._announce(cancelled)
 
     def cancel_everything(self, running: bool) -> None:
         """Cancel all tasks and stop reading the iterables of maps."""

@@ -335,8 +335,8 @@ class Engine(Cancelling):
         if cancel:
             for feed in feeds:
                 feed.give_up()
-            # A task that an idle slot could start immediately should still run, so wait until the scheduler
-            # has received all tasks. The scheduler knows which ones have started and cancels the others.
+            # A task that an idle slot could start immediately gets the chance to, so wait until the scheduler
+            # has received all tasks. Their workers know which ones have started, and cancel the others.
             ledger, last = self.ledger, self.ledger.sequence
             self.wait_for(
                 Condition(lambda: ledger.accepted >= last or not self.table), limits.HAND_OVER_SECONDS
