@@ -12,11 +12,14 @@ import importlib
 import json
 import os
 import sys
+import time
 import traceback
 import unittest
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
+from unittest import mock
 
 from isthmus import Client
 
@@ -39,6 +42,22 @@ NOT_APPLICABLE = {
     "test_gh105829_should_not_deadlock_if_wakeup_pipe_full": "tests the threads of ProcessPoolExecutor",
     "test_shutdown_deadlock_pickle": "tests the threads of ProcessPoolExecutor",
 }
+
+#: Tests that expect a sleeping task to be unfinished when they end. Their sleeps of about a second can be
+#: over before a busy machine has run the other tasks, so they are made longer, and stopped after the test.
+LEAVE_A_SLEEPER = {
+    "test_first_completed",
+    "test_first_completed_some_already_completed",
+    "test_first_exception",
+    "test_first_exception_one_already_failed",
+    "test_first_exception_some_already_complete",
+    "test_future_times_out",
+    "test_map_timeout",
+    "test_timeout",
+    "test_zero_timeout",
+}
+LONG_SLEEP_SECONDS = 30
+WAIT_SECONDS = 30
 
 MIXINS = (
     "ExecutorTest",
@@ -72,6 +91,48 @@ def run_program(run: Any, flag: str, text: str) -> Any:
     return run(flag, text, __isolated=False, PYTHONPATH=os.pathsep.join(sys.path))
 
 
+def sleep_long(seconds: float) -> None:
+    """Replaces `time.sleep` in the tests of `LEAVE_A_SLEEPER`. A sleep of no time stays as it is."""
+    time.sleep(LONG_SLEEP_SECONDS if seconds else 0)
+
+
+def with_long_sleeps(method: Any) -> Any:
+    """A test method whose sleeping tasks last until it has ended."""
+
+    def run(test: Any) -> None:
+        try:
+            with mock.patch.object(sys.modules[method.__module__], "time", SimpleNamespace(sleep=sleep_long)):
+                method(test)
+        finally:
+            test.executor.cancel_all(running=True)
+
+    return run
+
+
+def with_a_started_task(method: Any) -> Any:
+    """A test method whose first `submit` returns when its task has started.
+
+    `test_cancel_futures` expects that a task starts before the request to cancel all of them arrives, but a
+    busy worker may read both at once.
+    """
+
+    def run(test: Any) -> None:
+        submit = test.executor.submit
+
+        def submit_first(*args: Any) -> Any:
+            del test.executor.submit
+            future, deadline = submit(*args), time.monotonic() + WAIT_SECONDS
+            while not (future.running() or future.done()):
+                assert time.monotonic() < deadline, "the first task starts"
+                time.sleep(0.005)
+            return future
+
+        test.executor.submit = submit_first
+        method(test)
+
+    return run
+
+
 def suite() -> unittest.TestSuite:
     """The tests of all mixins, with a client as their executor."""
     found = {name: value for module in reversed(modules()) for name, value in vars(module).items()}
@@ -87,7 +148,11 @@ def suite() -> unittest.TestSuite:
     for name in MIXINS:
         # The tests for process pools include those for all executors, which have already been added.
         seen = set(dir(found["ExecutorTest"])) if name == "ProcessPoolExecutorTest" else set()
-        made = type(f"Client{name}", (found[name], executor, found["BaseTestCase"]), {})
+        sleepers = LEAVE_A_SLEEPER.intersection(dir(found[name]))
+        changed = {test: with_long_sleeps(getattr(found[name], test)) for test in sleepers}
+        if name == "ExecutorShutdownTest":
+            changed["test_cancel_futures"] = with_a_started_task(found[name].test_cancel_futures)
+        made = type(f"Client{name}", (found[name], executor, found["BaseTestCase"]), changed)
         for test in unittest.defaultTestLoader.loadTestsFromTestCase(made):
             if test.id().rpartition(".")[2] not in seen:
                 tests.addTest(test)

@@ -44,7 +44,10 @@ class SignalInjector:
         self._is_due = True
         before = signal.signal(signal.SIGUSR1, self._handle)
         traced = sys.gettrace()
-        sys.settrace(self._enter)
+        # Keep a reference. Python 3.11 may run a finalizer just before it calls this function, and crashes
+        # if `_step` has released the last one there.
+        enter = self._enter
+        sys.settrace(enter)
         try:
             call()
         finally:

@@ -41,6 +41,7 @@ logger = logging.getLogger("stand-in")
 SUBMIT = struct.Struct("<QIIIBBH")
 OUTCOME = struct.Struct("<QQIBBBBIIQII")
 PART = struct.Struct("<B7x")
+HEARTBEAT_MS = 1000
 BACKENDS = ["native", "ray", "dask"]
 REQUESTED, FALLBACK = wire.CHOICES.index("requested"), wire.CHOICES.index("fallback")
 ECHO_PARTS = PART.pack(0) + wire.payload(wire.PICKLE, pickle.dumps(None, 5))[0]
@@ -54,6 +55,7 @@ class Peer:
     session: int
     received: int = 0
     sent: int = 0
+    beat_at: float = field(default_factory=time.monotonic)
     functions: dict[int, Any] = field(default_factory=dict)
     values: dict[int, Any] = field(default_factory=dict)
     failed: dict[int, tuple[int, bytes]] = field(default_factory=dict)
@@ -116,7 +118,12 @@ class StandIn:
             self.peers = {r: p for r, p in self.peers.items() if p is not known}
             peer = self.peers[route] = known or Peer(route, hello.session)
             peer.route = route
-            fields = {"heartbeat_ms": 1000, "lease_ms": 15000, "tasks": self.credit, "bytes": 512 << 20}
+            fields = {
+                "heartbeat_ms": HEARTBEAT_MS,
+                "lease_ms": 15000,
+                "tasks": self.credit,
+                "bytes": 512 << 20,
+            }
             encoded = wire.encode_fields(fields)
             self.socket.send_multipart(
                 [route, wire.encode_handshake(2, hello.session, 1, peer.received, encoded, len(fields), 5)]
@@ -321,7 +328,14 @@ class StandIn:
             self.flush(peer)
 
     def flush(self, peer: Peer) -> None:
+        """Send the records, or else a heartbeat: a client that hears nothing connects again."""
         if not peer.records:
+            if time.monotonic() - peer.beat_at > HEARTBEAT_MS / 1000:
+                peer.beat_at = time.monotonic()
+                header = wire.encode_frame_header(
+                    wire.ACKNOWLEDGE, peer.session, 1, peer.received, peer.sent, 0
+                )
+                self.socket.send_multipart([peer.route, header])
             return
         peer.sent += 1
         header = wire.encode_frame_header(

@@ -39,7 +39,11 @@ PLACES = {
 
 @pytest.fixture(scope="module")
 def engine() -> Iterator[LocalCluster]:
-    with LocalCluster(n_workers=2, threads_per_worker=1, dashboard_address=None) as engine:
+    # Even without a dashboard, Dask's scheduler listens on port 8787, and warns if another one has it.
+    port = {"dashboard_address": "127.0.0.1:0"}
+    with LocalCluster(
+        n_workers=2, threads_per_worker=1, dashboard_address=None, scheduler_kwargs=port
+    ) as engine:
         yield engine
 
 

@@ -14,6 +14,7 @@ from pathlib import Path
 import client_tasks as tasks
 import pytest
 from client_support import HERE, ROOT, StandIns, eventually
+from cluster_kit import children_of
 
 import isthmus
 from isthmus import Client
@@ -31,13 +32,6 @@ def is_alive(pid: int) -> bool:
         return not has_ended or len(list((process / "task").iterdir())) > 1
     except OSError:
         return False
-
-
-def children_of(pid: int) -> list[int]:
-    found = []
-    for task in Path(f"/proc/{pid}/task").iterdir():
-        found += [int(child) for child in (task / "children").read_text().split()]
-    return found
 
 
 def program(text: str) -> subprocess.Popen[str]:
@@ -197,8 +191,8 @@ def test_functions_of_main_are_pickled_by_value() -> None:
 
 def test_pending_tasks_fail_when_the_cluster_dies() -> None:
     client = Client(slots=1)
+    pid = client.submit(os.getppid).result(WAIT)
     future = client.submit(tasks.nap, 1000)
-    [pid] = [child for child in children_of(os.getpid()) if "isthmus" in command_of(child)][-1:]
     os.kill(pid, signal.SIGKILL)
     with pytest.raises(isthmus.ClusterError, match="SIGKILL"):
         future.result(WAIT)
@@ -219,11 +213,17 @@ def test_the_initializer_runs_before_the_first_task() -> None:
         assert client.submit(tasks.environment, "ISTHMUS_TEST").result(WAIT) == "ready"
 
 
-def test_a_failing_initializer_breaks_the_client() -> None:
+def test_a_failing_initializer_breaks_the_client(tmp_path: Path) -> None:
     from concurrent.futures.process import BrokenProcessPool
 
-    client = Client(slots=1, initializer=tasks.refuse, initargs=("no",))
+    def refuse(path: str) -> None:
+        tasks.refuse(tasks.wait_for_file(path, "no"))
+
+    # After the failure, `submit` itself raises.
+    gate = tmp_path / "gate"
+    client = Client(slots=1, initializer=refuse, initargs=(str(gate),))
     futures = [client.submit(int, "1") for _ in range(3)]
+    gate.touch()
     for future in futures:
         with pytest.raises(BrokenProcessPool, match="initializer"):
             future.result(WAIT)
@@ -388,12 +388,18 @@ def test_an_interrupted_program_does_not_wait_for_its_task(wait: str) -> None:
     code, out, err, seconds = interrupted(
         textwrap.dedent(
             f"""
-            import time
+            import atexit, threading, time
             from isthmus import Client
             client = Client(slots=2)
-            other = client.submit(time.sleep, 2)
-            other.add_done_callback(lambda future: print(future.exception(), flush=True))
-            print("ready", flush=True)
+            other, ended = client.submit(time.sleep, 2), []
+            other.add_done_callback(lambda future: ended.append(future.exception()))
+            atexit.register(lambda: print(*ended))
+            def announce():
+                # An interrupt between `submit` and the wait would leave the task running.
+                while not client._engine.lead.is_taken:
+                    time.sleep(0.005)
+                print("ready", flush=True)
+            threading.Thread(target=announce, daemon=True).start()
             {wait}
             """
         ),
@@ -418,7 +424,9 @@ def test_a_second_interrupt_ends_the_wait_at_exit() -> None:
                 close(wait, cancel)
             client._engine.close = waits
             print("ready", flush=True)
-            time.sleep(30)
+            # A signal that arrives just before a sleep begins is only handled after it.
+            while True:
+                time.sleep(0.01)
             """
         ),
         2,
@@ -447,7 +455,11 @@ def test_the_command_finds_a_cluster_whose_folder_is_not_the_usual_one(
         assert str(Path(client.control).parent) in done.stdout + done.stderr
 
 
-def test_the_next_client_removes_the_folder_of_a_killed_one() -> None:
+def test_the_next_client_removes_the_folder_of_a_killed_one(
+    tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # In the usual place, any other client on the machine could be the next one.
+    monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path_factory.mktemp("run")))
     process = program(
         """
         import time

@@ -62,4 +62,6 @@ def test_the_welcome_of_a_deposed_leader_is_ignored(tmp_path: Path) -> None:
             client.submit(abs, -1)
             assert scheduler.frame().epoch == 3
         finally:
-            client.shutdown(wait=False, cancel_futures=True)
+            # Nobody answers a request to cancel, and a client with a task would reconnect during later tests.
+            client.cancel_all()
+            client.shutdown()

@@ -11,6 +11,7 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import client_tasks as tasks
 import pytest
 import zmq
 from client_support import eventually
@@ -91,12 +92,15 @@ def test_a_client_whose_thread_fails_fails_its_futures(
     client.shutdown()
 
 
-def test_a_callback_that_exits_is_logged(stand_ins: StandIns, caplog: pytest.LogCaptureFixture) -> None:
-    called = threading.Event()
+def test_a_callback_that_exits_is_logged(
+    stand_ins: StandIns, caplog: pytest.LogCaptureFixture, tmp_path: Path
+) -> None:
+    gate, called = tmp_path / "gate", threading.Event()
     with caplog.at_level(logging.ERROR, "isthmus"), Client(stand_ins.start()) as client:
-        future = client.submit(time.sleep, 0.2)
+        future = client.submit(tasks.wait_for_file, str(gate))
         future.add_done_callback(lambda _: sys.exit(1))
         future.add_done_callback(lambda _: called.set())
+        gate.touch()
         assert called.wait(WAIT)
         assert client.submit(pow, 2, 3).result(WAIT) == 8
     assert "exception calling callback" in caplog.text

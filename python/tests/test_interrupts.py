@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import itertools
 import sys
 import threading
@@ -106,6 +107,8 @@ def test_an_interrupt_leaves_nothing_behind(client: Client) -> None:
             outer = outer.f_back
         raise Alarm
 
+    # Python would also ignore one in the callback that ends a discarded client of an earlier test.
+    gc.collect()
     injector = SignalInjector(handler)
     for call in CALLS:
         was_injected = True

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import gc
-import os
 import signal
 import textwrap
 import threading
@@ -38,43 +36,60 @@ def test_values_are_released_while_a_thread_waits(client: Client, tmp_path: Path
     waits.join(WAIT)
 
 
-def descriptors() -> int:
-    return len(os.listdir("/proc/self/fd"))
-
-
-def resident_bytes() -> int:
-    return int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+def measured(text: str) -> str:
+    """The output of a program that measures itself. In this process, other clients would count too."""
+    meters = """
+        import gc, os, threading
+        from pathlib import Path
+        from isthmus import Client
+        def descriptors():
+            return len(os.listdir("/proc/self/fd"))
+        def resident_bytes():
+            return int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+        """
+    out, err = finished(program(textwrap.dedent(meters) + textwrap.dedent(text)))
+    assert err == ""
+    return out
 
 
 def test_clients_leave_nothing_behind(stand_ins: StandIns) -> None:
-    address = stand_ins.start()
-    kept: list[Any] = []
-
-    def use_some(count: int) -> None:
-        for _ in range(count):
-            with Client(address) as client:
-                assert client.submit(abs, -1).result(WAIT) == 1
-                kept.append(client)
-
-    use_some(20)
-    kept.clear()
-    gc.collect()
-    before = descriptors(), threading.active_count(), resident_bytes()
-    use_some(100)
-    # Clients must close their descriptors and threads even if there are still references to them.
-    assert (descriptors(), threading.active_count()) == before[:2]
-    kept.clear()
-    gc.collect()
-    assert resident_bytes() - before[2] < 8 << 20
+    out = measured(
+        f"""
+        kept = []
+        def use_some(count):
+            for _ in range(count):
+                with Client({stand_ins.start()!r}) as client:
+                    assert client.submit(abs, -1).result({WAIT}) == 1
+                    kept.append(client)
+        use_some(20)
+        kept.clear()
+        gc.collect()
+        before = descriptors(), threading.active_count(), resident_bytes()
+        use_some(100)
+        # Clients must close their descriptors and threads even if there are still references to them.
+        print(descriptors() - before[0], threading.active_count() - before[1])
+        kept.clear()
+        gc.collect()
+        print(resident_bytes() - before[2])
+        """
+    )
+    descriptors, threads, resident_bytes = map(int, out.split())
+    assert (descriptors, threads) == (0, 0)
+    assert resident_bytes < 8 << 20
 
 
 def test_an_embedded_cluster_leaves_no_descriptor_behind() -> None:
-    for _ in range(3):
-        before = descriptors()
-        with Client(slots=1) as client:
-            assert client.submit(abs, -1).result(WAIT) == 1
-        # The client still exists here, but has closed its descriptors.
-        assert descriptors() == before
+    out = measured(
+        f"""
+        for _ in range(3):
+            before = descriptors()
+            with Client(slots=1) as client:
+                assert client.submit(abs, -1).result({WAIT}) == 1
+            # The client still exists here, but has closed its descriptors.
+            print(descriptors() - before)
+        """
+    )
+    assert out.split() == ["0"] * 3
 
 
 def test_no_lock_survives_a_fork(stand_ins: StandIns, tmp_path: Path) -> None:
@@ -169,9 +184,11 @@ def test_a_fork_within_a_step_of_the_client(stand_ins: StandIns) -> None:
 
 
 ASYNC = """
-    import asyncio, time
+    import asyncio, signal, time
     from isthmus import Client
     async def main():
+        # Without any handler of its own, a loop misses a signal that comes just before it sleeps.
+        asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, print)
         with Client(slots=1) as client:
             future = client.submit(time.sleep, 40)
             print("ready", flush=True)
@@ -204,7 +221,9 @@ def test_an_interrupt_while_map_reads_a_slow_input_is_prompt() -> None:
             def source():
                 yield 1
                 print("reading", flush=True)
-                time.sleep(40)
+                # One long sleep would miss a signal that comes just before it.
+                for _ in range(400):
+                    time.sleep(0.1)
                 yield 2
             with Client(slots=1) as client:
                 print(list(client.map(abs, source())))

@@ -138,13 +138,21 @@ def test_large_results_are_computed_ahead_only_within_limits(cluster: Client, tm
     assert lines(trace) == 48
 
 
+def append_after(gate: Path, trace: Path, number: int) -> None:
+    """All calls but the first wait for the gate."""
+    if number:
+        tasks.wait_for_file(str(gate))
+    tasks.append_line(str(trace), number)
+
+
 def test_dropping_a_started_iterator_cancels_the_rest(client: Client, tmp_path: Path) -> None:
-    trace = tmp_path / "trace"
-    results = client.map(partial(tasks.append_line, str(trace)), range(5_000), chunksize=1)
+    gate, trace = tmp_path / "gate", tmp_path / "trace"
+    results = client.map(partial(append_after, gate, trace), range(5_000), chunksize=1)
     next(results)
     del results
     gc.collect()
     eventually(lambda: not client._engine.feeds, "the map is given up")
+    gate.touch()
     client.submit(tasks.add, 1, 1).result(WAIT)
     assert lines(trace) < 5_000
 
@@ -152,18 +160,19 @@ def test_dropping_a_started_iterator_cancels_the_rest(client: Client, tmp_path: 
 def test_the_cost_per_element_does_not_grow_with_pending_ones(stand_ins: StandIns) -> None:
     count = 20_000
     with Client(stand_ins.start("--echo")) as client:
+        # Processor time, because it does not pass while this process or the cluster is paused.
         marks: dict[int, float] = {}
 
         def source() -> Iterator[int]:
             for n in range(count):
                 if n % (count // 4) == 0:
-                    marks[n] = time.perf_counter()
+                    marks[n] = time.process_time()
                 yield n
 
         results = client.map(abs, source(), chunksize=1)
     # Ignore the first quarter, which includes one-time work. No result has been read yet.
     second, third, fourth = (marks[n * count // 4] for n in (1, 2, 3))
-    assert time.perf_counter() - fourth < 4 * (third - second) + 0.5
+    assert time.process_time() - fourth < 4 * (third - second) + 0.5
     del results
 
 

@@ -13,6 +13,7 @@ import pytest
 from client_support import HERE, ROOT, eventually
 from nbclient import NotebookClient
 from nbclient.exceptions import CellExecutionError
+from traitlets.config import Config
 
 CELL_SECONDS = 60
 
@@ -20,9 +21,11 @@ CELL_SECONDS = 60
 class Notebook:
     """Runs cells one after another in a kernel."""
 
-    def __init__(self) -> None:
+    def __init__(self, folder: Path) -> None:
         self.book = nbformat.v4.new_notebook()
-        self.client = NotebookClient(self.book, timeout=CELL_SECONDS, kernel_name="python3")
+        # With TCP, another process may take a port between its choice and the start of the kernel.
+        config = Config({"KernelManager": {"transport": "ipc", "ip": str(folder / "kernel")}})
+        self.client = NotebookClient(self.book, timeout=CELL_SECONDS, kernel_name="python3", config=config)
 
     def run(self, source: str) -> str:
         """Run a cell and return its output. Raises its exception as `CellExecutionError`."""
@@ -47,11 +50,11 @@ def shown(cell: nbformat.NotebookNode) -> str:
 
 
 @pytest.fixture
-def notebook(monkeypatch: pytest.MonkeyPatch) -> Iterator[Notebook]:
+def notebook(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Notebook]:
     sources = [str(ROOT / "python" / "src"), str(ROOT / "bridge" / "src"), str(HERE)]
     monkeypatch.setenv("PYTHONPATH", os.pathsep.join(sources))
     monkeypatch.setenv("JUPYTER_PATH", str(Path(sys.prefix) / "share" / "jupyter"))
-    made = Notebook()
+    made = Notebook(tmp_path)
     with made.client.setup_kernel():
         made.run("import isthmus, os, time\nclient = isthmus.Client(slots=2)")
         yield made

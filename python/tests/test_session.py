@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import signal
-import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import client_tasks as tasks
 import pytest
 
 from isthmus import Client
@@ -40,12 +40,14 @@ class InterruptedLock:
         self.lock.release()
 
 
-def test_an_interrupt_leaves_no_lock_taken(cluster: Client) -> None:
+def test_an_interrupt_leaves_no_lock_taken(cluster: Client, tmp_path: Path) -> None:
     ledger = cluster._engine.ledger
-    future = cluster.submit(time.sleep, 0.2)
+    gate = tmp_path / "gate"
+    future = cluster.submit(tasks.wait_for_file, str(gate))
     ledger.lead_lock = InterruptedLock(ledger.lead_lock)
     with pytest.raises(KeyboardInterrupt):
         future.result(30)
+    gate.touch()
     assert not ledger.lead_lock._is_owned()
     ledger.link_lock = InterruptedLock(ledger.link_lock)
     with pytest.raises(KeyboardInterrupt):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import threading
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -27,15 +28,8 @@ class Signals:
         self._before = signal.signal(signal.SIGUSR1, lambda *_: self._handle())
 
     def _handle(self) -> None:
-        if not self._actions:
-            return
-        action = self._actions.pop()
-        try:
-            action()
-        except RuntimeError:
-            # The client refuses to wait if the handler has interrupted one of its steps. Send the signal
-            # again.
-            self._actions.append(action)
+        if self._actions:
+            self._actions.pop()()
 
     def interrupt(self, condition: Callable[[], Any], action: Callable[[], None]) -> None:
         """Run `action` in a signal handler once `condition` is true.
@@ -44,14 +38,28 @@ class Signals:
         """
         ended = threading.Event()
 
-        def until_taken() -> None:
+        def attempt() -> None:
+            try:
+                action()
+            except RuntimeError:
+                # The client refuses to wait if the handler has interrupted one of its steps.
+                self._actions.append(attempt)
+                return
+            except BaseException:
+                ended.set()
+                raise
+            ended.set()
+
+        def until_ended() -> None:
             eventually(condition, "the moment of the signal")
-            self._actions.append(action)
-            while self._actions:
-                os.kill(os.getpid(), signal.SIGUSR1)
+            self._actions.append(attempt)
+            # An action that has begun may still be refused, and then needs another signal.
+            while not ended.is_set():
+                if attempt in self._actions:
+                    os.kill(os.getpid(), signal.SIGUSR1)
                 ended.wait(0.01)
 
-        self._senders.append(threading.Thread(target=until_taken))
+        self._senders.append(threading.Thread(target=until_ended))
         self._senders[-1].start()
 
     def stop(self) -> None:
@@ -189,7 +197,10 @@ def test_signals_at_any_moment(client: Client) -> None:
     sender = threading.Thread(target=interrupt)
     sender.start()
     try:
-        for number in range(500):
+        number, deadline = 0, time.monotonic() + WAIT
+        # The sender may get no turn during the first calls.
+        while number < 500 or (8 not in outcomes and time.monotonic() < deadline):
+            number += 1
             futures.append(client.submit(pow, 2, 3))
             assert client.submit(abs, -number).result(WAIT) == number
     finally:

@@ -29,6 +29,7 @@ def test_a_large_result_is_in_the_store_of_its_worker() -> None:
             assert stores.keys() == {worker, 16 * "0"}
             return stores[worker]
 
+        eventually(lambda: len(client.memory()) > 1, "the worker has reported its store")
         eventually(lambda: store().objects == 1, "the value is reported")
         assert LARGE <= store().memory_bytes <= store().memory_max
         del future

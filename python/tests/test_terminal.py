@@ -136,10 +136,12 @@ def test_ctrl_c_ends_a_script_whose_map_reads_a_slow_input(start: Callable[[str]
 
 def test_ctrl_c_ends_a_program_of_asyncio(start: Callable[[str], Terminal]) -> None:
     terminal = start("""
-        import asyncio, time, isthmus
+        import asyncio, signal, time, isthmus
         def work():
             time.sleep(600)
         async def main():
+            # Without any handler of its own, a loop misses a signal that comes just before it sleeps.
+            asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, print)
             with isthmus.Client(slots=1) as client:
                 future = client.submit(work)
                 print("waits", flush=True)

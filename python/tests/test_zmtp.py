@@ -20,6 +20,7 @@ from isthmus._wire import WireError
 
 GREETING = b"\xff" + bytes(8) + b"\x7f\x03\x00" + b"NULL".ljust(20, b"\0") + bytes(32)
 READY = b"\x05READY\x0bSocket-Type\x00\x00\x00\x06ROUTER"
+WAIT_MILLISECONDS = 60_000
 
 
 class Router:
@@ -35,7 +36,7 @@ class Router:
         self.socket.set(zmq.LINGER, 0)
         self.socket.set(zmq.SNDHWM, 0)
         self.socket.set(zmq.RCVHWM, 0)
-        self.socket.set(zmq.RCVTIMEO, 10_000)
+        self.socket.set(zmq.RCVTIMEO, WAIT_MILLISECONDS)
         self.socket.bind(self.address)
 
     def leave(self) -> None:
@@ -190,23 +191,22 @@ def test_a_peer_that_dies_and_returns(router: Router, channel: UnixChannel) -> N
     assert router.socket.recv_multipart()[1] == b"again"
 
 
-def test_a_heartbeat_of_libzmq_is_answered(router: Router) -> None:
+def test_heartbeats_of_libzmq_do_not_disturb_messages(router: Router) -> None:
     router.leave()
     router.socket = router.context.socket(zmq.ROUTER)
     router.socket.set(zmq.HEARTBEAT_IVL, 20)
-    router.socket.set(zmq.HEARTBEAT_TIMEOUT, 200)
-    router.socket.set(zmq.RCVTIMEO, 10_000)
+    router.socket.set(zmq.HEARTBEAT_TIMEOUT, WAIT_MILLISECONDS)
+    router.socket.set(zmq.RCVTIMEO, WAIT_MILLISECONDS)
     router.socket.bind(router.address)
     channel = UnixChannel(router.address)
     channel.open()
-    # If the client did not answer the heartbeats, libzmq would close the connection during this loop.
     for number in range(20):
         channel.send(number.to_bytes(1, "big"))
         eventually(lambda: turn(channel) or router.socket.poll(0), "the message arrives")
         assert router.socket.recv_multipart()[1] == number.to_bytes(1, "big")
         poller = select.poll()
         poller.register(channel.descriptor, select.POLLIN)
-        assert poller.poll(5_000), "a heartbeat comes"
+        assert poller.poll(WAIT_MILLISECONDS), "a heartbeat comes"
     assert not channel.is_lost
     channel.dispose()
 
@@ -218,6 +218,19 @@ def listener(tmp_path: Path) -> Iterator[socket.socket]:
     made.listen()
     yield made
     made.close()
+
+
+def test_a_heartbeat_is_answered(listener: socket.socket) -> None:
+    channel = UnixChannel(f"ipc://{listener.getsockname()}")
+    channel.open()
+    peer = listener.accept()[0]
+    peer.settimeout(WAIT_MILLISECONDS / 1000)
+    # The answer repeats what follows the two bytes of the time to live.
+    peer.sendall(GREETING + bytes((4, len(READY))) + READY + b"\x04\x0a\x04PING\x00\x05abc" + b"\x00\x01x")
+    assert drive(channel)[0] == b"x"
+    channel.dispose()
+    with peer, peer.makefile("rb") as sent:
+        assert sent.read().endswith(b"\x04\x08\x04PONGabc")
 
 
 INVALID = {
