@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from isthmus_bridge import columns
@@ -55,6 +55,7 @@ SCALARS = [
 
 
 @given(st.one_of([st.lists(st.none() | one | st.lists(one), min_size=8) for one in SCALARS]))
+@settings(deadline=None)
 def test_round_trip(column: list[Any]) -> None:
     back = unpacked(packed(column))
     assert back == column

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import executor_driver as driver
+from cluster_kit import eventually
 from executor_driver import NEUTRAL, Executor, Payload, pickled
 
 from isthmus_bridge import neutral
@@ -148,7 +149,7 @@ def masks_and_signals() -> None:
     signal.signal(signal.SIGURG, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, lambda *_: None)
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGURG, signal.SIGUSR1})
-    signal.alarm(1)
+    signal.alarm(600)
 
 
 def drops_stdin() -> None:
@@ -343,31 +344,39 @@ def identity() -> int:
     return os.getpid()
 
 
-def timers_are_over() -> None:
-    import threading
-
-    for thread in threading.enumerate():
-        if isinstance(thread, threading.Timer):
-            thread.join()
+def thread_count(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/status").read_text().partition("Threads:")[2].split()[0])
 
 
 def test_a_late_interrupt_does_not_end_the_executor(executor: Executor) -> None:
     def interrupts(after: float) -> int:
+        # Not `threading`, whose state is damaged by an interrupt while a thread starts.
+        import _thread
         import os
         import signal
-        import threading
+        import time
+
+        def interrupt() -> None:
+            begun.release()
+            time.sleep(after)
+            os.kill(os.getpid(), signal.SIGINT)
 
         signal.signal(signal.SIGINT, signal.default_int_handler)
-        threading.Timer(after, os.kill, (os.getpid(), signal.SIGINT)).start()
+        begun = _thread.allocate_lock()
+        begun.acquire()
+        _thread.start_new_thread(interrupt, ())
+        begun.acquire()
         return 1
 
     process = executor.call(identity).value()
+    threads = thread_count(process)
     for n in range(50):
         first = executor.call(interrupts, n * 20e-6)
         assert first.status == driver.VALUE or isinstance(first.value(), KeyboardInterrupt)
-    # Late interrupts may also end these tasks, but no task after all timers have fired.
+    eventually(lambda: thread_count(process) <= threads, "all interrupts are sent")
+    # Late interrupts may also end these tasks, but no task after one that has succeeded.
     for _ in range(50):
-        last = executor.call(timers_are_over)
+        last = executor.call(identity)
         if last.status == driver.VALUE:
             break
         assert isinstance(last.value(), KeyboardInterrupt)

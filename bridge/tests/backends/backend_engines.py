@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 import secrets
 import shutil
@@ -27,11 +28,18 @@ SECONDS = 60.0
 # Used for all Ray clusters of the tests. Ray reads these variables when it is imported.
 os.environ |= {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": secrets.token_hex(32)}
 
+PORTS = range(24_001, 32_768)
+"""Above the ports of Ray's own processes, and below those that Linux hands out to any socket."""
+_turns = itertools.count(secrets.randbelow(len(PORTS)))
+
 
 def free_port() -> int:
-    with socket.socket() as one:
-        one.bind(("127.0.0.1", 0))
-        return int(one.getsockname()[1])
+    """A port that stays free during the seconds in which an engine starts or restarts."""
+    while True:
+        port = PORTS[next(_turns) % len(PORTS)]
+        with socket.socket() as one, contextlib.suppress(OSError):
+            one.bind(("127.0.0.1", port))
+            return port
 
 
 class Engine:
@@ -81,6 +89,9 @@ class Engine:
     def kill(self, name: str, number: int = signal.SIGKILL) -> None:
         """Send a signal to a process and all its descendants."""
         process = self.processes[name]
+        if process.poll() is not None:
+            # Its id may belong to an unrelated process by now.
+            return
         for pid in [process.pid, *descendants_of(process.pid)]:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)

@@ -153,14 +153,15 @@ def test_a_running_task_can_be_stopped(client: TaskView, engine: Engine, tmp_pat
         import pathlib
         import time
 
-        pathlib.Path(path, "begun").touch()
         try:
+            pathlib.Path(path, "begun").touch()
             while True:
                 time.sleep(0.01)
         finally:
             pathlib.Path(path, "ended").touch()
 
-    future = client.submit(wait, str(tmp_path))
+    # It must not be killed before it has handled the exception.
+    future = client.options(grace=SECONDS).submit(wait, str(tmp_path))
     eventually((tmp_path / "begun").exists, "the function has begun")
     eventually(future.running, "the client knows that it runs")
     assert not future.cancel()
@@ -198,9 +199,14 @@ def unfinished(cluster: Cluster) -> int:
 
 
 def test_a_cancelled_task_never_starts(client: TaskView, cluster: Cluster, tmp_path: Path) -> None:
-    running = [client.submit(hold(str(tmp_path))) for _ in range(2)]
+    # One after the other: while an earlier task still ends, a backend may put both into one group.
+    running = [client.submit(hold(str(tmp_path)))]
+    eventually(lambda: started(tmp_path), "one slot is taken")
+    running.append(client.submit(hold(str(tmp_path))))
     eventually(lambda: len(started(tmp_path)) == 2, "both slots are taken")
     waiting = [client.submit(hold(str(tmp_path))) for _ in range(4)]
+    # The scheduler also has two unfinished tasks before it hears of these.
+    cluster.clients[0].flush(SECONDS)
     assert all(future.cancel() for future in waiting)
     with pytest.raises(CancelledError):
         waiting[0].result(SECONDS)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import backend_engines as engines
 import pytest
-from cluster_kit import descendants_of, eventually
+from cluster_kit import children_of, eventually
 
 from isthmus_bridge.backends import boot, carrying, dask
 from isthmus_bridge.backends.base import BackendError
@@ -89,9 +89,12 @@ def test_an_engine_that_cannot_be_reached(kind: str) -> None:
 
 
 def processes() -> set[int]:
-    """All descendants of this process, except for the resource tracker of `multiprocessing`."""
+    """The children of this process, except for the resource tracker of `multiprocessing`.
+
+    Not all descendants, because the engine that other tests share starts processes at any time.
+    """
     found = set()
-    for pid in descendants_of(os.getpid()):
+    for pid in children_of(os.getpid()):
         with contextlib.suppress(OSError):
             if b"resource_tracker" not in Path(f"/proc/{pid}/cmdline").read_bytes():
                 found.add(pid)
