@@ -114,7 +114,8 @@ class Cluster:
     def worker(
         self, *arguments: str, name: str = "worker", slots: int = 1, address: str | None = None
     ) -> subprocess.Popen[bytes]:
-        before = len(self.nodes())
+        # Counting would not do: the lease of a killed worker may end while this one joins.
+        before = {node["id"] for node in self.nodes()}
         process = self.start(
             name,
             "worker",
@@ -128,7 +129,10 @@ class Cluster:
             name,
             *arguments,
         )
-        eventually(lambda: len(self.nodes()) > before, f"{name} joins")
+        eventually(
+            lambda: any(node["name"] == name and node["id"] not in before for node in self.nodes()),
+            f"{name} joins",
+        )
         return process
 
     def client(self, **arguments: Any) -> Client:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import hashlib
 import json
+import operator
 import os
 import random
 import signal
@@ -12,6 +14,8 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -76,8 +80,11 @@ def sleep_then(seconds: float, value: Any) -> Any:
     return value
 
 
-def use_gpus(path: str, share: float, seconds: float) -> list[str]:
-    """Record the start and end of this attempt, its GPUs, and those that a library would use here."""
+def use_gpus(path: str, share: float, seconds: float, marker: str = "") -> list[str]:
+    """Record the start and end of this attempt, its GPUs, and those that a library would use here.
+
+    With a marker, the first attempt ends with the death of its executor.
+    """
     import isthmus
 
     listed = os.environ["CUDA_VISIBLE_DEVICES"]
@@ -88,6 +95,8 @@ def use_gpus(path: str, share: float, seconds: float) -> list[str]:
     append(path, json.dumps(note | {"begun": begun}))
     time.sleep(seconds)
     append(path, json.dumps(note | {"begun": begun, "ended": time.monotonic()}))
+    if marker:
+        kill_own_executor_once(marker, 0)
     return isthmus.get_devices()
 
 
@@ -235,8 +244,10 @@ def make_and_count(path: str, kind: str, size: int) -> Any:
 
 
 def swallow_everything(path: str) -> None:
-    """Ignore all exceptions."""
-    append(path, str(os.getpid()))
+    """Ignore all exceptions, from the moment in which the file has the process ID."""
+    with contextlib.suppress(BaseException):
+        append(path, str(os.getpid()))
+        time.sleep(3600)
     while True:
         try:
             time.sleep(0.05)
@@ -244,23 +255,27 @@ def swallow_everything(path: str) -> None:
             continue
 
 
-def derive_a_key(path: str) -> bytes:
+def say_pid_and_call(path: str, call: Callable[[], Any]) -> Any:
+    """Append the process ID and call a C function. No Python code, and so no exception, comes in between."""
+    with open(path, "ab", buffering=0) as file:
+        say = partial(file.write, b"%d\n" % os.getpid())
+        _, result = map(operator.methodcaller("__call__"), (say, call))
+    return result
+
+
+def derive_a_key(path: str) -> Any:
     """Call a C function that takes hours and cannot be interrupted by a signal."""
-    import hashlib
-
-    append(path, str(os.getpid()))
-    return hashlib.pbkdf2_hmac("sha256", b"password", b"salt", (1 << 31) - 1)
+    return say_pid_and_call(path, partial(hashlib.pbkdf2_hmac, "sha256", b"password", b"salt", (1 << 31) - 1))
 
 
-def add_holding_the_gil(path: str) -> int:
+def add_holding_the_gil(path: str) -> Any:
     """Like `derive_a_key`, but no other Python thread can run in the meantime."""
-    append(path, str(os.getpid()))
-    return sum(range(10**17))
+    return say_pid_and_call(path, partial(sum, range(10**17)))
 
 
 def tidy_up(path: str) -> None:
-    append(path, str(os.getpid()))
     try:
+        append(path, str(os.getpid()))
         time.sleep(3600)
     finally:
         append(path, "tidied up")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from pathlib import Path
 from typing import Any
@@ -127,7 +128,16 @@ def lose(cluster: Cluster, name: str) -> None:
     eventually(lambda: all(node["name"] != name for node in cluster.nodes()), f"{name} is lost")
 
 
+def open_files(pid: int) -> dict[Path, str]:
+    """The descriptors of a process, and what they refer to."""
+    found = {}
+    for path in Path(f"/proc/{pid}/fd").iterdir():
+        # The process may close it meanwhile.
+        with contextlib.suppress(FileNotFoundError):
+            found[path] = os.readlink(path)
+    return found
+
+
 def spill_file(pid: int, folder: Path) -> Path:
     """The file of a process's store. It has no name, but can be opened through the process."""
-    descriptors = Path(f"/proc/{pid}/fd").iterdir()
-    return next(path for path in descriptors if os.path.realpath(path).startswith(f"{folder}/"))
+    return next(path for path, target in open_files(pid).items() if target.startswith(f"{folder}/"))

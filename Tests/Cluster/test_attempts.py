@@ -54,7 +54,10 @@ def test_a_deadline_ends_a_task_between_two_attempts(cluster: Cluster, tmp_path:
     cluster.scheduler()
     cluster.worker()
     trace = tmp_path / "trace"
-    patient = cluster.client().options(retries=9, backoff=60, deadline=0.5)
+    client = cluster.client()
+    # The start of the executor and its imports must not use up the deadline.
+    client.submit(tasks.pid).result(30)
+    patient = client.options(retries=9, backoff=60, deadline=1)
     late = patient.submit(tasks.raise_until, str(trace), 99, ValueError)
     with pytest.raises(isthmus.DeadlineExceeded):
         late.result(30)

@@ -57,12 +57,13 @@ def test_a_task_that_ignores_its_timeout_is_killed_after_its_grace(
     cluster.worker()
     client = cluster.client()
     trace = tmp_path / "trace"
+    # This also imports the module of the task, which could use up the timeout.
+    executor = client.submit(tasks.pid).result(30)
     future = client.options(timeout=0.3, grace=0.3).submit(task, str(trace))
-    executor = running(future, trace)
     with pytest.raises(isthmus.TaskTimeout):
         future.result(30)
     assert client.submit(tasks.pid).result(30) != executor
-    assert trace.read_text().count("\n") == 1
+    assert trace.read_text() == f"{executor}\n"
 
 
 def test_a_task_that_cleans_up_keeps_its_executor(cluster: Cluster, tmp_path: Path) -> None:

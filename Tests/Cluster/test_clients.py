@@ -121,12 +121,16 @@ def test_an_idle_client_is_shown_as_connected(cluster: Cluster) -> None:
     cluster.worker()
     client = cluster.client(name="idle")
     assert client.submit(tasks.double, 1).result(60) == 2
-    until = time.monotonic() + 4
-    seen = set()
-    while time.monotonic() < until:
-        seen |= {peer["state"] for peer in cluster.listing("nodes")["clients"]}
-        time.sleep(0.1)
-    assert seen == {"connected"}
+    since = time.monotonic()
+
+    def stays_connected() -> bool:
+        nonlocal since
+        # A pause of this process is a real silence. Without heartbeats, the silence would last.
+        if {peer["state"] for peer in cluster.listing("nodes")["clients"]} != {"connected"}:
+            since = time.monotonic()
+        return time.monotonic() - since > 4
+
+    eventually(stays_connected, "it is shown as connected for four seconds on end")
 
 
 def test_a_graph_survives_the_death_of_workers(cluster: Cluster) -> None:

@@ -5,14 +5,13 @@ from __future__ import annotations
 import json
 import os
 import random
-import signal
 from collections import defaultdict
 from pathlib import Path
 from typing import Any
 
 import cluster_tasks as tasks
 import pytest
-from cluster_kit import Cluster, descendants_of, eventually
+from cluster_kit import Cluster, eventually
 
 import isthmus
 
@@ -21,7 +20,7 @@ def notes_of(trace: Path) -> list[dict[str, Any]]:
     return [json.loads(line) for line in trace.read_text().splitlines()] if trace.exists() else []
 
 
-def check_shares(trace: Path, killed: dict[int, float]) -> None:
+def check_shares(trace: Path) -> None:
     """No GPU is used beyond its capacity at any time, and each process always had the same GPUs."""
     uses: dict[tuple[int, float], dict[str, Any]] = {}
     for note in notes_of(trace):
@@ -29,9 +28,8 @@ def check_shares(trace: Path, killed: dict[int, float]) -> None:
         assert note["believed"] == note["listed"]
     changes = defaultdict(list)
     for use in uses.values():
-        end = use["ended"] if "ended" in use else max(use["begun"], killed[use["pid"]])
         for gpu in filter(None, use["listed"].split(",")):
-            changes[gpu] += [(use["begun"], min(use["share"], 1)), (end, -min(use["share"], 1))]
+            changes[gpu] += [(use["begun"], min(use["share"], 1)), (use["ended"], -min(use["share"], 1))]
     for gpu, steps in changes.items():
         taken = 0.0
         for _, change in sorted(steps):
@@ -42,38 +40,27 @@ def check_shares(trace: Path, killed: dict[int, float]) -> None:
 @pytest.mark.parametrize("seed", [1, 2])
 def test_gpus_are_never_used_beyond_their_capacity(cluster: Cluster, tmp_path: Path, seed: int) -> None:
     cluster.scheduler()
-    worker = cluster.worker("--gpus", "GPU-a,GPU-b", slots=4)
+    cluster.worker("--gpus", "GPU-a,GPU-b", slots=4)
     client = cluster.client()
     trace = tmp_path / "trace"
     shares: list[float] = [1, 1, 2, 0.5, 0.5, 0.6, 0.3, 0.25, 0] * 6
     dice = random.Random(seed)
     dice.shuffle(shares)
+    # These kill their own executors, because a kill from here could come after the end of the attempt.
+    with_gpu = [number for number, share in enumerate(shares) if share]
+    markers = {with_gpu[place]: str(tmp_path / f"killed{place}") for place in (5, 20, 35)}
     futures = [
-        client.options(resources={"gpu": share}).submit(tasks.use_gpus, str(trace), share, 0.02)
-        for share in shares
+        client.options(resources={"gpu": share}).submit(
+            tasks.use_gpus, str(trace), share, 0.02, markers.get(number, "")
+        )
+        for number, share in enumerate(shares)
     ]
-    killed: dict[int, float] = {}
-
-    def running_executor() -> int | None:
-        ended = {(note["pid"], note["begun"]) for note in notes_of(trace) if "ended" in note}
-        running = [
-            note["pid"]
-            for note in notes_of(trace)
-            if (note["pid"], note["begun"]) not in ended and note["pid"] not in killed and note["listed"]
-        ]
-        return int(running[-1]) if running else None
-
-    for done in (5, 20, 35):
-        eventually(lambda done=done: sum(future.done() for future in futures) >= done, f"{done} have ended")
-        victim = eventually(running_executor, "an attempt with a gpu runs")
-        assert victim in descendants_of(worker.pid)
-        killed[victim] = tasks.time.monotonic()
-        os.kill(victim, signal.SIGKILL)
     for share, future in zip(shares, futures, strict=True):
         names = future.result(120)
         assert len(names) == (1 if 0 < share < 1 else share)
         assert set(names) <= {"GPU-a", "GPU-b"}
-    check_shares(trace, killed)
+    assert len(list(tmp_path.glob("killed*"))) == 3
+    check_shares(trace)
 
 
 def test_executors_are_replaced_when_their_gpus_change(cluster: Cluster, tmp_path: Path) -> None:
@@ -85,7 +72,7 @@ def test_executors_are_replaced_when_their_gpus_change(cluster: Cluster, tmp_pat
     for share, names in [(1, ["0"]), (2, ["0", "1"]), (0, []), (0.5, ["0"]), (1, ["0"])]:
         future = client.options(resources={"gpu": share}).submit(tasks.use_gpus, str(trace), share, 0)
         assert future.result(60) == names
-    check_shares(trace, {})
+    check_shares(trace)
     ended = [note for note in notes_of(trace) if "ended" in note]
     assert [note["listed"] for note in ended] == ["0", "0,1", "", "0", "0"]
     assert len({note["pid"] for note in ended}) == 4, "the last two could share a process"

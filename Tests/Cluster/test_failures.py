@@ -170,12 +170,14 @@ def test_a_stopped_worker_loses_its_lease_and_each_future_gets_one_result(
     cluster.scheduler()
     stopped = cluster.worker(name="stopped")
     client = cluster.client()
-    futures = [client.submit(tasks.sleep_then, 0.3, n) for n in range(10)]
+    gate = tmp_path / "gate"
+    futures = [client.submit(tasks.wait_for_file, str(gate), n) for n in range(10)]
     eventually(lambda: futures[0].running(), "a task runs")
     stopped.send_signal(signal.SIGSTOP)
     for child in children_of(stopped.pid):
         os.kill(child, signal.SIGSTOP)
     cluster.worker(name="other")
+    gate.touch()
     assert [future.result(60) for future in futures] == list(range(10))
     for child in children_of(stopped.pid):
         os.kill(child, signal.SIGCONT)
@@ -223,15 +225,18 @@ def test_tasks_of_a_dead_client_are_dropped(cluster: Cluster, tmp_path: Path) ->
     assert cluster.client().submit(tasks.double, 3).result(60) == 6
 
 
-def test_a_worker_may_be_drained_by_sigterm(cluster: Cluster) -> None:
+def test_a_worker_may_be_drained_by_sigterm(cluster: Cluster, tmp_path: Path) -> None:
     cluster.scheduler()
     leaving = cluster.worker(name="leaving", slots=1)
     client = cluster.client()
-    futures = [client.submit(tasks.sleep_then, 0.2, n) for n in range(10)]
+    gate = tmp_path / "gate"
+    futures = [client.submit(tasks.wait_for_file, str(gate), n) for n in range(10)]
     eventually(lambda: futures[0].running(), "a task runs")
     cluster.worker(name="staying")
     cluster.expected_dead.add("leaving")
     leaving.terminate()
+    eventually(lambda: any(node["state"] == "draining" for node in cluster.nodes()), "the worker drains")
+    gate.touch()
     assert leaving.wait(30) == 0
     assert [future.result(60) for future in futures] == list(range(10))
     assert {future.outcome.attempt for future in futures[:1]} == {1}

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import itertools
 import threading
+import time
 from concurrent.futures import CancelledError
 from pathlib import Path
 
 import cluster_tasks as tasks
+import pytest
 from cluster_kit import Cluster, eventually
 
 import isthmus
@@ -25,6 +27,9 @@ def test_urgent_tasks_run_first(cluster: Cluster, tmp_path: Path) -> None:
         for priority in [3, 3, 0, -3, 1, 2, 0, 2, 9, -9]
     ]
     eventually(lambda: cluster.listing("status")["tasks"]["unfinished"] == 11, "all are accepted")
+    # This one ends when the worker gives it back. By then the worker has read what was sent before it.
+    with pytest.raises(isthmus.DeadlineExceeded):
+        client.options(priority=10, deadline=0.1).submit(tasks.pid).result(30)
     gate.touch()
     for future in futures:
         future.result(30)
@@ -46,9 +51,11 @@ def test_a_task_of_low_priority_ends_while_urgent_ones_keep_coming(cluster: Clus
             urgent.submit(tasks.sleep_then, 0.02, None).add_done_callback(submit_another)
         enough.release()
 
-    for _ in range(20):
+    # Work for three seconds, so that the urgent tasks do not run out while this process is paused.
+    backlog = 150
+    for _ in range(backlog):
         submit_another()
-    for _ in range(60):
+    for _ in range(backlog + 40):
         assert enough.acquire(timeout=30)
     humble = client.options(priority=0).submit(tasks.sleep_then, 0.02, "done")
     try:
@@ -74,22 +81,27 @@ def test_a_task_does_not_wait_for_50_000_of_another_client(cluster: Cluster) -> 
     assert modest.submit(tasks.double, 1).result(30) == 2
 
 
-def test_two_clients_share_the_slots_by_time(cluster: Cluster) -> None:
+def test_two_clients_share_the_slots_by_time(cluster: Cluster, tmp_path: Path) -> None:
     """One client has tasks that take ten times as long, and three times as many of them."""
     cluster.scheduler()
     cluster.worker(slots=2)
     long, short = cluster.client(), cluster.client()
-    ran = {"long": 0.0, "short": 0.0}
-    longs = [long.submit(tasks.sleep_then, 0.1, None) for _ in range(300)]
+    longs = [long.submit(tasks.occupy, str(tmp_path / "long"), 0.1) for _ in range(300)]
     eventually(lambda: longs[3].done(), "the long ones run")
-    shorts = [short.submit(tasks.sleep_then, 0.01, None) for _ in range(100)]
-    before = sum(future.done() for future in longs)
+    shorts = [short.submit(tasks.occupy, str(tmp_path / "short"), 0.01) for _ in range(100)]
+    short.flush(60)
+    accepted = time.monotonic()
     for future in shorts:
         future.result(60)
-    after = sum(future.done() for future in longs)
-    ran["short"] = sum(future.outcome.ran for future in shorts if future.outcome)
-    ran["long"] = (after - before) * 0.1
-    assert ran["long"] < 3 * ran["short"] + 0.5
+
+    # The tasks note their own ends, because the long ones go on while this process is paused.
+    def ends(name: str) -> list[float]:
+        return [float(end) for end in (tmp_path / name).read_text().split()[1::3]]
+
+    last = max(ends("short"))
+    ran_short = sum(future.outcome.ran for future in shorts if future.outcome)
+    ran_long = sum(accepted < end <= last for end in ends("long")) * 0.1
+    assert ran_long < 3 * ran_short + 0.5
     for future in itertools.chain(longs, shorts):
         future.cancel()
 

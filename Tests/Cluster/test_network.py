@@ -155,7 +155,8 @@ def test_large_values_cross_a_slow_network(cluster: Cluster) -> None:
     assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
     cluster.expected_dead.add("keys")
     port = free_port()
-    cluster.scheduler("--listen", f"tcp://127.0.0.1:{port}", "--keys", str(keys), "--worker-lease", "1")
+    # Each value takes at least 4 s.
+    cluster.scheduler("--listen", f"tcp://127.0.0.1:{port}", "--keys", str(keys), "--worker-lease", "2.5")
     proxy = Proxy(port, bytes_per_second=3 << 20)
     cluster.worker("--keys", str(keys / "worker.key"), address=f"tcp://127.0.0.1:{proxy.port}")
     client = cluster.client()

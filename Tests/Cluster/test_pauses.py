@@ -70,7 +70,8 @@ def test_a_returning_worker_receives_its_definitions_again(cluster: Cluster, tmp
 
     This must not affect the session.
     """
-    cluster.scheduler(*LEASE)
+    # The worker must not lose its lease, and with it the executor, before that is traced.
+    cluster.scheduler("--worker-lease", "2.5")
     worker = cluster.worker(slots=2)
     client = cluster.client()
     gate = tmp_path / "gate"
@@ -79,8 +80,9 @@ def test_a_returning_worker_receives_its_definitions_again(cluster: Cluster, tmp
     busy = int(eventually(lambda: log.exists() and log.read_text(), "the first task runs"))
     assert client.submit(tasks.double, 1).result(60) == 2
     with slow_to_die(busy):
-        gate.touch()
         lose_and_resume(cluster, "worker", [worker.pid, busy])
+        # Not earlier: the worker would keep an idle executor, which stays stopped while it is traced.
+        gate.touch()
         assert first.result(60) == "done"
         assert client.submit(tasks.double, 2).result(60) == 4
     eventually(lambda: "an executor ended" in cluster.log("worker"), "the old executor is gone")

@@ -115,7 +115,7 @@ def test_a_task_waits_for_a_worker_that_can_run_it(cluster: Cluster) -> None:
     assert future.result(30) == 2
 
 
-def test_only_tasks_for_an_expected_worker_wait_for_it(cluster: Cluster) -> None:
+def test_only_tasks_for_an_expected_worker_wait_for_it(cluster: Cluster, tmp_path: Path) -> None:
     cluster.scheduler("--expect", "gpu=2,cpu=4,label.zone=a")
     client = cluster.client()
     waiting = client.options(resources={"gpu": 1}, affinity={"zone": "a"}).submit(tasks.double, 1)
@@ -125,9 +125,11 @@ def test_only_tasks_for_an_expected_worker_wait_for_it(cluster: Cluster) -> None
     cluster.worker("--gpus", "2", "--label", "zone=a", slots=2)
     assert waiting.result(30) == 2
     # This also applies to a task whose dependency is still running.
-    slow = client.submit(tasks.sleep_then, 3, 1)
+    gate = tmp_path / "gate"
+    slow = client.submit(tasks.wait_for_file, str(gate), 1)
     with pytest.raises(isthmus.TaskRefused, match="the most that one has is 2 gpu"):
-        client.options(resources={"gpu": 3}).submit(tasks.double, slow).result(2)
+        client.options(resources={"gpu": 3}).submit(tasks.double, slow).result(30)
+    gate.touch()
 
 
 def test_labels_choose_the_worker(cluster: Cluster) -> None:

@@ -104,6 +104,8 @@ def test_a_running_task_and_its_own_tasks_do_not_start_again(cluster: Cluster) -
     gate, log = cluster.directory / "gate", cluster.directory / "log"
     future = cluster.client().submit(nested_tasks.note_and_wait_for_child, str(log), str(gate))
     eventually(lambda: lines(log) == ["parent", "run"], "both tasks run")
+    # Tasks start before they are stored. A new client is welcomed once the store has it and all before it.
+    cluster.client()
     cluster.kill("scheduler")
     cluster.scheduler(*state)
     gate.touch()
@@ -125,6 +127,8 @@ def test_a_running_task_keeps_the_client_that_an_earlier_task_has_opened(cluster
     assert client.submit(use_client, log, cluster.directory).result(DEADLINE_SECONDS)
     future = client.submit(use_client, log, gate)
     eventually(lambda: len(lines(log)) == 2, "the second task runs")
+    # A task that has started but is not stored would run again.
+    client.flush(DEADLINE_SECONDS)
     # The worker is to return before the client does.
     executors = children_of(worker.pid)
     for executor in executors:
@@ -227,6 +231,8 @@ def test_a_standby_takes_over(redis: str, cluster: Cluster, fault: signal.Signal
     running = client.submit(tasks.append_and_wait, str(log), str(gate))
     waiting = client.submit(len, running)
     eventually(lambda: lines(log), "the task runs")
+    # A task that has started but is not stored would run again.
+    client.flush(DEADLINE_SECONDS)
 
     cluster.processes["a"].send_signal(fault)
     late = client.submit(tasks.double, waiting)

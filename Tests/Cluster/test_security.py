@@ -5,6 +5,7 @@ Peers without a key are ignored, and others may do what their role permits.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
 import socket
@@ -73,7 +74,10 @@ def receives_nothing(address: str, configure: object = None) -> bool:
         if callable(configure):
             configure(peer)
         peer.connect(address)
-        peer.send(struct.pack("<BBHHBB8sQQQI", 0, 1, 1, 1, 1, 0, b"ISTHMUS\0", 77, 0, 0, 0))
+        hello = struct.pack("<BBHHBB8sQQQI", 0, 1, 1, 1, 1, 0, b"ISTHMUS\0", 77, 0, 0, 0)
+        # If the handshake has failed already, the socket never takes a message again.
+        with contextlib.suppress(zmq.Again):
+            peer.send(hello, zmq.NOBLOCK)
         silent = peer.poll(1_500) == 0
     context.term()
     return silent

@@ -17,7 +17,7 @@ from typing import Any
 
 import numpy as np
 from cluster_kit import DEADLINE_SECONDS, Cluster, eventually
-from store_kit import MEBIBYTE, block, file_of, lose, number_of, on, stores, wait_until_empty
+from store_kit import MEBIBYTE, block, file_of, lose, number_of, on, open_files, stores, wait_until_empty
 from test_network import second_host  # noqa: F401
 from test_transfers import Network, wait_for
 
@@ -26,9 +26,9 @@ import isthmus
 
 def socket_names(cluster: Cluster, worker: str) -> list[str]:
     """The abstract names at which a worker listens."""
-    process = Path(f"/proc/{cluster.processes[worker].pid}")
-    own = {os.path.basename(os.path.realpath(path)) for path in (process / "fd").iterdir()}
-    found = re.findall(r"(\d+) @(isthmus-transfer-\d+)", (process / "net/unix").read_text())
+    pid = cluster.processes[worker].pid
+    own = set(open_files(pid).values())
+    found = re.findall(r"(\d+) @(isthmus-transfer-\d+)", Path(f"/proc/{pid}/net/unix").read_text())
     return ["\0" + name for inode, name in found if f"socket:[{inode}]" in own]
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import concurrent.futures
+import contextlib
 import re
 import struct
 import subprocess
@@ -152,7 +153,9 @@ def test_a_stranger_gets_nothing_from_a_store(cluster: Cluster) -> None:
         stranger.linger = 0
         failures = stranger.get_monitor_socket(zmq.EVENT_DISCONNECTED | zmq.EVENT_HANDSHAKE_SUCCEEDED)
         stranger.connect(found[1])
-        stranger.send(struct.pack("<BQQIQ", 2, 0, 0, 1, 0), zmq.NOBLOCK)
+        # If the handshake has failed already, the socket takes no message.
+        with contextlib.suppress(zmq.Again):
+            stranger.send(struct.pack("<BQQIQ", 2, 0, 0, 1, 0), zmq.NOBLOCK)
         assert failures.poll(60_000)
         assert struct.unpack_from("<H", failures.recv_multipart()[0])[0] == zmq.EVENT_DISCONNECTED
         stranger.disable_monitor()

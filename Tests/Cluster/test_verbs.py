@@ -321,6 +321,7 @@ def test_a_drained_worker_finishes_and_leaves(cluster: Cluster, tmp_path: Path) 
     gate.touch()
     running.result(60)
     assert worker.wait(30) == 0
+    eventually(lambda: "worker left" in cluster.log("scheduler"), "its goodbye arrives")
     assert cluster.nodes() == []
 
 
