@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+import numpy as np
 import pytest
 from cluster_kit import RELEASE
 
@@ -88,3 +89,11 @@ def test_results_before_a_failing_element_are_returned(
     with pytest.raises(error, match=words):
         found.extend(results)
     assert len(found) == before
+
+
+def test_a_large_array_passes_through_swift(client: isthmus.Client) -> None:
+    array = np.arange(600_000, dtype=np.float32).reshape(3, -1)
+    back = client.submit(swift("sameArray"), array).result(60)
+    assert back.dtype == array.dtype
+    assert np.array_equal(back, array)
+    assert back.flags.writeable

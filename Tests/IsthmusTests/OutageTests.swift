@@ -42,6 +42,8 @@ import Testing
         let running = try await client.submit(
             .python(source: source, name: "begin"), marker, as: Int?.self)
         let waiting = try await client.submit(.python("builtins:abs"), running, as: Int.self)
+        // A task that was never sent is known not to have run.
+        try await client.flush()
         try await eventually("the task runs") { FileManager.default.fileExists(atPath: marker) }
         defer { try? FileManager.default.removeItem(atPath: marker) }
         kill(cluster.processIdentifier, SIGKILL)

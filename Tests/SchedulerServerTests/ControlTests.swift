@@ -1,6 +1,7 @@
 import SchedulerServer
 import SessionTransport
 import TaskModel
+import TestSupport
 import Testing
 import Wire
 
@@ -203,6 +204,8 @@ import Wire
         let events = try await cluster.control.events()
         let worker = try TestWorker(cluster, slots: 3, name: "w1").connected()
         try worker.peer.close()
+        // The stop could overtake the goodbye.
+        try await eventually("the worker has left") { try await cluster.control.status().workers == 0 }
         try await cluster.stop()
         var kinds: [ClusterEvent.Kind] = []
         for await event in events { kinds.append(event.kind) }

@@ -66,7 +66,8 @@ import ZeroMQ
         peer.connector.flush(now: MonotonicClock.now)
         proxy.cut()
         try harness.until("the connection is cut") { peer.interruptions > 0 }
-        try harness.until("frame") { !harness.received.isEmpty }
+        // The frame may have passed before the cut.
+        try harness.until("frame and resumption") { !harness.received.isEmpty && !harness.resumed.isEmpty }
         harness.received[0].frame.withBytes(of: 1) { received in
             #expect(received.copied(0..<received.byteCount) == bytes)
         }

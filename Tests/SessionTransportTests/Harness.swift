@@ -18,10 +18,14 @@ final class Harness {
     var received: [(handle: TransportHandle, frame: ReceivedFrame)] = []
     /// The scheduler's answer to a new session.
     var answer: (Harness, TransportHandle) -> Void = { harness, handle in
-        harness.acceptor.welcome(handle, fields: [Field("tasks", .unsigned(7))], now: MonotonicClock.now)
+        harness.acceptor.welcome(handle, fields: [Field("tasks", .unsigned(7))], now: harness.time)
     }
     /// Called in each turn, between handling events and flushing.
     var everyTurn: (Harness) -> Void = { _ in }
+    /// While this is set, the loops see it instead of the clock.
+    var heldTime: Instant?
+
+    var time: Instant { heldTime ?? MonotonicClock.now }
 
     init(_ configuration: AcceptorConfiguration, context: Context = Context()) throws {
         acceptor = try Acceptor(configuration, context: context)
@@ -33,7 +37,7 @@ final class Harness {
     }
 
     func turn() {
-        while let event = acceptor.next(now: MonotonicClock.now) {
+        while let event = acceptor.next(now: time) {
             switch event {
             case .opened(let handle, let hello):
                 opened.append((handle, hello))
@@ -46,10 +50,10 @@ final class Harness {
             case .closed(let handle): closed.append(handle)
             }
         }
-        for peer in peers { peer.take() }
+        for peer in peers { peer.take(now: time) }
         everyTurn(self)
-        acceptor.flush(now: MonotonicClock.now)
-        for peer in peers { peer.connector.flush(now: MonotonicClock.now) }
+        acceptor.flush(now: time)
+        for peer in peers { peer.connector.flush(now: time) }
     }
 
     /// Runs the loops until the condition holds, or fails the test after the deadline.
@@ -104,8 +108,8 @@ final class Peer {
 
     var isWelcome: Bool { !welcomes.isEmpty }
 
-    func take() {
-        while let event = connector.next(now: MonotonicClock.now) {
+    func take(now: Instant = MonotonicClock.now) {
+        while let event = connector.next(now: now) {
             switch event {
             case .welcomed(let welcome, let resumed): welcomes.append((welcome, resumed))
             case .received(let frame): received.append(frame)

@@ -40,7 +40,9 @@ import ZeroMQ
         #expect(!peer.isWelcome && harness.opened.isEmpty && peer.refusals.isEmpty)
         // Both sides report a problem with the key.
         try harness.until("words") { peer.connector.trouble?.contains("key file") == true }
-        #expect(harness.troubles.contains(.handshakeFailed(at: address.description)))
+        try harness.until("the scheduler's report") {
+            harness.troubles.contains(.handshakeFailed(at: address.description))
+        }
     }
 
     @Test func aKeyRemovedFromTheListIsRefused() throws {
@@ -59,7 +61,8 @@ import ZeroMQ
         try strict.until("the worker's welcome") { worker.isWelcome }
         try strict.until("the client's refusal") { strict.acceptor.counters.unauthorised > 0 }
         try strict.until("words") { locked.connector.trouble?.contains("does not accept this key") == true }
-        #expect(!locked.isWelcome && strict.troubles.contains(.unknownKey(from: "127.0.0.1")))
+        try strict.until("the report") { strict.troubles.contains(.unknownKey(from: "127.0.0.1")) }
+        #expect(!locked.isWelcome)
         #expect(strict.opened.count == 1)
     }
 

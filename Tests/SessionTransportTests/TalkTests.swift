@@ -173,9 +173,17 @@ func removeTree(_ path: String) { try? FileManager.default.removeItem(atPath: pa
             $0.heartbeat = .milliseconds(50)
         }
         let peer = harness.join(try place.peer(role: .worker))
+        // The test sets the time, because a pause of this thread would silence the peer too early.
+        let start = MonotonicClock.now
+        harness.heldTime = start
         try harness.until("welcome") { peer.isWelcome }
         // Heartbeats keep the session alive for longer than its lease.
-        try harness.turn(milliseconds: 600)
+        for beat: Int64 in 1...12 {
+            let before = harness.acceptor.counters.framesReceived
+            harness.heldTime = start + Interval.milliseconds(50 * beat)
+            try harness.until("a heartbeat") { harness.acceptor.counters.framesReceived > before }
+        }
+        harness.heldTime = nil
         #expect(harness.lost.isEmpty)
         harness.peers = []
         try harness.until("lease") { !harness.lost.isEmpty }

@@ -12,11 +12,12 @@ import ZeroMQ
     let harness: Harness
     let bystander: Peer
 
-    init() throws {
+    init() throws { try self.init(handshakeTimeout: Limits.handshakeTimeout) }
+
+    private init(handshakeTimeout: Interval) throws {
         place = try Place(.unix)
-        // Short, so that the tests do not take long.
         harness = try place.harness {
-            $0.handshakeTimeout = .milliseconds(300)
+            $0.handshakeTimeout = handshakeTimeout
             $0.sessionsMax = 8
         }
         bystander = harness.join(try place.peer())
@@ -68,10 +69,11 @@ import ZeroMQ
     }
 
     @Test func aSlowHandshakeTimesOut() throws {
-        let silent = try RawPeer(to: place.address)
-        let slow = try RawPeer(to: place.address)
+        let impatient = try UnixSocketTests(handshakeTimeout: .milliseconds(300))
+        let silent = try RawPeer(to: impatient.place.address)
+        let slow = try RawPeer(to: impatient.place.address)
         var said = 0
-        try harness.until("both are cut off") {
+        try impatient.harness.until("both are cut off") {
             // One byte at a time, and never the complete handshake.
             if said < RawPeer.handshake.count - 1 && !slow.isClosed {
                 slow.say([RawPeer.handshake[said]])
@@ -79,7 +81,7 @@ import ZeroMQ
             }
             return silent.wasClosed && slow.wasClosed
         }
-        try expectNoHarm()
+        try impatient.expectNoHarm()
     }
 
     @Test func aPeerThatViolatesZMTPIsDisconnected() throws {
@@ -155,7 +157,10 @@ import ZeroMQ
         link.beginRecord(.accepted)
         link.attach([UInt8](repeating: 1, count: 32 << 20))
         link.endRecord()
+        // The stall begins in the first turn, and is noticed in the last one at the latest.
+        harness.turn()
         try harness.turn(milliseconds: 400)
+        harness.turn()
         // The peer first receives what the system has buffered.
         try harness.until("it is cut off") { peer.wasClosed }
         #expect(peer.received.count < 32 << 20)
@@ -265,7 +270,11 @@ import ZeroMQ
         }
         var answer: [[UInt8]] = []
         try harness.until("the answer") {
-            while socket.receive(into: &part) { answer.append(part.bytes) }
+            while socket.receive(into: &part) {
+                answer.append(part.bytes)
+                // A message without attachments is a heartbeat.
+                if answer.count == 1, !part.hasMore { answer = [] }
+            }
             return answer.count > attachments.count
         }
         #expect(Array(answer.dropFirst()) == attachments)
@@ -311,7 +320,11 @@ import ZeroMQ
         peer.connector.link.endRecord()
         var received: [[UInt8]] = []
         try harness.until("a frame with its attachment") {
-            while router.receive(into: &part) { received.append(part.bytes) }
+            while router.receive(into: &part) {
+                received.append(part.bytes)
+                // A message with only a routing id and a frame is a heartbeat.
+                if received.count == 2, !part.hasMore { received = [] }
+            }
             return received.count >= 3
         }
         #expect(received[0] == name && received[2] == [UInt8](repeating: 9, count: 3 << 20))

@@ -40,7 +40,11 @@ import WorkerServer
     }
 
     @Test func anInitializerThatHangsFailsItsSession() async throws {
-        let harness = try Harness(slots: 1) { $0.initializerTimeout = .milliseconds(200) }
+        let harness = try Harness(slots: 1) {
+            $0.initializerTimeout = .milliseconds(200)
+            // If the initializer has not begun at the first probe, the next one comes after this time.
+            $0.attemptTakeTimeout = .seconds(3)
+        }
         try await harness.joined()
         harness.define(2)
         harness.setup(function: 2, "hang")

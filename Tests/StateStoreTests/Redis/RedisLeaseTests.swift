@@ -31,7 +31,7 @@ import Testing
 
     @Test func aLeaderRenewsItsLease() throws {
         let redis = try RedisServer()
-        redis.lease = .seconds(2)
+        redis.lease = .seconds(3)
         let leader = try Follower.leader(redis)
         let firstEnd = MonotonicClock.now + redis.lease
         let standby = try Follower(redis)
@@ -44,12 +44,12 @@ import Testing
 
     @Test func onlyALeaderThatHangsForLongGivesUpItsLease() throws {
         let redis = try RedisServer()
-        (redis.lease, redis.stallMax) = (.seconds(1), .milliseconds(1_500))
+        (redis.lease, redis.stallMax) = (.seconds(3), .milliseconds(3_500))
         let leader = try Follower.leader(redis)
         redis.stallMax = nil
         let standby = try Follower(redis)
         // The idle leader looks at its store only when it is woken.
-        let end = MonotonicClock.now + .seconds(2)
+        let end = MonotonicClock.now + .seconds(4)
         try leader.wait("longer than a leader may hang") { _ in MonotonicClock.now > end }
         try leader.write(commits(0..<1))
         #expect(leader.dismissals == [])

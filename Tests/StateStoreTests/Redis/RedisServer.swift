@@ -64,8 +64,14 @@ final class RedisServer: StoreFixture {
             descriptors: [0, 1, 2])
         processID = child.id
         process = consume child
-        try eventually(blocking: "Redis answers") { hasEnded(processID) || (try? ask("PING")) != nil }
-        return !hasEnded(processID)
+        try eventually(blocking: "Redis answers") { !isRunning || (try? ask("PING")) != nil }
+        return isRunning
+    }
+
+    /// A server that has ended keeps its process id until it is reaped, so only its state tells.
+    private var isRunning: Bool {
+        guard let status = try? readSmallFile("/proc/\(processID)/stat") else { return false }
+        return !String(decoding: status, as: UTF8.self).contains(") Z ")
     }
 
     /// SIGKILL.

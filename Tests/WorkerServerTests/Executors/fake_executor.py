@@ -19,7 +19,7 @@ READY, FAILED, FINISHED, RETURNED = 65, 66, 33, 35
 GREETING, ASSIGN, RETRACT, STOP, FUNCTION, SETUP, FORGET, SHUTDOWN = 64, 50, 51, 52, 49, 53, 54, 67
 DEVICES = 68
 
-NOTHING, INITIALIZER = 1, 3
+NOTHING, ATTEMPT, INITIALIZER = 1, 2, 3
 
 
 def record(kind: int, body: bytes, attachments: list[bytes] | None = None) -> bytes:
@@ -100,6 +100,7 @@ class Executor:
     def run(self) -> None:
         """Perform the handshake, then process records."""
         self.read()
+        self.say(NOTHING)
         fields = [field("wire", WIRE), field("pid", os.getpid()), field("functions", "echo\nsleep")]
         self.send(record(READY, struct.pack("<II", len(fields), 0) + b"".join(fields)))
         while True:
@@ -144,6 +145,7 @@ class Executor:
 
     def attempt(self, body: bytes, parts: list[bytes]) -> None:
         """Execute the command in the arguments of an attempt."""
+        self.say(ATTEMPT)
         attempt = body[:20]
         _, form, _, size = struct.unpack_from("<BBHI", body, 40)
         arguments = parts[0] if form == 2 else body[48 : 48 + size]
@@ -188,8 +190,9 @@ class Executor:
     def go_mad(self, how: str, attempt: bytes) -> None:
         """Violate the protocol and keep running."""
         if how == "linger":
-            self.send(outcome(attempt, str(os.getpid()).encode()))
+            # Before the outcome, which lets the worker send the next attempt and probe for it.
             self.say(NOTHING)
+            self.send(outcome(attempt, str(os.getpid()).encode()))
         elif how == "garbage":
             self.send(b"\xff" * 64)
         else:
