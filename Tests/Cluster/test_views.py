@@ -26,6 +26,7 @@ VALUES: dict[str, tuple[Any, Callable[[Any], Any]]] = {
     "array": (NUMBERS, lambda array: array),
     "times": (TIMES, lambda array: array),
     "every other element": (NUMBERS[::2], lambda array: array),
+    "column with a new axis": (NUMBERS.reshape(-1, 2)[:, 0][:, None], lambda array: array),
     "swapped axes": (NUMBERS.reshape(40, 100, 100).swapaxes(0, 1), lambda array: array),
     "frame": (pd.DataFrame({"x": NUMBERS}), lambda frame: frame["x"].to_numpy().base),
     "frame of times": (pd.DataFrame({"x": TIMES}), lambda frame: frame["x"].to_numpy().base),

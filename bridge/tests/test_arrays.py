@@ -31,6 +31,7 @@ ARRAYS: dict[str, Any] = {
     "rotated axes": SQUARE.reshape(50, 100, 200).transpose(1, 2, 0),
     "objects": np.broadcast_to(np.array("text", dtype=object), (100, 1000)),
     "records": np.zeros(100_000, [("a", "u1"), ("b", "f8")])["b"],
+    "records with times": np.arange(200_000).view([("a", "i8"), ("b", "M8[s]")]),
 }
 
 
@@ -50,7 +51,17 @@ def test_arrays_are_preserved(name: str) -> None:
 
 @pytest.mark.parametrize("beside", [None, lambda: None], ids=["by name", "by value"])
 @pytest.mark.parametrize(
-    "name", ["columns", "every other row", "backwards", "overlapping", "records", "times", "rotated axes"]
+    "name",
+    [
+        "columns",
+        "every other row",
+        "backwards",
+        "overlapping",
+        "records",
+        "records with times",
+        "times",
+        "rotated axes",
+    ],
 )
 def test_array_data_is_sent_outside_the_pickle(name: str, beside: Any) -> None:
     data, buffers = dump([ARRAYS[name], beside])

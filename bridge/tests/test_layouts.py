@@ -57,6 +57,9 @@ VALUES: dict[str, Callable[[Any], Any]] = {
     "frame": lambda numbers: pd.DataFrame({"a": numbers / 2, "b": numbers, "c": numbers / 3}),
     "named axes": lambda numbers: pd.DataFrame({"a": numbers}).rename_axis(index="row", columns="field"),
     "index": lambda numbers: pd.DataFrame({"a": numbers / 2}, index=numbers + 1),
+    "index that is a column too": lambda numbers: pd.DataFrame(
+        {"id": pd.array(numbers, dtype="Int64")}
+    ).set_index("id", drop=False),
     "levels": lambda numbers: pd.DataFrame({("a", 1): numbers, ("a", 2): numbers / 2}),
     "attributes": with_attributes,
     "objects": lambda numbers: pd.DataFrame({"a": numbers, "b": pd.Series([None] * ROWS, dtype=object)}),

@@ -48,9 +48,12 @@ def _reduce_array(array: Any) -> Any:
     if array.dtype.kind in "mM":
         # The buffer protocol has no format for times.
         return type(array).view, (array.view("i8"), array.dtype)
+    if array.dtype.names is not None:
+        # Its fields may be times too.
+        return type(array).view, (array.view(f"V{array.itemsize}"), array.dtype)
     if array.flags.forc:
         return array.__reduce_ex__(5)
-    if 0 in array.strides:
+    if any(not step and length > 1 for step, length in zip(array.strides, array.shape, strict=True)):
         # The array repeats its data along an axis, as Dask's constant arrays do.
         first = tuple(slice(None if step else 1) for step in array.strides)
         return spread, (array[first].copy(), array.shape)

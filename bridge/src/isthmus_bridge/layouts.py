@@ -58,6 +58,8 @@ class _Parts:
     def __init__(self, buffers: Sequence[Any]) -> None:
         self._places = {_extent(buffer): place for place, buffer in enumerate(buffers)}
         self.unused = set(range(len(buffers)))
+        #: How often a pickled part has used one of them.
+        self._uses = 0
 
     def array(self, array: Any) -> Builder | None:
         """None unless it is a writable array of numbers that uses one whole buffer."""
@@ -92,10 +94,10 @@ class _Parts:
         return build
 
     def _axis(self, axis: Any) -> Builder:
-        pandas, before = sys.modules["pandas"], len(self.unused)
+        pandas, before = sys.modules["pandas"], self._uses
         builder = self._pickled(axis)
         is_plain = type(axis) in {pandas.Index, pandas.RangeIndex} and axis.dtype != object
-        if not is_plain or len(self.unused) < before:
+        if not is_plain or self._uses > before:
             return builder
         template = builder(())
         if type(axis) is pandas.RangeIndex:
@@ -115,6 +117,7 @@ class _Parts:
 
         data = pickle.dumps(part, 5, buffer_callback=is_inline)
         self.unused.difference_update(used)
+        self._uses += len(used)
         return lambda buffers: pickle.loads(data, buffers=[buffers[place] for place in used])
 
 
@@ -127,7 +130,7 @@ def _builder_of(value: Any, buffers: Sequence[Any]) -> Builder | None:
         builder = parts.frame(value) if is_frame else parts.array(value)
         if builder is not None:
             builder(buffers)
-    except (AttributeError, TypeError):
+    except Exception:
         # The internals of this version of pandas are different, so it has to unpickle each frame.
         return None
     # The data of an unused buffer was copied into the builder, and may be different the next time.
