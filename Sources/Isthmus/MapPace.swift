@@ -19,7 +19,7 @@ struct MapPace {
     private static let bytesAheadMax = 64 << 20
     private static let chunksAheadMax = 512
 
-    private let fixed: Int?
+    private var fixed: Int?
     private let bufferSize: Int?
     private let slots = ProcessInfo.processInfo.activeProcessorCount
     /// Elements that are not submitted yet; nil if unknown.
@@ -55,6 +55,9 @@ struct MapPace {
     }
 
     mutating func submitted(_ elements: Int) { remaining = remaining.map { max(0, $0 - elements) } }
+
+    /// Sends further elements one by one, unless the user has chosen the size of the chunks.
+    mutating func stopChunking() { fixed = fixed ?? 1 }
 
     /// Adjusts the pace to a chunk that has ended.
     mutating func finished(elements: Int, bytes: Int, waited: Double, ran: Double) {

@@ -132,6 +132,8 @@ final class MapRun {
             pending.append(try await send(drawn, dependencies, isolation: actor))
             elements += drawn.count
             pace.submitted(drawn.count)
+            // The calls of a chunk share the values of tasks, which must also fit into one store together.
+            if !dependencies.tasks.isEmpty { pace.stopChunking() }
         }
     }
 
@@ -183,8 +185,8 @@ final class MapRun {
                 values = [try outcome.neutralValue(of: entry)]
                 return
             }
-            if case .executorCrashed? = outcome.error(of: entry), chunk.rows.count > 1 {
-                // An element killed the executor. Split the chunk until that element is alone.
+            if chunk.rows.count > 1, outcome.callsForSplit(of: entry) {
+                // Split the chunk until the element that causes this is alone.
                 let middle = chunk.rows.count / 2
                 var halves: [Chunk?] = []
                 for part in [0..<middle, middle..<chunk.rows.count] {
@@ -207,6 +209,12 @@ final class MapRun {
 extension ReceivedOutcome {
     /// The size of the value.
     var valueBytes: Int { parts.first { $0.kind == .value }?.bytes.count ?? 0 }
+
+    /// Whether an element has killed the executor, or the chunk is too large for the stores.
+    func callsForSplit(of entry: TaskEntry) -> Bool {
+        if case .executorCrashed? = error(of: entry) { return true }
+        return head.reason == .limitExceeded
+    }
 
     /// The values of a chunk in order, and the error of the first element that failed, if any.
     func chunk(of entry: TaskEntry) throws(IsthmusError) -> ([NeutralValue], IsthmusError?) {

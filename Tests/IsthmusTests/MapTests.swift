@@ -91,6 +91,15 @@ import Testing
         }
     }
 
+    @Test func `A call does not see what another one writes to the value of a task`() async throws {
+        let client = try await SharedCluster.client
+        let list = try await client.put([1, 2, 3])
+        let source = "def pop(values): return values.pop()"
+        let lists = Array(repeating: list, count: 2_000)
+        let last = try await all(client.map(.python(source: source, name: "pop"), over: lists, as: Int.self))
+        #expect(last == Array(repeating: 3, count: lists.count))
+    }
+
     @Test func `No more is read ahead than bufferSize says`() async throws {
         let client = try await SharedCluster.client
         var taken = 0

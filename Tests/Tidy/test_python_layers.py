@@ -25,7 +25,7 @@ LAYERS = {
     "engine": "_engine.waker _engine.waiting _engine.lead _engine.subtasks _engine.inner "
     "_engine.blocking _engine.cancelling _engine.closing_room _engine.engine",
     "submitter": "_current _argument_types _task _submitter _put _questions _memory _batches",
-    "many calls": "_map.element_errors _map.pace _map.source _map.room _map.feed "
+    "many calls": "_map.element_errors _map.pace _map.source _map.room _map.sender _map.feed "
     "_graph.dask_graph _graph.dask_callbacks _graph.dask_shuffle _graph.nodes _graph.run",
     "client": "_running_task _completion _async_signatures _signatures _progress _view _embedded "
     "_client_arguments client _current_client",

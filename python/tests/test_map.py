@@ -13,10 +13,11 @@ from pathlib import Path
 from typing import Any
 
 import client_tasks as tasks
+import numpy as np
 import pytest
 from client_support import StandIns, eventually
 
-from isthmus import Client
+from isthmus import Client, LimitExceeded
 from isthmus._limits import LOOKAHEAD_BYTES_MAX, LOOKAHEAD_ELEMENTS_MAX
 
 WAIT = 30.0
@@ -247,3 +248,25 @@ def test_sizes_are_whole_numbers(client: Client, name: str) -> None:
     sizes: dict[str, Any] = {name: 2.5}
     with pytest.raises(TypeError, match=f"{name} is a whole number, not 2.5"):
         client.map(abs, [1], **sizes)
+
+
+def test_a_call_does_not_see_what_another_one_writes_to_a_large_value(cluster: Client) -> None:
+    def increment(array: Any) -> int:
+        array[0] += 1
+        return int(array[0])
+
+    large = np.zeros(300_000)
+    # The chunks have grown when the first large value comes.
+    small = [np.zeros(1) for _ in range(2_000)]
+    elements = [*small, *[cluster.put(large)] * 300, *small, *[large] * 20]
+    assert list(cluster.map(increment, elements)) == [1] * len(elements)
+
+
+def test_calls_that_fit_into_a_store_do_not_fail_as_a_chunk(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("ISTHMUS_OBJECT_MEMORY", "16MiB")
+    sizes = [1] * 2_000 + [2 << 20] * 20 + [1] * 2_000
+    with Client(slots=1) as client:
+        assert list(map(len, client.map(bytes, sizes))) == sizes
+        assert list(client.map(len, map(bytes, sizes))) == sizes
+        with pytest.raises(LimitExceeded, match="object-memory"):
+            list(client.map(bytes, [1, 20 << 20], chunksize=2))

@@ -309,20 +309,6 @@ class Submitter:
         blocked = self._engine.blocked
         return None if blocked is None else blocked.subtasks.parent()
 
-    def submit_numbered(
-        self, number: int, args: tuple[Any, ...], options: int, late: bool = False
-    ) -> Future[Any]:
-        """Submit a call of a function that was defined with `define_value`."""
-        try:
-            data, buffers, dependencies = pack(self._engine, (args, {}), self._snapshot)
-        except LimitExceeded:
-            raise
-        except Exception as error:
-            raise_if_from_handler(error)
-            return self.failed(wrapped(error, f"{error} [among the elements of map]"), late)
-        payload = wire.Payload(wire.PICKLE, data, buffers)
-        return self.add(number, options, wire.KIND_PYTHON, payload, dependencies, late)
-
     def importable_number(self, function: Callable[..., Any]) -> int:
         """The number of an importable function, which is defined if it is new."""
         return self._by_name.get(function) or self._define(function)

@@ -3,8 +3,8 @@
 Elements are sent in chunks. The run time of elements is measured, and a chunk is sized to run for a few
 milliseconds. This is long enough to hide the overhead of a task, and short enough to spread the work over all
 slots and to return results early. The iterables are read only a limited way ahead, and not for long while a
-result is ready. If an executor dies, its chunk is split in halves until the element that causes this is
-alone.
+result is ready. If an executor dies, or a chunk is too large for the stores, it is split in halves until the
+element that causes this is alone.
 """
 
 from __future__ import annotations
@@ -18,26 +18,23 @@ from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import CancelledError
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from dataclasses import replace
-from functools import partial
 from typing import Any, Final
 
-from isthmus_bridge.chunks import run_chunk
 from isthmus_bridge.columns import unpacked
-from isthmus_bridge.references import Reference, are_possible, replaced
 
 from .. import _limits as limits
 from .._engine.engine import Engine
 from .._engine.subtasks import current_attempt
 from .._interrupts import is_interactive
-from .._pickling.diagnosis import too_large_calls
 from .._submitter import Submitter
 from .._task import TaskFunction
 from ..errors import ExecutorCrashed, LimitExceeded
-from ..future import Future, keep
+from ..future import Future
 from ..options import SwiftFunction, TaskOptions
 from .element_errors import element_error
 from .pace import Chunk, Columns, Pace
 from .room import Room
+from .sender import Sender
 from .source import Source
 
 _logger = logging.getLogger("isthmus")
@@ -65,11 +62,7 @@ class Feed:
     ) -> None:
         self._engine = engine
         self.parent = current_attempt()
-        self._submitter = submitter
-        self._number = 0
         self._chunked = chunked
-        self._swift = function if isinstance(function, SwiftFunction) else None
-        self._has_engine = options.has_engine
         self._deadline = deadline
         self._buffersize = buffersize
         self._pace = pace
@@ -77,7 +70,6 @@ class Feed:
         self._is_finite = pace.remaining is not None
         #: Held while a chunk is created or taken, but never during a wait.
         self._lock = threading.RLock()
-        self._function = function
         #: All chunks whose results have not been taken, in order, and those that were running at the last
         #: check.
         self._pending: deque[Chunk] = deque()
@@ -88,12 +80,10 @@ class Feed:
         #: Whether a result has ever been requested, and whether no result can be requested any more.
         self.is_read = self._is_detached = False
         self._columns = len(iterables)
-        self._options = submitter.named(function, submitter.options(options))
         self._source: Source | None = Source(
             iter(iterables[0]) if len(iterables) == 1 else iter(zip(*iterables, strict=False))
         )
-        if self._swift is None:
-            self._number = submitter.define_value(partial(run_chunk, function) if chunked else function)
+        self._sender = Sender(engine, submitter, function, options, pace, chunked)
         engine.feeds.add(self)
         try:
             self._fill()
@@ -145,7 +135,7 @@ class Feed:
         self._pace.finished(chunk)
         try:
             result = chunk.future.result()
-        except ExecutorCrashed as error:
+        except (ExecutorCrashed, LimitExceeded) as error:
             self._pending.popleft()
             if chunk.length > 1 and self._chunked and self._split(chunk):
                 return None
@@ -221,10 +211,10 @@ class Feed:
     def _submit(self, drawn: list[Any]) -> None:
         if drawn:
             columns = [drawn] if self._columns == 1 else list(map(list, zip(*drawn, strict=True)))
-            chunk = self._send(columns, len(drawn))
-            self._pending.append(chunk)
-            self._pace.submitted(chunk)
-            self._elements += chunk.length
+            for chunk in self._send(columns):
+                self._pending.append(chunk)
+                self._pace.submitted(chunk)
+                self._elements += chunk.length
 
     def _has_room(self) -> bool:
         """Whether another chunk may be sent. The cost is constant, however many chunks are pending."""
@@ -243,42 +233,19 @@ class Feed:
         # After the shutdown, all results are kept, because they can be taken at any time.
         return 0 if self._engine.is_shut and not self._is_detached else self._elements
 
-    def _send(self, columns: Columns, length: int) -> Chunk:
-        found: list[Reference] = []
-        sent = replaced(columns, found) if self._has_engine and are_possible() else columns
-        try:
-            future = self._submitted(sent)
-        except LimitExceeded as error:
-            calls = list(zip(*columns, strict=True))
-            raise too_large_calls(self._engine, self._function, calls, error) from None
-        if found:
-            keep(future, found)
-        # All results will be returned, so request them now. The request is sent with the next frame.
-        self._engine.link.unfetched.fetch(future)
-        chunk = Chunk(future, columns, length)
-        self._running.append(chunk)
-        return chunk
-
-    def _submitted(self, columns: Columns) -> Future[Any]:
-        submitter, options = self._submitter, self._options
-        if self._chunked and self._swift is not None:
-            return submitter.submit_swift(self._swift, tuple(columns), {}, options, late=True, chunked=True)
-        if self._chunked:
-            return submitter.submit_numbered(self._number, (columns,), options, late=True)
-        args = tuple(column[0] for column in columns)
-        if self._swift is not None:
-            return submitter.submit_swift(self._swift, args, {}, options, late=True)
-        return submitter.submit_numbered(self._number, args, options, late=True)
+    def _send(self, columns: Columns) -> list[Chunk]:
+        chunks = self._sender.send(columns)
+        self._running += chunks
+        return chunks
 
     def _split(self, chunk: Chunk) -> bool:
         middle = chunk.length // 2
-        halves = []
+        halves: list[Chunk] = []
         try:
             for part in (slice(0, middle), slice(middle, None)):
-                columns = [column[part] for column in chunk.columns]
-                halves.append(self._send(columns, len(columns[0])))
+                halves += self._send([column[part] for column in chunk.columns])
         except RuntimeError:
-            # The client was shut down, so the chunk cannot be split: report the crash itself.
+            # The client was shut down, so the chunk cannot be split: report its own error.
             return False
         self._pending.extendleft(reversed(halves))
         return True
@@ -298,7 +265,7 @@ class Feed:
             return
         self._is_detached = True
         if self._source is None:
-            self._forget()
+            self._sender.forget()
         else:
             self._engine.feed([self])
 
@@ -322,7 +289,7 @@ class Feed:
             if self._closed:
                 self._cancel()
             elif self._is_detached:
-                self._forget()
+                self._sender.forget()
         if self._is_detached and self._error is not None and not self._is_given_up:
             _logger.error("a map whose results are not used has ended early", exc_info=self._error)
 
@@ -362,7 +329,7 @@ class Feed:
         self._closed = True
         self._exhausted()
         self._cancel(running)
-        self._forget()
+        self._sender.forget()
 
     def stop(self, error: BaseException) -> None:
         """Cancel the map because of an exception in the thread that reads it; see `_interrupts`."""
@@ -371,11 +338,6 @@ class Feed:
         self.close(running=is_interrupt and is_interactive())
         if is_interrupt:
             self._engine.cancel_interrupted(waited)
-
-    def _forget(self) -> None:
-        number, self._number = self._number, 0
-        if number:
-            self._submitter.forget(number)
 
 
 class _IteratorGuard:

@@ -50,6 +50,8 @@ class Pace:
         self.chunks_min = _CHUNKS_PER_SLOT_MIN * self.slots
         if slots is None:
             self.chunks = self.chunks_min = max(_PROBES, self.chunks)
+        #: Whether the last call had to be a task of its own; the next one probably has to, too.
+        self.is_single = False
         self.element_seconds = 0.0
         self.element_bytes = 0.0
 
@@ -57,7 +59,7 @@ class Pace:
         """The number of elements of the next chunk."""
         if self.fixed:
             return self.fixed
-        length = self.length
+        length = 1 if self.is_single else self.length
         if self.remaining is not None:
             # Use smaller chunks towards the end, so that all slots finish at the same time.
             length = min(length, max(1, self.remaining // (4 * self.slots)))
