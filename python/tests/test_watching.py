@@ -42,11 +42,13 @@ def test_prints_of_tasks_arrive_with_names_and_in_order() -> None:
             client.options(name="tea").submit(print, "is ready").result()
             client.submit(print, "plain").result()
             list(client.map(print, ["from", "map"]))
+            client.options(name="large").submit(lambda: print("result") or bytes(2 << 20)).result()
         """
     )
     lines = done.stdout.splitlines()
     expected = [f"[talk] {words} {n}" for n in range(20) for words in ("line one of", "no end")]
-    assert lines == [*expected, "[tea] is ready", "[print] plain", "[print] from", "[print] map"]
+    expected += ["[tea] is ready", "[print] plain", "[print] from", "[print] map", "[large] result"]
+    assert lines == expected
     assert done.stderr.splitlines() == [f"[talk] trouble {n}" for n in range(20)]
 
 

@@ -177,10 +177,8 @@ class Receiver:
                 # A callback may ask for the value in a place where it must not block, so fetch the value
                 # first.
                 found.called_back.append(future)
-            else:
-                ledger.take_out(future, raw, raw, UNFETCHED, FINISHED, found.ended)
-            return
+                return
         if self.forwarder is not None:
             self.forwarder.arrived(future, raw)
         state = CANCELLED_AND_NOTIFIED if head.status == _STATUS_CANCELLED else FINISHED
-        ledger.take_out(future, raw, raw, RAW, state, found.ended)
+        ledger.take_out(future, raw, raw, UNFETCHED if is_left else RAW, state, found.ended)
