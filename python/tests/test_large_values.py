@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 from client_support import eventually
+from test_embedded import finished, program
 
 import isthmus
 from isthmus import Client
@@ -106,6 +107,27 @@ def test_values_of_existing_futures_are_fetched_at_shutdown() -> None:
         futures = [client.submit(bytes, LARGE) for _ in range(3)]
         concurrent.futures.wait(futures)
     assert [len(future.result()) for future in futures] == [LARGE] * 3
+
+
+@pytest.mark.parametrize(
+    "reader",
+    [
+        "future.add_done_callback(show)",
+        "threading.Thread(target=lambda: (threading.main_thread().join(), show(future))).start()",
+    ],
+    ids=["callback", "thread"],
+)
+def test_a_value_can_be_read_after_the_last_line_of_a_program(reader: str) -> None:
+    text = f"""
+        import threading, isthmus
+        def show(future):
+            print(len(future.result()))
+        client = isthmus.Client(slots=1)
+        future = client.submit(bytes, {LARGE})
+        isthmus.wait([future])
+        {reader}
+        """
+    assert finished(program(text)) == (f"{LARGE}\n", "")
 
 
 def test_values_used_only_by_tasks_are_not_fetched_at_shutdown() -> None:

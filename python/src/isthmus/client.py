@@ -355,9 +355,12 @@ def _finish_at_exit() -> None:
     """Let unfinished tasks finish when a program ends without `shutdown`, like concurrent.futures."""
     # Detached clients come first, because their cluster may end with another client.
     engines = sorted(_live, key=lambda engine: not engine.ledger.detached)
+    # Only callbacks, and threads that the program will wait for, can still read results.
+    has_threads = any(not one.daemon for one in threading.enumerate() if one is not threading.main_thread())
     try:
         for engine in engines:
-            engine.link.unfetched.is_wanted = False
+            if engine.link.unfetched.wanted == "all" and not has_threads:
+                engine.link.unfetched.wanted = "requested"
             engine.stop_interrupted()
             engine.close(wait=True)
     except KeyboardInterrupt:

@@ -56,8 +56,9 @@ class Engine(Cancelling):
         self.is_local = search.is_local
         self.ledger = Ledger(self._call_back, session_id)
         self.link = Link(search, hello, self.ledger, Outage(reconnect_timeout, self.later))
-        # The values of a batch stay in the cluster.
-        self.link.unfetched.is_wanted = not self.ledger.detached
+        if self.ledger.detached:
+            # The values of a batch stay in the cluster.
+            self.link.unfetched.wanted = "none"
         self.released = self.ledger.released
         self.outbox = self.link.outbox
         self.table = self.ledger.table
@@ -385,7 +386,7 @@ class Engine(Cancelling):
             feed.give_up()
         self.cancel_own(list(self.table))
         self.let_go()
-        self.link.unfetched.is_wanted = False
+        self.link.unfetched.wanted = "none"
         # An embedded cluster has to end together with its client.
         self.close(wait=wait or self._say_why is not None)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, Literal
 
 from .. import _wire as wire
 from .._ledger import Callbacks, Ledger, fail, is_unfetched, lacks_value
@@ -26,8 +26,9 @@ class UnfetchedValues:
 
     def __init__(self, ledger: Ledger, outbox: Outbox) -> None:
         self._ledger = ledger
-        #: Whether values that are still referenced are fetched before the session ends.
-        self.is_wanted = True
+        #: The values that the end of the session waits for: those of all futures that still exist, those that
+        #: were requested, or none.
+        self.wanted: Literal["all", "requested", "none"] = "all"
         self._outbox = outbox
         self._asked: set[int] = set()
         self._futures: dict[int, weakref.ref[Future[Any]]] = {}
@@ -91,13 +92,13 @@ class UnfetchedValues:
         A value does not count as missing if it was passed to other tasks and never requested.
         """
         missing = False
-        if not self.is_wanted:
+        if self.wanted == "none":
             return False
         for found in list(self._futures.values()):
             future = found()
             if future is None or not is_unfetched(future):
                 continue
-            if future.sequence in self._asked or not is_passed_on(future):
+            if future.sequence in self._asked or (self.wanted == "all" and not is_passed_on(future)):
                 self.fetch(future)
                 missing = True
         return missing
