@@ -120,8 +120,8 @@ package final class ExecutorChannel: Sendable {
         flush()
     }
 
-    /// Sets the handler that stops the running attempt. It is called on the watcher's thread, repeatedly until
-    /// `takeStop`, and must return immediately. Set it before the first `next`.
+    /// Sets the handler that stops the running attempt. It is called on the watcher's thread, repeatedly
+    /// until `takeStop`, and must return immediately. Set it before the first `next`.
     package func onStop(_ handler: @escaping @Sendable (AttemptID, StopReason) -> Void) {
         state.withLock { $0.onStop = handler }
     }

@@ -153,6 +153,15 @@ def test_graphs_are_submitted_in_dasks_order(monkeypatch: pytest.MonkeyPatch) ->
     assert values_waiting(Plan(Graph(graph), wanted).order, plan.inputs) > bound
 
 
+def test_a_value_that_was_put_can_be_an_argument_of_each_partition(cluster: Client) -> None:
+    frame = dd.from_pandas(pd.DataFrame({"x": range(8)}), npartitions=2)
+    totals = [
+        frame.map_partitions(lambda part, weights: part.x * weights[0], weights, meta=("x", "f8")).sum()
+        for weights in (cluster.put(np.full(300_000, factor)) for factor in (1.0, 2.0))
+    ]
+    assert dask.compute(*totals, scheduler=cluster) == (28, 56)
+
+
 def test_bags() -> None:
     numbers = (
         db.range(1_000, npartitions=20).map(lambda value: value * 2).filter(lambda value: value % 3 == 0)

@@ -47,6 +47,14 @@ def test_partitions_have_the_rows_and_the_order_of_a_shuffle_by_tasks(
         pd.testing.assert_frame_equal(one, other)
 
 
+def test_partitions_may_have_categories_of_different_types(cluster: Client, tmp_path: Path) -> None:
+    (tmp_path / "0.csv").write_text("key,kind\n" + "".join(f"{key},a\n" for key in range(9)))
+    (tmp_path / "1.csv").write_text("key,kind\n" + "".join(f"{key},\n" for key in range(9)))
+    frame = dd.read_csv(str(tmp_path / "*.csv"), dtype={"kind": "category"})
+    found = frame.shuffle("key").compute(scheduler=cluster)
+    assert (len(found), found["kind"].count()) == (18, 9)
+
+
 def test_several_shuffles_and_a_part_of_one(cluster: Client) -> None:
     frame = dd.from_pandas(ROWS, npartitions=3)
     joined = frame.merge(frame, on="key", broadcast=False).set_index("x_x")

@@ -121,6 +121,11 @@ def _join(pieces: list[Any]) -> Any:
         return list(itertools.chain.from_iterable(pieces))
     if len(pieces) == 1:
         return pieces[0]
+    import pandas as pd
     from dask.dataframe.dispatch import concat
 
-    return concat(pieces, uniform=True)  # type: ignore[no-untyped-call]
+    try:
+        return concat(pieces, uniform=True)  # type: ignore[no-untyped-call]
+    except TypeError:
+        # Dask cannot unite categories that differ in type or order. Its shuffle on disk does this instead.
+        return pd.concat(pieces)

@@ -295,6 +295,10 @@ class Future(Entry[T], pickling.Dependency):
         """Pickle a reference to the task's value, so that a future can be an argument of another task."""
         return dependency, (pickling.dependency_index(self),)
 
+    def __dask_tokenize__(self) -> tuple[str, str]:
+        """Identify the value, so that a future can be an argument in an expression of Dask."""
+        return "isthmus.Future", self.task_id
+
     def _repr_html_(self) -> str:
         """The representation in notebooks."""
         facts = {"state": self._words()}
