@@ -258,7 +258,8 @@ final class WorkerLoop {
         }
         if now >= drainDeadline {
             logger.warning(
-                "running attempts are killed and objects are dropped: the drain has timed out"
+                "running attempts are killed and objects are dropped: the drain has timed out",
+                metadata: ["option": "--drain-timeout"]
             )
             leave()
         }

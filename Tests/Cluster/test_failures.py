@@ -225,6 +225,21 @@ def test_tasks_of_a_dead_client_are_dropped(cluster: Cluster, tmp_path: Path) ->
     assert cluster.client().submit(tasks.double, 3).result(60) == 6
 
 
+def test_a_drain_gives_up_after_its_timeout(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.scheduler()
+    worker = cluster.worker("--drain-timeout", "0.1")
+    endless = (
+        cluster.client().options(idempotent=False).submit(tasks.wait_for_file, str(tmp_path / "gate"), 1)
+    )
+    eventually(endless.running, "the task runs")
+    cluster.expected_dead.add("worker")
+    worker.terminate()
+    # The default would take 30 s.
+    assert worker.wait(20) == 0
+    assert isinstance(endless.exception(60), isthmus.TaskLost)
+    assert "--drain-timeout" in cluster.log("worker")
+
+
 def test_a_worker_may_be_drained_by_sigterm(cluster: Cluster, tmp_path: Path) -> None:
     cluster.scheduler()
     leaving = cluster.worker(name="leaving", slots=1)

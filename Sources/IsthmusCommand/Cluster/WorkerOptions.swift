@@ -63,6 +63,14 @@ struct WorkerOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
+            "How long a drain waits for running tasks, and for large values to reach other stores. "
+                + "Default: 30.", valueName: "seconds"),
+        transform: Seconds.positive)
+    var drainTimeout: Interval?
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
             "How many tasks may wait for tasks that they submitted, each in a process of its own. "
                 + "Default: \(Limits.waitingAttemptsMax).", valueName: "n"))
     var waitingMax: Int?
@@ -151,6 +159,7 @@ struct WorkerOptions: ParsableArguments {
         configuration.transfers = transferListen
         configuration.executorMemoryMax = memoryMax?.bytes
         if let initializerTimeout { configuration.initializerTimeout = initializerTimeout }
+        if let drainTimeout { configuration.drainTimeout = drainTimeout }
         if let waitingMax { configuration.waitingMax = waitingMax }
         if let giveUpAfter { configuration.giveUpAfter = giveUpAfter.interval }
         for word in label {

@@ -20,7 +20,7 @@ struct Drain: AsyncParsableCommand {
             ).id
         }
         if json { return try JSONOutput.show(DrainReport(id: id)) }
-        try Screen.show("worker \(id) finishes what it runs, then leaves\n")
+        try Screen.show("worker \(id) finishes what it runs within its --drain-timeout, then leaves\n")
     }
 }
 
