@@ -126,7 +126,7 @@ def test_a_cluster_reports_its_backends(cluster: Cluster) -> None:
     assert cluster.processes["engine"].wait(60) == 0
 
 
-def test_a_backend_that_takes_long_to_send_a_call_keeps_its_lease(cluster: Cluster) -> None:
+def test_a_backend_that_takes_long_to_send_a_large_call_keeps_its_lease(cluster: Cluster) -> None:
     program = f"""if True:
         import time
         from isthmus.backend_worker import main
@@ -139,7 +139,7 @@ def test_a_backend_that_takes_long_to_send_a_call_keeps_its_lease(cluster: Clust
     cluster.start("engine", "-c", program, binary=Path(sys.executable))
     eventually(cluster.nodes, "the engine joins")
     once = cluster.client().options(backend="futures", idempotent=False)
-    assert once.submit(abs, -1).result(60) == 1
+    assert once.submit(len, bytes(8 << 20)).result(60) == 8 << 20
 
 
 def test_the_error_of_a_task_says_why_its_engine_is_unavailable(cluster: Cluster) -> None:

@@ -16,7 +16,7 @@ import pytest
 from cluster_kit import Cluster, children_of, descendants_of, eventually, is_alive, resident_bytes
 from test_transfers import Network
 
-from isthmus.errors import WorkerLost
+from isthmus.errors import TaskLost, WorkerLost
 
 
 def test_a_segfault_fails_only_its_own_task(cluster: Cluster) -> None:
@@ -236,7 +236,7 @@ def test_a_drain_gives_up_after_its_timeout(cluster: Cluster, tmp_path: Path) ->
     worker.terminate()
     # The default would take 30 s.
     assert worker.wait(20) == 0
-    assert isinstance(endless.exception(60), isthmus.TaskLost)
+    assert isinstance(endless.exception(60), TaskLost)
     assert "--drain-timeout" in cluster.log("worker")
 
 

@@ -221,11 +221,11 @@ REPORT_SECONDS: Final = 1.0
 #: After this time without a connection, the engine's calls are given up. Some engines return them
 #: immediately.
 ENGINE_AWAY_SECONDS: Final = 15.0
-#: How long a backend's worker sends heartbeats while the engine's client blocks, as Ray's does to upload a
-#: large argument. After this time the client counts as hung, and the worker loses its lease and its tasks.
-ENGINE_BLOCKS_SECONDS_MAX: Final = 60.0
-#: How often it checks in the meantime whether a heartbeat is due; a fraction of the shortest useful lease.
-ENGINE_BLOCKS_LOOK_SECONDS: Final = 0.1
+#: An engine's client may block while it uploads calls, as Ray's does. The worker keeps its lease as long as
+#: an upload at this speed would take. After that, the engine counts as hung, and its tasks run elsewhere.
+ENGINE_UPLOAD_BYTES_PER_SECOND_MIN: Final = 1 << 20
+#: How often the worker checks during an upload whether a heartbeat is due; a fraction of the shortest lease.
+ENGINE_UPLOAD_LOOK_SECONDS: Final = 0.1
 #: Each change of an engine's size takes a new session, while the old one lasts as long as its calls. With
 #: this many, further changes wait, because each session keeps its own functions and values.
 ENGINE_SESSIONS_MAX: Final = 16

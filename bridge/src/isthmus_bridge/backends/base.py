@@ -106,6 +106,11 @@ class Call(NamedTuple):
     """For each value, `Outcome.kept` of the call that returned it here, or None. Empty if there are none."""
 
 
+def size_of(*payloads: Payload) -> int:
+    """The total size of these payloads, in bytes."""
+    return sum(memoryview(part).nbytes for _, data, buffers in payloads for part in (data, *buffers))
+
+
 class Outcome(NamedTuple):
     """How an attempt ended, in the same form as an outcome of an executor."""
 

@@ -278,7 +278,7 @@ class GroupingBackend(Backend):
             together.append(call)
             most, bytes_left = room.get(kind, (GROUP_CALLS_MAX, GROUP_BYTES_MAX))
             # The values of a group are kept together, so large ones should not be in the same group.
-            bytes_left -= _size(call) + self._value_bytes.get(_key(call), 0)
+            bytes_left -= base.size_of(call.arguments, *call.values) + self._value_bytes.get(_key(call), 0)
             most = min(most, size)
             room[kind] = most, bytes_left
             if len(together) >= most or bytes_left <= 0:
@@ -447,13 +447,6 @@ class GroupingBackend(Backend):
 
 def _key(call: Call) -> bytes:
     return b"" if call.function is None else call.function.digest
-
-
-def _size(call: Call) -> int:
-    return sum(
-        memoryview(data).nbytes + sum(memoryview(buffer).nbytes for buffer in buffers)
-        for _, data, buffers in (call.arguments, *call.values)
-    )
 
 
 def _plain(data: Any) -> Any:

@@ -16,7 +16,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from isthmus_bridge.backends import base
-from isthmus_bridge.backends.base import CallId, Health, Outcome
+from isthmus_bridge.backends.base import Call, CallId, Health, Outcome
 from isthmus_bridge.backends.driver import Work
 
 from .. import _limits as limits
@@ -43,7 +43,9 @@ class SchedulerChannel:
         self._waker = Waker()
         self._lock = threading.Lock()
         """Protects the sessions and their links from `keep_alive`."""
-        self._turned_at = time.monotonic()
+        self._uploading: list[Call] = []
+        """The calls that `next` has returned, until the driver comes back."""
+        self._turned_at = 0.0
         self._health = Health(False)
         self._slots = 0
         self._offer: dict[str, wire.FieldValue] = {}
@@ -73,6 +75,7 @@ class SchedulerChannel:
         if self._leave_at < math.inf and not self._sessions:
             return None
         with self._lock:
+            self._uploading = []
             self._turn()
             if not self._work and not (room > 0 and any(one.has_waiting for one in self._sessions)):
                 self._sleep(seconds)
@@ -83,6 +86,7 @@ class SchedulerChannel:
             calls = session.take(room)
             room -= len(calls)
             work += calls
+            self._uploading += calls
         return work
 
     def report(self, outcomes: Sequence[Outcome]) -> None:
@@ -98,12 +102,12 @@ class SchedulerChannel:
                 session.started(calls)
 
     def keep_alive(self) -> None:
-        """Keep the leases while the driver's thread is blocked in the backend. Needs a thread of its own."""
+        """Keep the leases while the driver's thread uploads large calls. Needs a thread of its own."""
         while True:
-            time.sleep(limits.ENGINE_BLOCKS_LOOK_SECONDS)
+            time.sleep(limits.ENGINE_UPLOAD_LOOK_SECONDS)
             with self._lock:
                 blocked = time.monotonic() - self._turned_at
-                if limits.ENGINE_BLOCKS_LOOK_SECONDS < blocked < limits.ENGINE_BLOCKS_SECONDS_MAX:
+                if blocked > limits.ENGINE_UPLOAD_LOOK_SECONDS and blocked < _upload_seconds(self._uploading):
                     for session in self._sessions:
                         session.link.exchange()
 
@@ -195,3 +199,10 @@ class SchedulerChannel:
                 poller.register(link.channel.descriptor, events)
         poller.poll(seconds * 1_000)
         self._waker.clear()
+
+
+def _upload_seconds(calls: list[Call]) -> float:
+    """The longest time that an engine's client may need to send these calls."""
+    payloads = [payload for call in calls for payload in (call.arguments, *call.values)]
+    payloads += {call.function.digest: call.function.definition for call in calls if call.function}.values()
+    return base.size_of(*payloads) / limits.ENGINE_UPLOAD_BYTES_PER_SECOND_MIN
