@@ -84,6 +84,13 @@ def isthmus(layout: Layout) -> Iterator[Cluster]:
         yield Cluster(layout.workers, on, lambda tasks: [task.result() for task in tasks], client.put, client)
 
 
+def prepare_tcp(folder: str) -> tuple[str, str]:
+    """A free address for a scheduler, and a new folder of keys inside `folder`."""
+    subprocess.run([COMMAND, "keys", "--directory", f"{folder}/keys"], check=True, capture_output=True)
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        return f"tcp://127.0.0.1:{probe.getsockname()[1]}", f"{folder}/keys"
+
+
 def _start_servers(layout: Layout, stack: contextlib.ExitStack) -> Any:
     from isthmus import Client
 
@@ -94,12 +101,10 @@ def _start_servers(layout: Layout, stack: contextlib.ExitStack) -> Any:
         scheduler.append("--no-transfer-sharing")
         worker.append("--no-transfer-sharing")
     if layout.kind in (TCP, NEAR):
-        subprocess.run([COMMAND, "keys", "--directory", f"{folder}/keys"], check=True, capture_output=True)
-        with socket.create_server(("127.0.0.1", 0)) as probe:
-            address = f"tcp://127.0.0.1:{probe.getsockname()[1]}"
-        scheduler += ["--listen", address, "--keys", f"{folder}/keys"]
-        worker += ["--keys", f"{folder}/keys/worker.key"]
-        keys = f"{folder}/keys/client.key"
+        address, key_folder = prepare_tcp(folder)
+        scheduler += ["--listen", address, "--keys", key_folder]
+        worker += ["--keys", f"{key_folder}/worker.key"]
+        keys = f"{key_folder}/client.key"
     stack.enter_context(serving("scheduler", *scheduler))
     for number in range(layout.workers):
         own = ["--name", f"worker-{number}", "--label", f"worker={number}"]

@@ -1,0 +1,57 @@
+"""`python -m benchmarks.behind`: how long small tasks take while one very large value crosses a TCP link.
+
+The same client sends the value, fetches it again, and meanwhile runs one small task after the other.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import tempfile
+import time
+from concurrent.futures import Future
+from typing import Any
+
+import numpy as np
+
+from isthmus import Client
+
+from .through import GIB
+from .transfers.clusters import prepare_tcp, serving
+
+#: How long small tasks are measured on the idle link, in seconds.
+IDLE_SECONDS = 2
+
+
+def measure(client: Client, title: str, transfer: Future[Any]) -> None:
+    """Print the round trips of small tasks until the future has its value."""
+    arrived: list[Future[Any]] = []
+    transfer.add_done_callback(arrived.append)
+    times = [time.perf_counter()]
+    while not arrived:
+        client.submit(abs, -1).result()
+        times.append(time.perf_counter())
+    transfer.result()
+    milliseconds = "".join(f"{one:>10.2f}" for one in np.percentile(np.diff(times) * 1e3, [50, 99, 100]))
+    print(f"{title:<10}{times[-1] - times[0]:>10.1f}{len(times) - 1:>10,}{milliseconds}", flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.behind", description=__doc__)
+    parser.add_argument("--value", type=float, default=8, help="GiB, half the memory needed (%(default)s)")
+    size = int(parser.parse_args().value * GIB)
+    with tempfile.TemporaryDirectory() as folder:
+        address, keys = prepare_tcp(folder)
+        options = ["--directory", folder, "--listen", address, "--keys", keys, "--slots", "2"]
+        options += ["--python", sys.executable, "--object-memory", f"{2 * size}B"]
+        with serving("up", *options), Client(address, keys=f"{keys}/client.key") as client:
+            print(f"{'':<10}{'seconds':>10}{'tasks':>10}{'p50 ms':>10}{'p99 ms':>10}{'most ms':>10}")
+            measure(client, "idle", client.submit(time.sleep, IDLE_SECONDS))
+            value = client.put(np.zeros(size, np.uint8))
+            measure(client, "upload", client.submit(len, value))
+            measure(client, "download", value)
+            assert len(value.result()) == size
+
+
+if __name__ == "__main__":
+    main()
