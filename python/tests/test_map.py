@@ -267,6 +267,7 @@ def test_calls_that_fit_into_a_store_do_not_fail_as_a_chunk(monkeypatch: pytest.
     sizes = [1] * 2_000 + [2 << 20] * 20 + [1] * 2_000
     with Client(slots=1) as client:
         assert list(map(len, client.map(bytes, sizes))) == sizes
-        assert list(client.map(len, map(bytes, sizes))) == sizes
         with pytest.raises(LimitExceeded, match="object-memory"):
             list(client.map(bytes, [1, 20 << 20], chunksize=2))
+        late = client.map(len, map(bytes, sizes))
+    assert list(late) == sizes

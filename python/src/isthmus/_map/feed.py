@@ -32,7 +32,7 @@ from ..errors import ExecutorCrashed, LimitExceeded
 from ..future import Future
 from ..options import SwiftFunction, TaskOptions
 from .element_errors import element_error
-from .pace import Chunk, Columns, Pace
+from .pace import Chunk, Pace
 from .room import Room
 from .sender import Sender
 from .source import Source
@@ -211,7 +211,8 @@ class Feed:
     def _submit(self, drawn: list[Any]) -> None:
         if drawn:
             columns = [drawn] if self._columns == 1 else list(map(list, zip(*drawn, strict=True)))
-            for chunk in self._send(columns):
+            for chunk in self._sender.send(columns):
+                self._running.append(chunk)
                 self._pending.append(chunk)
                 self._pace.submitted(chunk)
                 self._elements += chunk.length
@@ -233,21 +234,14 @@ class Feed:
         # After the shutdown, all results are kept, because they can be taken at any time.
         return 0 if self._engine.is_shut and not self._is_detached else self._elements
 
-    def _send(self, columns: Columns) -> list[Chunk]:
-        chunks = self._sender.send(columns)
-        self._running += chunks
-        return chunks
-
     def _split(self, chunk: Chunk) -> bool:
-        middle = chunk.length // 2
-        halves: list[Chunk] = []
         try:
-            for part in (slice(0, middle), slice(middle, None)):
-                halves += self._send([column[part] for column in chunk.columns])
+            for place, part in enumerate(self._sender.send_halves(chunk.columns)):
+                self._running.append(part)
+                self._pending.insert(place, part)
         except RuntimeError:
             # The client was shut down, so the chunk cannot be split: report its own error.
             return False
-        self._pending.extendleft(reversed(halves))
         return True
 
     def _cancel(self, running: bool = False) -> None:

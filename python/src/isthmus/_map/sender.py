@@ -2,12 +2,12 @@
 
 The calls of a chunk are unpickled together, so they share an argument that occurs in several of them. They
 also wait for each other's futures, whose values must fit into one store together. Therefore calls with
-futures or large arrays are sent one by one, unless the user has chosen the size of the chunks.
+futures or large arguments are sent one by one, unless the user has chosen the size of the chunks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
@@ -50,9 +50,8 @@ class Sender:
         if not isinstance(function, SwiftFunction):
             self._number = submitter.define_value(partial(run_chunk, function) if chunked else function)
 
-    def send(self, columns: Columns) -> list[Chunk]:
-        """Submit these calls as one chunk, or else one by one."""
-        length = len(columns[0])
+    def send(self, columns: Columns) -> Iterator[Chunk]:
+        """Submit these calls in as few chunks as possible, and yield each at once."""
         found: list[Reference] = []
         sent = replaced(columns, found) if self._has_engine and are_possible() else columns
         try:
@@ -61,13 +60,19 @@ class Sender:
             calls = list(zip(*columns, strict=True))
             raise too_large_calls(self._engine, self._function, calls, error) from None
         if future is None:
-            rows = ([[column[row]] for column in columns] for row in range(length))
-            return [chunk for row in rows for chunk in self.send(row)]
+            yield from self.send_halves(columns)
+            return
         if found:
             keep(future, found)
         # All results will be returned, so request them now. The request is sent with the next frame.
         self._engine.link.unfetched.fetch(future)
-        return [Chunk(future, columns, length)]
+        yield Chunk(future, columns, len(columns[0]))
+
+    def send_halves(self, columns: Columns) -> Iterator[Chunk]:
+        """Like `send`, but in at least two chunks."""
+        middle = len(columns[0]) // 2
+        for part in (slice(0, middle), slice(middle, None)):
+            yield from self.send([column[part] for column in columns])
 
     def _submitted(self, columns: Columns) -> Future[Any] | None:
         """The future of a task with these calls; None if they must not share one."""
@@ -76,18 +81,19 @@ class Sender:
         if isinstance(function, SwiftFunction):
             return submitter.submit_swift(function, args, {}, self._options, late=True, chunked=self._chunked)
         try:
-            data, buffers, futures = pack(
-                self._engine, ((args,) if self._chunked else args, {}), submitter.keep
-            )
+            data, views, futures = pack(self._engine, ((args,) if self._chunked else args, {}), memoryview)
         except LimitExceeded:
             raise
         except Exception as error:
             raise_if_from_handler(error)
             return submitter.failed(wrapped(error, f"{error} [among the elements of map]"), late=True)
-        pace.is_single = bool(futures) or any(len(one) > limits.VALUE_BYTES_UNASKED_MAX for one in buffers)
+        # Chunks aim at `CHUNK_BYTES_MAX`, so one of twice the size has an unusual element.
+        is_large = len(data) > 2 * limits.CHUNK_BYTES_MAX
+        is_large = is_large or any(len(view) > limits.VALUE_BYTES_UNASKED_MAX for view in views)
+        pace.is_single = is_large or bool(futures)
         if pace.is_single and not pace.fixed and len(columns[0]) > 1:
             return None
-        payload = wire.Payload(wire.PICKLE, data, buffers)
+        payload = wire.Payload(wire.PICKLE, data, list(map(submitter.keep, views)))
         return submitter.add(self._number, self._options, wire.KIND_PYTHON, payload, futures, late=True)
 
     def forget(self) -> None:
