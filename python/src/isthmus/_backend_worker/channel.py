@@ -203,6 +203,9 @@ class SchedulerChannel:
 
 def _upload_seconds(calls: list[Call]) -> float:
     """The longest time that an engine's client may need to send these calls."""
-    payloads = [payload for call in calls for payload in (call.arguments, *call.values)]
-    payloads += {call.function.digest: call.function.definition for call in calls if call.function}.values()
+    setups = [setup for call in calls for setup in call.setups]
+    payloads = [one.arguments for one in setups]
+    payloads += [payload for call in calls for payload in (call.arguments, *call.values)]
+    functions = [*(call.function for call in calls), *(setup.function for setup in setups)]
+    payloads += {one.digest: one.definition for one in functions if one is not None}.values()
     return base.size_of(*payloads) / limits.ENGINE_UPLOAD_BYTES_PER_SECOND_MIN
