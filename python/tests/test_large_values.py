@@ -130,6 +130,21 @@ def test_a_value_can_be_read_after_the_last_line_of_a_program(reader: str) -> No
     assert finished(program(text)) == (f"{LARGE}\n", "")
 
 
+def test_a_program_does_not_fetch_unread_values_at_its_end() -> None:
+    text = f"""
+        import atexit
+        from concurrent.futures import ThreadPoolExecutor
+        import isthmus
+        pool = ThreadPoolExecutor()
+        pool.submit(int).result()
+        client = isthmus.Client(slots=1)
+        future = client.submit(bytes, {LARGE})
+        isthmus.wait([future])
+        atexit.register(lambda: print(future.exception()))
+        """
+    assert "stayed in the cluster" in finished(program(text))[0]
+
+
 def test_values_used_only_by_tasks_are_not_fetched_at_shutdown() -> None:
     before = resident_bytes()
     with Client(slots=1) as client:

@@ -351,16 +351,23 @@ def _send_main_by_value() -> None:
 _live: weakref.WeakSet[Engine] = weakref.WeakSet()
 
 
+def _has_own_threads() -> bool:
+    """Whether the program will wait for threads, other than those of pools, which are usually idle."""
+    pooled = getattr(sys.modules.get("concurrent.futures.thread"), "_threads_queues", ())
+    main = threading.main_thread()
+    return any(not one.daemon and one is not main and one not in pooled for one in threading.enumerate())
+
+
 def _finish_at_exit() -> None:
     """Let unfinished tasks finish when a program ends without `shutdown`, like concurrent.futures."""
     # Detached clients come first, because their cluster may end with another client.
     engines = sorted(_live, key=lambda engine: not engine.ledger.detached)
-    # Only callbacks, and threads that the program will wait for, can still read results.
-    has_threads = any(not one.daemon for one in threading.enumerate() if one is not threading.main_thread())
+    has_threads = _has_own_threads()
     try:
         for engine in engines:
+            # Only callbacks and other threads can still read results.
             if engine.link.unfetched.wanted == "all" and not has_threads:
-                engine.link.unfetched.wanted = "requested"
+                engine.link.unfetched.wanted = "callbacks"
             engine.stop_interrupted()
             engine.close(wait=True)
     except KeyboardInterrupt:

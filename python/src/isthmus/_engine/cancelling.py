@@ -59,6 +59,7 @@ class Cancelling(ABC):
         """The program ends: cancel the tasks that it was waiting for when it was interrupted."""
         self.cancel_own(self._interrupted)
         if self._interrupted:
+            self.link.unfetched.wanted = "none"
             self.let_go()
 
     def submit_interrupted(self, future: Future[Any] | None, error: BaseException) -> None:

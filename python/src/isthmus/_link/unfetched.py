@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import Any, Literal
 
 from .. import _wire as wire
-from .._ledger import Callbacks, Ledger, fail, is_unfetched, lacks_value
+from .._ledger import Callbacks, Ledger, fail, has_callbacks, is_unfetched, lacks_value
 from ..errors import ClusterError
 from ..future import Future, is_passed_on
 from .outbox import Outbox
@@ -26,9 +26,9 @@ class UnfetchedValues:
 
     def __init__(self, ledger: Ledger, outbox: Outbox) -> None:
         self._ledger = ledger
-        #: The values that the end of the session waits for: those of all futures that still exist, those that
-        #: were requested, or none.
-        self.wanted: Literal["all", "requested", "none"] = "all"
+        #: The values that the end of the session waits for: those of all futures that still exist, those for
+        #: which callbacks wait, or none.
+        self.wanted: Literal["all", "callbacks", "none"] = "all"
         self._outbox = outbox
         self._asked: set[int] = set()
         self._futures: dict[int, weakref.ref[Future[Any]]] = {}
@@ -98,7 +98,9 @@ class UnfetchedValues:
             future = found()
             if future is None or not is_unfetched(future):
                 continue
-            if future.sequence in self._asked or (self.wanted == "all" and not is_passed_on(future)):
+            if self.wanted == "callbacks" and not has_callbacks(future):
+                continue
+            if future.sequence in self._asked or not is_passed_on(future):
                 self.fetch(future)
                 missing = True
         return missing
