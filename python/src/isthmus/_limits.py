@@ -128,6 +128,9 @@ CHUNK_SECONDS: Final = 5e-3
 INPUT_SECONDS: Final = 10.0
 CHUNK_ELEMENTS_MAX: Final = 16_384
 CHUNK_BYTES_MAX: Final = 1 << 20
+#: A chunk with a larger pickle is halved before it is sent, so that it fits into a small store. Smaller ones
+#: are not, because each half would repeat an element that the chunk contains many times.
+CHUNK_PICKLE_BYTES_MAX: Final = 8 << 20
 #: Elements that `map` has read from its iterables but not yet returned.
 LOOKAHEAD_ELEMENTS_MAX: Final = 200_000
 LOOKAHEAD_BYTES_MAX: Final = 64 << 20

@@ -87,8 +87,7 @@ class Sender:
         except Exception as error:
             raise_if_from_handler(error)
             return submitter.failed(wrapped(error, f"{error} [among the elements of map]"), late=True)
-        # Chunks aim at `CHUNK_BYTES_MAX`, so one of twice the size has an unusual element.
-        is_large = len(data) > 2 * limits.CHUNK_BYTES_MAX
+        is_large = len(data) > limits.CHUNK_PICKLE_BYTES_MAX
         is_large = is_large or any(len(view) > limits.VALUE_BYTES_UNASKED_MAX for view in views)
         pace.is_single = is_large or bool(futures)
         if pace.is_single and not pace.fixed and len(columns[0]) > 1:
