@@ -69,6 +69,7 @@ final class RedisServer: StoreFixture {
     }
 
     /// A server that has ended keeps its process id until it is reaped, so only its state tells.
+    /// Without a file for its state, it has been reaped.
     private var isRunning: Bool {
         guard let status = try? readSmallFile("/proc/\(processID)/stat") else { return false }
         return !String(decoding: status, as: UTF8.self).contains(") Z ")

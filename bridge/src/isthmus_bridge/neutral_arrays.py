@@ -78,7 +78,8 @@ def elements(array: Any, numpy: Any) -> bytes | memoryview:
     """The bytes of a NumPy array in C order. They are copied only if they are not in this order already."""
     if type(array) is numpy.ndarray and array.flags.c_contiguous and array.nbytes:
         return memoryview(array.reshape(-1).view(numpy.uint8))
-    return array.tobytes(order="C")  # type: ignore[no-any-return]
+    copied: bytes = array.tobytes(order="C")
+    return copied
 
 
 def read(body: memoryview) -> Any:

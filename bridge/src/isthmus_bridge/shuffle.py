@@ -125,6 +125,7 @@ def _join(pieces: list[Any]) -> Any:
     from dask.dataframe.dispatch import concat
 
     try:
+        # Dask has no annotations for this function.
         return concat(pieces, uniform=True)  # type: ignore[no-untyped-call]
     except TypeError:
         # Dask cannot unite categories that differ in type or order. Its shuffle on disk does this instead.
