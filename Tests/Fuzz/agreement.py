@@ -18,7 +18,7 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(ROOT / "bridge" / "src"), str(ROOT / "python" / "src")]
 
-from isthmus import _wire as wire  # noqa: E402
+from isthmus._protocol import wire  # noqa: E402
 from isthmus_bridge import columns, neutral  # noqa: E402
 
 DECODERS = ("handshake", "frame", "record", "neutral", "column")

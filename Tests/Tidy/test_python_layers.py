@@ -12,9 +12,10 @@ BRIDGE = Path(__file__).resolve().parents[2] / "bridge" / "src" / "isthmus_bridg
 
 #: All modules from the lowest layer up. A module may only import earlier ones, even for type checkers.
 LAYERS = {
-    "basics": "errors _limits _wire_fields _wire _small_submit _attempt_records _transfer_records _session "
-    "_interrupts _import_guard _source_lines _segments",
-    "values": "_pickling.packing _pickling.captured _pickling.diagnosis _pickling.function_cache "
+    "basics": "errors _limits _interrupts _import_guard _source_lines",
+    "protocol": "_protocol.wire_fields _protocol.wire _protocol.small_submit _protocol.attempt_records "
+    "_protocol.transfer_records _protocol.session _wire_fields",
+    "values": "_segments _pickling.packing _pickling.captured _pickling.diagnosis _pickling.function_cache "
     "_outcomes _requirements options",
     "transport": "_transport.keys _transport.channel _transport.memory _transport.zmtp _transport.unix "
     "_transport.pieces _transport.tcp _transport.search _transport.addresses",
@@ -24,11 +25,11 @@ LAYERS = {
     "_link.history _link.ending _link.joining _link.link",
     "engine": "_engine.waker _engine.waiting _engine.lead _engine.subtasks _engine.inner "
     "_engine.blocking _engine.cancelling _engine.closing_room _engine.engine",
-    "submitter": "_current _argument_types _task _submitter _put _questions _memory _batches",
+    "submitter": "_current _signatures.argument_types _task _submitter _put _questions _memory _batches",
     "many calls": "_map.element_errors _map.pace _map.source _map.room _map.sender _map.feed "
     "_graph.dask_graph _graph.dask_callbacks _graph.dask_shuffle _graph.nodes _graph.run",
-    "client": "_running_task _completion _async_signatures _signatures _progress _view _embedded "
-    "_client_arguments client _current_client",
+    "client": "_running_task _completion _signatures.async_calls _signatures.calls _progress _view "
+    "_embedded _client_arguments client _current_client",
     "backend workers": "_backend_worker.clients _backend_worker.link _backend_worker.attempts "
     "_backend_worker.channel backend_worker",
 }

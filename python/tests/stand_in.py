@@ -32,7 +32,7 @@ from typing import Any
 
 import zmq
 
-from isthmus import _wire as wire
+from isthmus._protocol import wire
 from isthmus_bridge import dependencies as bridge
 from isthmus_bridge import neutral
 from isthmus_bridge.errors import describe

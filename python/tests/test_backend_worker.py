@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 from cluster_kit import eventually
 
-from isthmus import _attempt_records as records
 from isthmus import _limits as limits
-from isthmus import _wire as wire
 from isthmus._backend_worker.channel import SchedulerChannel
+from isthmus._protocol import attempt_records as records
+from isthmus._protocol import wire
 from isthmus._transport.search import Search
 from isthmus.errors import ClusterError
 from isthmus_bridge.backends import base

@@ -8,7 +8,7 @@ from pathlib import Path
 import zmq
 
 from isthmus import Client
-from isthmus import _wire as wire
+from isthmus._protocol import wire
 
 ROLE_SCHEDULER = 5
 DEADLINE_SECONDS = 60

@@ -10,7 +10,7 @@ import pytest
 
 import isthmus
 from isthmus import Client
-from isthmus import _wire as wire
+from isthmus._protocol import wire
 from isthmus.options import TaskOptions
 
 

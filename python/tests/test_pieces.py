@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from isthmus import _limits as limits
-from isthmus import _wire as wire
+from isthmus._protocol import wire
 from isthmus._transport import pieces
 
 SIZES = (0, 70_000, limits.PIECE_BYTES_MAX, 5, limits.PIECE_BYTES_MAX + 1, 3 << 20, 9 << 20)

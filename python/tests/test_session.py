@@ -11,7 +11,7 @@ import client_tasks as tasks
 import pytest
 
 from isthmus import Client
-from isthmus._session import MILLISECOND, Session, SessionPolicy
+from isthmus._protocol.session import MILLISECOND, Session, SessionPolicy
 
 FOLDER = Path(__file__).resolve().parents[2] / "Tests" / "SessionCoreTests" / "Scenarios"
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import pickle
 import struct
 from itertools import islice
 from pathlib import Path
@@ -10,11 +11,11 @@ from typing import Any
 
 import pytest
 
-from isthmus import _attempt_records as records
-from isthmus import _transfer_records as transfers
-from isthmus import _wire as wire
 from isthmus._outcomes import value_of
-from isthmus._small_submit import linked_submit, pack_submit
+from isthmus._protocol import attempt_records as records
+from isthmus._protocol import transfer_records as transfers
+from isthmus._protocol import wire
+from isthmus._protocol.small_submit import linked_submit, pack_submit
 from isthmus._transport.pieces import split
 
 FOLDER = Path(__file__).resolve().parents[2] / "Tests" / "WireTests" / "Vectors"
@@ -396,3 +397,8 @@ def test_transfers_are_read_and_answered(case: Case) -> None:
         chunk = transfers.Chunk(*(value[name] for name in ("number", "sequence", "part", "length", "offset")))
         assert found == (chunk if value["kind"] == "chunk" else transfers.Read(chunk))
         assert value["kind"] == "read" or transfers.chunk(chunk) == data
+
+
+def test_a_wire_error_that_a_release_has_pickled_can_be_loaded() -> None:
+    stored = b"cisthmus._wire_fields\nWireError\n(Vmalformed\ntR."
+    assert type(pickle.loads(stored)) is wire.WireError

@@ -15,8 +15,8 @@ import zmq
 from client_support import eventually
 
 from isthmus import Client, ClusterError
+from isthmus._protocol.wire import WireError
 from isthmus._transport.unix import UnixChannel
-from isthmus._wire import WireError
 
 GREETING = b"\xff" + bytes(8) + b"\x7f\x03\x00" + b"NULL".ljust(20, b"\0") + bytes(32)
 READY = b"\x05READY\x0bSocket-Type\x00\x00\x00\x06ROUTER"

@@ -21,7 +21,7 @@ from ._memory import StoreMemory
 from ._outcomes import Outcome, Output
 from ._progress import progress
 from ._running_task import RunningTask, get_devices, get_task
-from ._signatures import as_completed, wait
+from ._signatures.calls import as_completed, wait
 from ._task import Node, TaskFunction, task
 from .client import Client, TaskView
 from .errors import (

@@ -11,8 +11,8 @@ from typing import Any, TypeVar
 
 from . import _limits as limits
 from . import _questions as questions
-from . import _wire as wire
 from ._engine.engine import Engine
+from ._protocol import wire
 from ._submitter import Submitter
 from .errors import ClusterError, UnknownBatch
 from .future import Future

@@ -21,10 +21,10 @@ from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED, RUNNING
 from typing import Any, Final, TypeAlias, TypeVar
 
 from . import _limits as limits
-from . import _wire as wire
 from ._interrupts import TasksByCell
 from ._outcomes import RawOutcome, choices, status
-from ._session import Session
+from ._protocol import wire
+from ._protocol.session import Session
 
 T = TypeVar("T")
 

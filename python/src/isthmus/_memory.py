@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, fields
 
 from . import _questions as questions
-from . import _wire as wire
 from ._engine.engine import Engine
+from ._protocol import wire
 from ._submitter import Submitter
 from .errors import ClusterError
 

@@ -9,9 +9,9 @@ from concurrent.futures import CancelledError, process
 from dataclasses import dataclass, replace
 from typing import Any, Literal, NamedTuple
 
-from . import _wire as wire
 from . import errors
 from ._interrupts import raise_if_from_handler
+from ._protocol import wire
 from ._source_lines import with_source
 
 #: The options `timeout` and `deadline` of a task, for error messages.

@@ -6,7 +6,7 @@ import operator
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from ._signatures import as_completed
+from ._signatures.calls import as_completed
 
 if TYPE_CHECKING:
     from .future import Future

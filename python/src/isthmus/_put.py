@@ -7,11 +7,11 @@ from typing import TypeVar
 from isthmus_bridge import calls
 
 from . import _limits as limits
-from . import _wire as wire
 from ._engine.engine import Engine
 from ._interrupts import raise_if_from_handler
 from ._pickling.diagnosis import is_out_of_stack, value_not_serializable
 from ._pickling.packing import pack, too_large
+from ._protocol import wire
 from ._submitter import Submitter
 from .errors import LimitExceeded
 from .future import Future

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from . import _limits as limits
-from ._wire import FieldValue
+from ._protocol.wire import FieldValue
 
 _NAME: Final = re.compile(r"[A-Za-z0-9_.\-/]+", re.ASCII)
 _PREFIX: Final = "resource."

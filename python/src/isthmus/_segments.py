@@ -17,7 +17,7 @@ import select
 from typing import Final
 
 from . import _limits as limits
-from ._wire import Bytes
+from ._protocol.wire import Bytes
 
 # Constants of Linux, which not every build of Python has.
 _ADD_SEALS, _GET_SEALS, _SEALS = 1033, 1034, 0b1111

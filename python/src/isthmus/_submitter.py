@@ -10,9 +10,8 @@ from typing import Any, Final, TypeVar
 
 from isthmus_bridge.graphs import Listing
 
-from . import _import_guard, _transfer_records
+from . import _import_guard
 from . import _limits as limits
-from . import _wire as wire
 from ._engine.engine import Engine
 from ._engine.subtasks import running_attempt
 from ._interrupts import raise_if_from_handler
@@ -30,8 +29,9 @@ from ._pickling.packing import (
     registered,
     too_large,
 )
+from ._protocol import transfer_records, wire
+from ._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
 from ._segments import snapshot
-from ._small_submit import BODY_BYTES, linked_submit, pack_submit
 from ._task import TaskFunction
 from .errors import LimitExceeded, pickling_error
 from .future import Future, failed, set_limits
@@ -263,7 +263,7 @@ class Submitter:
             attachments: list[wire.Bytes]
             if upload:
                 flags |= wire.IS_UPLOADED
-                payload, attachments = _transfer_records.announcement(arguments.codec, upload), []
+                payload, attachments = transfer_records.announcement(arguments.codec, upload), []
             else:
                 payload, attachments = wire.payload(arguments.codec, data, arguments.buffers)
             if "ps1" in _system:

@@ -18,7 +18,7 @@ from .options import TaskOptions
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from ._argument_types import ArgumentMissing, Held
+    from ._signatures.argument_types import ArgumentMissing, Held
     from .options import Options
 
 P = ParamSpec("P")

@@ -19,7 +19,7 @@ from ._map.feed import map_chunks
 from ._outcomes import Limits
 from ._progress import shown
 from ._put import put
-from ._signatures import Calls
+from ._signatures.calls import Calls
 from ._submitter import Submitter
 from ._task import Node, TaskFunction
 from .future import Future, keep, set_limits
@@ -28,7 +28,7 @@ from .options import SwiftFunction, TaskOptions
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from ._argument_types import DaskCollection
+    from ._signatures.argument_types import DaskCollection
     from .options import Options
 
 T = TypeVar("T")

@@ -24,7 +24,6 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from isthmus_bridge.dependencies import dependency
 
 from . import _outcomes as outcomes
-from . import _wire as wire
 from ._ledger import (
     EXCEPTION,
     NOTHING,
@@ -42,6 +41,7 @@ from ._ledger import (
 )
 from ._limits import INLINE_BYTES_MAX
 from ._pickling import packing as pickling
+from ._protocol import wire
 
 T = TypeVar("T")
 

@@ -9,7 +9,7 @@ from typing import Any, Final, Literal, TypedDict, get_args
 
 from . import _limits as limits
 from . import _requirements as requirements
-from ._wire import FieldValue
+from ._protocol.wire import FieldValue
 
 #: The protocol represents milliseconds in 32 bits.
 _MILLISECONDS_MAX: Final = 2**32 - 1

@@ -13,10 +13,10 @@ from isthmus_bridge.backends import base
 from isthmus_bridge.backends.base import Call, CallId, Options, Outcome
 from isthmus_bridge.backends.driver import Cancel
 
-from .. import _attempt_records as records
 from .. import _limits as limits
 from .. import _requirements as requirements
-from .. import _wire as wire
+from .._protocol import attempt_records as records
+from .._protocol import wire
 from ..errors import ClusterError
 from .clients import Clients, UnknownValueError
 from .link import Ended, Event, Interrupted, ReceivedRecord, Welcome, WorkerLink

@@ -21,8 +21,8 @@ from isthmus_bridge.backends.driver import Work
 
 from .. import _limits as limits
 from .. import _requirements as requirements
-from .. import _wire as wire
 from .._engine.waker import Waker
+from .._protocol import wire
 from .._transport.search import Search
 from .attempts import WorkerSession
 from .link import Ended, WorkerLink

@@ -9,8 +9,8 @@ from isthmus_bridge.backends.base import Function, Setup
 from isthmus_bridge.calls import Payload
 
 from .. import _limits as limits
-from .. import _wire as wire
-from .._attempt_records import Definition, Initializer, Reference, Task
+from .._protocol import wire
+from .._protocol.attempt_records import Definition, Initializer, Reference, Task
 
 
 class UnknownValueError(Exception):

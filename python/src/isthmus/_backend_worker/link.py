@@ -1,6 +1,6 @@
 """A worker's session with a scheduler, over connections that may break.
 
-It uses the same state machine (`_session`) and the same channels as a client. It is simpler than a client's
+It uses the same state machine (`session`) and the same channels as a client. It is simpler than a client's
 link, because only one thread uses it at a time and nobody waits for a particular record.
 """
 
@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from .. import _limits as limits
-from .. import _wire as wire
-from .._session import Session
+from .._protocol import wire
+from .._protocol.session import Session
 from .._transport.search import NOT_LEADING, Search, number
 from ..errors import ClusterError
 

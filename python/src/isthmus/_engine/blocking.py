@@ -21,9 +21,9 @@ from typing import Any, Protocol
 
 from isthmus_bridge import cancellation
 
-from .. import _attempt_records as records
 from .. import _limits as limits
 from .._link.outbox import Outbox
+from .._protocol import attempt_records as records
 from ..future import Awaited, Future
 from .inner import InnerTasks
 from .lead import Lead

@@ -11,8 +11,8 @@ import time
 from collections.abc import Iterable
 
 from .. import _limits as limits
-from .. import _wire as wire
 from .._link.link import Link
+from .._protocol import wire
 
 
 class ClosingRoom:

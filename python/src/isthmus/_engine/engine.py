@@ -20,12 +20,12 @@ from functools import partial
 from typing import Any
 
 from .. import _limits as limits
-from .. import _wire as wire
 from .._ledger import Callbacks, Ledger
 from .._link import authkey
 from .._link.link import Link
 from .._link.outage import Outage, Timeout
 from .._link.output import Forwarder
+from .._protocol import wire
 from .._transport.search import Search
 from ..errors import ClusterError, ForkedClientError
 from ..future import Awaited, Future, run_callbacks

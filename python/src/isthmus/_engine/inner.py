@@ -14,11 +14,11 @@ from typing import Final, Protocol
 
 from isthmus_bridge import cancellation
 
-from .. import _attempt_records as records
 from .. import _limits as limits
-from .. import _wire as wire
 from .._ledger import Ledger
 from .._link.outbox import Outbox
+from .._protocol import attempt_records as records
+from .._protocol import wire
 
 #: The status and the reason of a task that was stopped, by the reason of the request.
 _STOPPED: Final = {

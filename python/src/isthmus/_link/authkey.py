@@ -7,7 +7,7 @@ import pickle
 
 from isthmus_bridge import authkey
 
-from .. import _wire as wire
+from .._protocol import wire
 from .outbox import Outbox
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from .._ledger import Ledger, fail
-from .._session import Session
+from .._protocol.session import Session
 from .._transport.search import Search
 from ..errors import ClusterError
 from ..future import Future

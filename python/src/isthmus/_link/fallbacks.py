@@ -8,9 +8,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from .. import _wire as wire
 from .._ledger import Ledger, label_of
 from .._outcomes import choices
+from .._protocol import wire
 from ..future import Future
 from .outbox import Outbox
 

@@ -15,8 +15,8 @@ from struct import Struct
 from typing import Final, TypeAlias
 
 from .. import _limits as limits
-from .. import _wire as wire
 from .._ledger import Ledger
+from .._protocol import wire
 from .outbox import Frame
 
 #: An encoded record with its attachments.

@@ -15,9 +15,9 @@ from functools import partial
 from typing import Final
 
 from .. import _limits as limits
-from .. import _wire as wire
 from .._ledger import Ledger
-from .._session import Session
+from .._protocol import wire
+from .._protocol.session import Session
 from .._transport.search import NOT_LEADING, Search, number
 from ..errors import SessionRefused, VersionMismatch
 from .ending import Ending

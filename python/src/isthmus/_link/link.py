@@ -14,9 +14,9 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from .. import _limits as limits
-from .. import _wire as wire
 from .._ledger import Callbacks, Ledger
 from .._outcomes import RawOutcome, initializer_words
+from .._protocol import wire
 from .._transport.search import Search
 from ..errors import ClusterError, InitializerFailed, SessionRefused
 from ..future import Future

@@ -9,8 +9,8 @@ from hashlib import blake2b
 from typing import NamedTuple
 
 from .. import _limits as limits
-from .. import _wire as wire
 from .._ledger import Ledger
+from .._protocol import wire
 from ..errors import LimitExceeded
 from ..options import TaskOptions
 

@@ -10,7 +10,6 @@ from collections.abc import Callable, Sequence
 from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED
 from typing import Any, Final
 
-from .. import _wire as wire
 from .._ledger import (
     RAW,
     UNFETCHED,
@@ -24,6 +23,7 @@ from .._ledger import (
     settle,
 )
 from .._outcomes import RawOutcome
+from .._protocol import wire
 from .fallbacks import Fallbacks
 from .lost_values import allow_tries
 from .output import Forwarder

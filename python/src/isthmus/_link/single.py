@@ -14,7 +14,7 @@ from struct import Struct
 from typing import Any, Final
 
 from .. import _limits as limits
-from .. import _wire as wire
+from .._protocol import wire
 from .outbox import Frame
 from .state import LinkState
 

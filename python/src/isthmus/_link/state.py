@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from .._ledger import Ledger
-from .._session import Session
+from .._protocol.session import Session
 from .._transport.channel import Channel
 from .outbox import Frame, Outbox
 

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Sequence
 
-from .. import _transfer_records as records
-from .. import _wire as wire
 from .._ledger import Ledger
+from .._protocol import transfer_records as records
+from .._protocol import wire
 from .._transport.memory import allocate
 from .outbox import Frame
 

@@ -11,8 +11,8 @@ import weakref
 from collections.abc import Iterable
 from typing import Any, Literal
 
-from .. import _wire as wire
 from .._ledger import Callbacks, Ledger, fail, has_callbacks, is_unfetched, lacks_value
+from .._protocol import wire
 from ..errors import ClusterError
 from ..future import Future, is_passed_on
 from .outbox import Outbox

@@ -15,11 +15,11 @@ from isthmus_bridge.chunks import run_chunk
 from isthmus_bridge.references import Reference, are_possible, replaced
 
 from .. import _limits as limits
-from .. import _wire as wire
 from .._engine.engine import Engine
 from .._interrupts import raise_if_from_handler
 from .._pickling.diagnosis import too_large_calls, wrapped
 from .._pickling.packing import pack
+from .._protocol import wire
 from .._submitter import Submitter
 from ..errors import LimitExceeded
 from ..future import Future, keep

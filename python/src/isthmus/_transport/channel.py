@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Protocol
 
-from .._wire import Bytes
+from .._protocol.wire import Bytes
 
 
 class Channel(Protocol):

@@ -12,8 +12,8 @@ from struct import Struct
 from typing import Final
 
 from .. import _limits as limits
-from .. import _wire as wire
-from .._wire import Bytes, Missing, WireError
+from .._protocol import wire
+from .._protocol.wire import Bytes, Missing, WireError
 from .memory import allocate
 
 #: Number of the frame, position of the attachment in it, 0, size of the attachment, offset of the piece.

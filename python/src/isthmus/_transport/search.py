@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from .. import _limits as limits
-from .._session import MILLISECOND, Session, SessionPolicy
-from .._wire import FieldValue
+from .._protocol.session import MILLISECOND, Session, SessionPolicy
+from .._protocol.wire import FieldValue
 from .channel import Channel
 
 #: The codes of refusals from a scheduler that does not lead, and what they say about it.

@@ -10,7 +10,7 @@ import zmq
 from zmq.utils.monitor import parse_monitor_message
 
 from .. import _limits as limits
-from .._wire import Bytes
+from .._protocol.wire import Bytes
 from ..errors import ClusterError
 from .keys import Keys
 from .pieces import Assembly, split

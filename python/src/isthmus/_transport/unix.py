@@ -19,7 +19,7 @@ from typing import Final
 
 from .. import _limits as limits
 from .. import _segments as segments
-from .._wire import Bytes, Missing, WireError
+from .._protocol.wire import Bytes, Missing, WireError
 from . import zmtp
 from .memory import allocate
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import struct
 from typing import Final
 
-from .._wire import WireError
+from .._protocol.wire import WireError
 
 MORE: Final = 1
 LONG: Final = 2

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from struct import Struct
 from typing import Final, NamedTuple
 
-from . import _limits as limits
-from . import _wire as wire
+from .. import _limits as limits
+from . import wire
 
 _OFFER, _CHUNK, _RECEIVED, _READ, _ENDED = range(1, 6)
 _KIND: Final = Struct("<B")

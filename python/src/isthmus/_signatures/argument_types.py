@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from typing import Protocol, TypeAlias
 
-    from .future import Future
+    from ..future import Future
 
     #: Containers of futures.
     Held: TypeAlias = (

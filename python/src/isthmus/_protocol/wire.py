@@ -3,7 +3,7 @@
 Functions that encode return a part of a frame. Functions that decode check every length before they use it.
 """
 
-# ruff: noqa: PLC0414 - the aliases make the names of `_wire_fields` part of this module
+# ruff: noqa: PLC0414 - the aliases make the names of `wire_fields` part of this module
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from dataclasses import dataclass
 from struct import Struct
 from typing import Final, NamedTuple
 
-from . import _limits as limits
-from ._wire_fields import Bytes as Bytes
-from ._wire_fields import FieldValue as FieldValue
-from ._wire_fields import WireError as WireError
-from ._wire_fields import bytes_at, text_at
-from ._wire_fields import decode_fields as decode_fields
-from ._wire_fields import encode_fields as encode_fields
-from ._wire_fields import unpack as unpack
+from .. import _limits as limits
+from .wire_fields import Bytes as Bytes
+from .wire_fields import FieldValue as FieldValue
+from .wire_fields import WireError as WireError
+from .wire_fields import bytes_at, text_at
+from .wire_fields import decode_fields as decode_fields
+from .wire_fields import encode_fields as encode_fields
+from .wire_fields import unpack as unpack
 
 LOWEST_VERSION: Final = 1
 HIGHEST_VERSION: Final = 1
@@ -280,7 +280,7 @@ def submit(
 ) -> bytes:
     """Encode a task in its general form. `arguments` is an encoded payload.
 
-    `_small_submit` is the fast path.
+    `small_submit` is the fast path.
     """
     body = [_SUBMIT_HEAD.pack(sequence, function, options, len(dependencies), kind, 0, 0)]
     if parent is not None:

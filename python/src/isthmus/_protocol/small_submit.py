@@ -1,6 +1,6 @@
 """Encodes tasks with small pickled arguments, which are most tasks, with a single call of `struct`.
 
-The result is the same as that of `_wire.submit`, which encodes any task.
+The result is the same as that of `wire.submit`, which encodes any task.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from struct import Struct
 from typing import Final
 
-from ._wire import FORM_INLINE, KIND_PYTHON, PICKLE, RECORD_HEADER_BYTES, SUBMIT
+from .wire import FORM_INLINE, KIND_PYTHON, PICKLE, RECORD_HEADER_BYTES, SUBMIT
 
 #: Packs type, flags, attachments and length of the record; sequence, function, options, number of
 #: dependencies, kind, and zeros; codec, form, buffers and length of the arguments, which follow.

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from struct import Struct
 from typing import Any, NamedTuple, TypeAlias
 
-from . import _limits as limits
-from . import _wire as wire
+from .. import _limits as limits
+from . import wire
 
 _ATTEMPT = Struct("<QQII")
 _TASK = Struct("<QQ")

@@ -1,0 +1,1 @@
+"""Signatures of `submit`, `map` and similar methods for type checkers and editors."""
