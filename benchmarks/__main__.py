@@ -19,6 +19,9 @@ from .children import result_of
 #: These measurements run as separate programs. The memory of the first one is measured from outside.
 CHUNKS, BACKENDS, REGRET = "chunks", "backends", "regret"
 
+#: The rounds behind the tables of the performance page. A run that leaves the page alone leaves them too.
+RECORD = Path("benchmarks/results.json")
+
 #: `own` represents typical user code: a function of the main module that uses a helper and a constant.
 STEP = 1
 
@@ -40,15 +43,15 @@ def main() -> None:
     parser.add_argument("--only", default=everything, help="measurements, by name")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--slots", type=int, default=os.cpu_count() or 2)
-    parser.add_argument("--json", type=Path, default=Path("benchmarks/results.json"))
-    parser.add_argument("--report", type=Path, help="write the table between the two marks of this page")
+    parser.add_argument("--json", type=Path, help=f"keep all rounds in this file; with --report: {RECORD}")
+    parser.add_argument("--report", type=Path, help="write the tables between their marks on this page")
     parser.add_argument("--child", help=argparse.SUPPRESS)
     options = parser.parse_args()
     wanted = options.only.split(",")
     if options.child:
         print("RESULT " + json.dumps(measure(options.child, options.slots, wanted)))
         return
-    load = os.getloadavg()[0]
+    machine = report.machine()
     names = options.engines.split(",")
     results: dict[str, list[dict[str, float]]] = {name: [] for name in names}
     for turn in range(options.rounds):
@@ -64,11 +67,12 @@ def main() -> None:
                 figures |= result_of(["benchmarks.regret"])
             results[name].append(figures)
     medians = {name: report.combine(runs) for name, runs in results.items()}
-    run = report.Run(medians, report.machine(), options.slots, options.rounds, load)
+    run = report.Run(medians, machine, options.slots, options.rounds)
     document = {"machine": run.machine, "slots": options.slots, "medians": medians, "rounds": results}
-    options.json.write_text(json.dumps(document, indent=1) + "\n")
     print(report.table(run), report.backends(run), sep="\n\n")
-    print(f"\nwritten to {options.json}")
+    if record := options.json or (RECORD if options.report else None):
+        record.write_text(json.dumps(document, indent=1) + "\n")
+        print(f"\nwritten to {record}")
     if options.report:
         report.write(options.report, run)
         print(f"and to {options.report}")

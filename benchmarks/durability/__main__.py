@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import logging
-import os
 import shutil
 import sys
 import tempfile
@@ -12,6 +11,7 @@ import time
 from pathlib import Path
 
 from ..measurements import Figures
+from ..report import machine, replace
 from . import report
 from .measurements import SECTIONS
 
@@ -28,21 +28,21 @@ def main() -> None:
         parser.error(f"unknown: {', '.join(sorted(unknown))}")
     # The client warns after each kill of a leader.
     logging.getLogger("isthmus").setLevel(logging.ERROR)
-    load = os.getloadavg()[0]
+    facts = machine()
     figures: Figures = {}
     for name in wanted:
         folder, started = Path(tempfile.mkdtemp(prefix="isthmus-", dir=options.disk)), time.perf_counter()
         try:
             figures |= SECTIONS[name](folder, options.scale)
         except Exception:
-            print(f"{report.table(figures, options.scale, load)}\n\n{name} failed; its logs are in {folder}")
+            print(f"{report.table(figures, options.scale, facts)}\n\n{name} failed; its logs are in {folder}")
             raise
         shutil.rmtree(folder)
         print(f"{name} took {time.perf_counter() - started:.0f} s", file=sys.stderr)
-    text = report.table(figures, options.scale, load)
+    text = report.table(figures, options.scale, facts)
     print(text)
     if options.report:
-        report.write(options.report, text)
+        replace(options.report, "durability", text)
         print(f"\nwritten to {options.report}")
 
 

@@ -15,6 +15,7 @@ from pathlib import Path
 from .. import work
 from ..children import result_of
 from ..measurements import Figures
+from ..report import machine, replace
 from . import measurements, programs, report
 from .clusters import ENGINES, LOCAL, NEAR, TCP, UNIX, Layout
 
@@ -54,11 +55,11 @@ def main() -> None:
         engine, kind, workers = options.child
         measure(engine, Layout(kind, int(workers)), wanted, options.scale)
         return
-    load = os.getloadavg()[0]
-    text = report.table(run(engines, wanted, options.scale), options.scale, load)
+    facts = machine()
+    text = report.table(run(engines, wanted, options.scale), options.scale, facts)
     print(text)
     if options.report:
-        report.write(options.report, text)
+        replace(options.report, "transfers", text)
         print(f"\nwritten to {options.report}")
 
 
