@@ -1,4 +1,4 @@
-"""Hatchling build hook that adds the executables and `isthmus_bridge` to the wheel."""
+"""Hatchling build hook that adds the executables and the licenses of their parts to the wheel."""
 
 from __future__ import annotations
 
@@ -6,11 +6,17 @@ import os
 import platform
 import shutil
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
+
+# Hatchling loads this file by its path.
+sys.path.insert(0, str(Path(__file__).resolve().parent))
+
+from isthmus_build import executables, licenses
 
 REPOSITORY = Path(__file__).resolve().parent.parent
 
@@ -21,28 +27,51 @@ class BinariesHook(BuildHookInterface):  # type: ignore[type-arg]
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Called by hatchling before it collects the files."""
         if version == "editable":
-            # An editable install uses the sources in place and finds the executables through ISTHMUS_BINARY.
+            self.link_the_build()
             return
-        bridge = REPOSITORY / "bridge" / "src" / "isthmus_bridge"
-        isthmus = Path(os.environ.get("ISTHMUS_BINARY") or REPOSITORY / ".build" / "release" / "isthmus")
-        executor = isthmus.with_name("isthmus-executor")
-        missing = [str(path) for path in (isthmus, executor, bridge) if not path.exists()]
-        if missing:
-            raise SystemExit(
-                f"\nNot found: {', '.join(missing)}.\nBuild the executables first: `make build` in "
-                f"{REPOSITORY}, or set ISTHMUS_BINARY to an `isthmus` with `isthmus-executor` beside it.\n"
-            )
-        self.folder = tempfile.mkdtemp(prefix="isthmus-wheel-")
+        try:
+            paths = executables.provide(REPOSITORY)
+            self.folder = tempfile.TemporaryDirectory(prefix="isthmus-wheel-")
+            texts = self.license_texts(paths[0])
+        except executables.BuildError as error:
+            raise SystemExit(f"\n{error}\n") from None
         include = build_data["force_include"]
-        for path in (isthmus, executor):
-            include[str(self.stripped(path))] = f"isthmus/bin/{path.name}"
-        include[str(bridge)] = "isthmus_bridge"
+        for path, name in zip(paths, executables.NAMES, strict=True):
+            include[str(self.stripped(path, name))] = f"isthmus/bin/{name}"
+        # `license-files` of the project cannot name files that only the build produces.
+        include[str(texts)] = f"isthmus-{self.metadata.version}.dist-info/licenses/third-party"
         build_data["pure_python"] = False
         build_data["tag"] = f"py3-none-linux_{platform.machine()}"
 
-    def stripped(self, path: Path) -> Path:
+    def link_the_build(self) -> None:
+        """An editable install runs what was last built in the repository, which may not exist yet."""
+        link = REPOSITORY / "python" / "src" / "isthmus" / "bin" / "isthmus"
+        target = os.path.relpath(REPOSITORY / ".build" / "release" / "isthmus", link.parent)
+        if not link.is_symlink() or os.readlink(link) != target:
+            link.parent.mkdir(exist_ok=True)
+            link.unlink(missing_ok=True)
+            link.symlink_to(target)
+
+    def license_texts(self, isthmus: Path) -> Path:
+        """A folder with the texts. Only a wheel for other machines fails if one is missing."""
+        texts = Path(self.folder.name) / "licenses"
+        missing = licenses.gather(texts, isthmus, REPOSITORY)
+        problem = f"No license text was found for {', '.join(missing)}."
+        # dev/wheel.sh names the texts of the libraries that it is going to add.
+        if bundled := os.environ.get("ISTHMUS_BUNDLED_LICENSES"):
+            if missing:
+                raise executables.BuildError(
+                    f"{problem}\nBuild the wheel where the executables were built, with a toolchain from "
+                    "https://swift.org/install."
+                )
+            shutil.copytree(bundled, texts, dirs_exist_ok=True)
+        elif missing:
+            print(f"{problem} Do not distribute this wheel.", file=sys.stderr)
+        return texts
+
+    def stripped(self, path: Path, name: str) -> Path:
         """A copy of the executable, without symbols if the tool `strip` is installed."""
-        copy = Path(self.folder) / path.name
+        copy = Path(self.folder.name) / name
         shutil.copy2(path.resolve(), copy)
         strip = shutil.which("strip")
         if strip is not None:
@@ -53,4 +82,4 @@ class BinariesHook(BuildHookInterface):  # type: ignore[type-arg]
         """Called by hatchling after the wheel was written."""
         folder = getattr(self, "folder", None)
         if folder is not None:
-            shutil.rmtree(folder, ignore_errors=True)
+            folder.cleanup()

@@ -107,7 +107,7 @@ _CONFORMANCES = re.compile(
 def swift_names() -> set[str]:
     """The public declarations of the module, without those that protocols of the standard library require."""
     names: set[str] = set()
-    for path in sorted(SWIFT.glob("*.swift")):
+    for path in sorted(SWIFT.rglob("*.swift")):
         names |= _declared(path.read_text())
     return _without_repeats({name for name in names if not _CONFORMANCES.search(name)})
 
