@@ -7,7 +7,6 @@ import shutil
 from pathlib import Path
 
 import pytest
-
 from benchmarks import report
 
 ROOT = Path(__file__).resolve().parents[2]
