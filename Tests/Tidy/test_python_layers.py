@@ -1,8 +1,10 @@
-"""The layers of the Python client, and access to private attributes in the client and the bridge."""
+"""The layers of the Python client and the bridge, and access to their private attributes."""
 
 from __future__ import annotations
 
 import ast
+import graphlib
+from importlib.util import resolve_name
 from pathlib import Path
 
 import pytest
@@ -100,6 +102,28 @@ def test_each_module_is_in_a_layer() -> None:
 def test_a_module_imports_only_earlier_ones(module: str) -> None:
     later = imports(module) - set(ORDER[: ORDER.index(module)])
     assert not later
+
+
+def test_the_bridge_has_no_import_circles() -> None:
+    """Imports inside functions and for type checkers count too."""
+    modules = {
+        ".".join(path.relative_to(BRIDGE.parent).with_suffix("").parts).removesuffix(".__init__"): path
+        for path in TREES
+        if path.is_relative_to(BRIDGE)
+    }
+    graph: dict[str, set[str]] = {module: set() for module in modules}
+    for module, path in modules.items():
+        package = ".".join(path.relative_to(BRIDGE.parent).parts[:-1])
+        for node in ast.walk(TREES[path]):
+            if isinstance(node, ast.Import):
+                graph[module] |= {alias.name for alias in node.names}
+            elif isinstance(node, ast.ImportFrom):
+                base = resolve_name("." * node.level + (node.module or ""), package)
+                names = (f"{base}.{alias.name}" for alias in node.names)
+                graph[module] |= {name if name in modules else base for name in names}
+    assert "isthmus_bridge.marks" in graph["isthmus_bridge.namespaces"]
+    # Raises `CycleError` with the modules of a circle.
+    graphlib.TopologicalSorter(graph).prepare()
 
 
 @pytest.mark.parametrize("path", TREES, ids=lambda path: str(path).rpartition("/src/")[2])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import pickle
+import subprocess
 import sys
 import types
 from collections.abc import Callable, Iterator
@@ -409,3 +410,19 @@ def test_marks_of_functions() -> None:
     assert mark([Iterator, Functions.load]) == mark([Iterator, Functions.load])
     assert mark(own) != mark(own)
     assert mark({"f": own}) != mark({"f": own})
+
+
+def test_marks_need_no_import_of_the_module_that_pickles_name() -> None:
+    code = (
+        "import sys, weakref\n"
+        "from isthmus_bridge.marks import mark\n"
+        "assert mark(weakref.ref(int)) == mark(weakref.ref(int)) != mark(weakref.ref(str))\n"
+        "assert 'isthmus_bridge.by_value' not in sys.modules\n"
+    )
+    subprocess.run([sys.executable, "-c", code], check=True)
+
+
+@pytest.mark.parametrize("name", ["_cached", "_property", "_reference", "_set_state"])
+def test_pickles_name_the_functions_that_releases_have(name: str) -> None:
+    stored = f"cisthmus_bridge.by_value\n{name}\n".encode()
+    assert pickle.dumps(pickle.loads(stored + b"."), 0).startswith(stored)

@@ -1,81 +1,43 @@
-"""Extends cloudpickle for objects that it would pickle by a name that is unknown in the other process.
-
-Functions of `__main__` and functions defined inside other functions are pickled by value. This module adds:
-
-- `functools.lru_cache`: the wrapper is a C object that is always pickled by name. Here the function and the
-  cache parameters are pickled; the cache starts empty in the other process.
-- `functools.cached_property`: it contains a lock in some versions of Python, so only its function is pickled.
-- Weak references: they are pickled with the object that they refer to. The cache of
-  `functools.singledispatch` needs this.
-- Locks, thread-local data and context variables in globals and class attributes: see `per_process`.
-- Code objects: they keep their file name, which appears in tracebacks.
+"""Pickles functions and classes of `__main__`, and those defined inside functions, by value.
 
 Functions are recreated by `namespaces.make_function`, so that the functions of a session share their globals
-in an executor.
+in an executor. For classes, see `classes`; for locks, thread-local data and context variables in globals and
+class attributes, `per_process`; for other objects, `reducers`.
 """
 
 from __future__ import annotations
 
-import contextlib
-import copyreg
-import functools
 import io
 import pickle
-import sys
-import types
-import weakref
 from typing import TYPE_CHECKING, Any
 
 import cloudpickle.cloudpickle as base
 
-from isthmus_bridge import arrays, classes, identities, namespaces, per_process, typing_forms
+from isthmus_bridge import classes, identities, namespaces, per_process, reducers
+
+# Pickles name the private ones in this module.
+from isthmus_bridge.reducers import (  # noqa: F401
+    _cached,
+    _property,
+    _reference,
+    _set_state,
+    has_usual_state,
+    is_importable,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
 __all__ = ["Pickler", "dumps", "has_usual_state", "is_importable"]
 
-_NAMESPACES_OF_PYDANTIC = "pydantic._internal._namespace_utils"
-"""A function decorated with `validate_call` has a resolver that refers to all globals of the program.
 
-Only a function that is not yet complete needs them, so they are omitted.
-"""
-
-_CACHED = type(functools.lru_cache(maxsize=1)(len))
-_FILENAME = 10
-"""The index of the file name among the arguments of `types.CodeType`, since Python 3.10."""
-
-
-class Pickler(base.Pickler):  # type: ignore[misc]
-    """cloudpickle's pickler with the extensions of this module. `is_owner`: see `classes`."""
+class Pickler(reducers.Pickler):
+    """The pickler for everything that is sent by value. `is_owner`: see `classes`."""
 
     is_owner = False
 
-    def reducer_override(self, value: Any) -> Any:
-        """Return how `value` is pickled, if this differs from the default."""
-        kind = type(value)
-        reduce = _REDUCERS.get(kind)
-        if reduce is not None:
-            reduced = reduce(value)
-            if reduced is not NotImplemented:
-                return reduced
-        elif kind.__module__ in {"numpy", "torch"} and (reduce := arrays.reducers().get(kind)):
-            return reduce(value)
-        elif kind.__module__ == "typing":
-            reduced = typing_forms.reduced(value)
-            if reduced is not NotImplemented:
-                return reduced
-        elif kind.__module__ == _NAMESPACES_OF_PYDANTIC and kind.__name__ == "NsResolver":
-            return kind, ()
-        elif hasattr(kind, "reduce_by_value"):
-            return value.reduce_by_value()
-        reduced = super().reducer_override(value)
-        if type(reduced) is tuple and reduced[0] in _CLASS_MAKERS:
-            return classes.reduced(value, is_owner=self.is_owner)
-        if reduced is NotImplemented and hasattr(kind, "__getattr__") and has_usual_state(kind):
-            new = copyreg.__newobj__  # type: ignore[attr-defined]
-            return new, (kind,), _state(value), None, None, _set_state
-        return reduced
+    def _reduced_class(self, kind: type, usual: tuple[Any, ...]) -> tuple[Any, ...]:  # noqa: ARG002
+        return classes.reduced(kind, is_owner=self.is_owner)
 
     def _dynamic_function_reduce(self, function: Any) -> Any:
         reduced = super()._dynamic_function_reduce(function)
@@ -108,109 +70,3 @@ def dumps(
     kind = _OwnersPickler if is_owner else Pickler
     kind(file, 5, buffer_callback=buffer_callback).dump(value)
     return file.getvalue()
-
-
-def is_importable(value: Any) -> bool:
-    """Whether another process can find the value by its module and name."""
-    module: Any = getattr(value, "__module__", None)
-    if module == "__main__" or module in base._PICKLE_BY_VALUE_MODULES:
-        return False
-    found: Any = sys.modules.get(module)
-    name = str(getattr(value, "__qualname__", None) or getattr(value, "__name__", ""))
-    for part in name.split("."):
-        found = getattr(found, part, None)
-    return found is value
-
-
-def _reduced_cache(value: Any) -> Any:
-    if is_importable(value):
-        return NotImplemented
-    return _cached, (value.__wrapped__, value.cache_parameters())
-
-
-def _cached(function: Callable[..., Any], parameters: dict[str, Any]) -> Any:
-    return functools.lru_cache(**parameters)(function)
-
-
-def _reduced_property(value: Any) -> Any:
-    return _property, (value.func, value.attrname)
-
-
-def _property(function: Callable[..., Any], name: str | None) -> Any:
-    made: Any = functools.cached_property(function)
-    made.attrname = name
-    return made
-
-
-def _reduced_code(value: types.CodeType) -> Any:
-    # The newest cloudpickle replaces the file name, so that equal functions of a notebook have equal pickles.
-    make, arguments = base._code_reduce(value)
-    return make, (*arguments[:_FILENAME], value.co_filename, *arguments[_FILENAME + 1 :])
-
-
-def _reduced_file(value: io.TextIOWrapper) -> Any:
-    if value is sys.stdout or value is sys.stderr:
-        return NotImplemented
-    # cloudpickle would send the remaining content of the file.
-    name = getattr(value, "name", None)
-    raise pickle.PicklingError(
-        f"cannot pickle the open file {name!r}: open it where it is used, or pass its path or its text"
-    )
-
-
-def _reduced_reference(value: weakref.ref[Any]) -> Any:
-    return _reference, (value(),)
-
-
-def _reference(value: Any) -> Any:
-    """Create a weak reference; for None, one whose object no longer exists."""
-    return weakref.ref(value if value is not None else type("Gone", (), {})())
-
-
-def _reduced_weak_mapping(value: Any) -> Any:
-    return type(value), (dict(value),)
-
-
-def has_usual_state(kind: Any) -> bool:
-    """Whether an instance consists of its attributes, and its class does not customise pickling."""
-    return (
-        kind.__new__ is object.__new__
-        and kind.__reduce_ex__ is object.__reduce_ex__
-        and kind.__reduce__ is object.__reduce__
-        and getattr(kind, "__getstate__", None) is getattr(object, "__getstate__", None)
-        and not hasattr(kind, "__setstate__")
-        and kind not in copyreg.dispatch_table
-    )
-
-
-def _state(value: Any) -> tuple[dict[str, Any], dict[str, Any]]:
-    """Read attributes and slots without calling the object's `__getattr__`, which may answer for any name."""
-    slots = {}
-    for name in copyreg._slotnames(type(value)):  # type: ignore[attr-defined]
-        with contextlib.suppress(AttributeError):
-            slots[name] = object.__getattribute__(value, name)
-    try:
-        return object.__getattribute__(value, "__dict__"), slots
-    except AttributeError:
-        return {}, slots
-
-
-def _set_state(value: Any, state: tuple[dict[str, Any], dict[str, Any]]) -> None:
-    attributes, slots = state
-    if attributes:
-        object.__getattribute__(value, "__dict__").update(attributes)
-    for name, own in slots.items():
-        object.__setattr__(value, name, own)
-
-
-_REDUCERS: dict[type, Callable[[Any], Any]] = {
-    _CACHED: _reduced_cache,
-    functools.cached_property: _reduced_property,
-    types.CodeType: _reduced_code,
-    io.TextIOWrapper: _reduced_file,
-    weakref.ReferenceType: _reduced_reference,
-    weakref.WeakKeyDictionary: _reduced_weak_mapping,
-    weakref.WeakValueDictionary: _reduced_weak_mapping,
-}
-
-_CLASS_MAKERS = (base._make_skeleton_class, base._make_skeleton_enum)

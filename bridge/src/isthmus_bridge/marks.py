@@ -13,7 +13,7 @@ from typing import Any
 
 import cloudpickle.cloudpickle as base
 
-from isthmus_bridge import by_value, per_process
+from isthmus_bridge import per_process, reducers
 
 __all__ = ["Same", "data_mark", "leaf_mark", "mark"]
 
@@ -148,7 +148,7 @@ def _digest(marker: type[_Marker], value: Any) -> object | None:
     return digest.digest()
 
 
-class _Marker(by_value.Pickler):
+class _Marker(reducers.Pickler):
     """Pickles values for their digests. Classes are identified by their `id`.
 
     Functions that were sent by value have no marks, so the client's function is always used. A recreated
@@ -157,6 +157,9 @@ class _Marker(by_value.Pickler):
     """
 
     def persistent_id(self, value: Any) -> Any:
+        if type(value) is types.FunctionType and value in reducers.RESTORERS:
+            # The module that pickles name for them may not be imported.
+            return "restorer", value.__name__
         return ("class", id(value)) if isinstance(value, type) else None
 
     def _dynamic_function_reduce(self, function: Any) -> Any:

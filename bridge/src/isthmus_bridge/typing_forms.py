@@ -11,7 +11,7 @@ from typing import Any
 
 import cloudpickle.cloudpickle as base
 
-__all__ = ["reduced"]
+__all__ = ["KINDS", "reduced"]
 
 
 def _new_type(name: str, module: str | None, supertype: Any) -> Any:
@@ -57,10 +57,8 @@ def _generic_alias(name: str, module: str | None, parameters: tuple[Any, ...], v
 
 
 def reduced(value: Any) -> Any:
-    """Return how `value` is pickled; `NotImplemented` for all other objects."""
+    """Return how `value` is pickled. Its type is one of `KINDS`."""
     kind = type(value)
-    if kind.__module__ != "typing" or kind.__name__ not in _KINDS or _is_importable(value):
-        return NotImplemented
     module = getattr(value, "__module__", None)
     if kind.__name__ == "NewType":
         return _new_type, (value.__qualname__, module, value.__supertype__)
@@ -84,10 +82,4 @@ def reduced(value: Any) -> Any:
     return _parameter, (kind.__name__, value.__name__, module, constraints, keywords, identity)
 
 
-_KINDS = frozenset({"NewType", "TypeAliasType", "TypeVar", "ParamSpec", "TypeVarTuple"})
-
-
-def _is_importable(value: Any) -> bool:
-    from isthmus_bridge.by_value import is_importable
-
-    return is_importable(value)
+KINDS = frozenset({"NewType", "TypeAliasType", "TypeVar", "ParamSpec", "TypeVarTuple"})
