@@ -1,4 +1,4 @@
-"""All implementations support exactly the task options in the table of docs/wire-protocol.md."""
+"""All implementations support exactly the task options in the table of docs/internals/wire-protocol.md."""
 
 from __future__ import annotations
 
@@ -10,12 +10,14 @@ import isthmus
 from isthmus.options import Options, TaskOptions
 
 ROOT = Path(__file__).resolve().parents[2]
+REFERENCE = ROOT / "docs/reference/options.md"
+(SWIFT_OPTIONS,) = (ROOT / "Sources/Isthmus").rglob("TaskOptions.swift")
 RESOURCE = "resource.NAME"
 
 
 def declared() -> set[str]:
     """The names in the first column of the table."""
-    text = (ROOT / "docs/wire-protocol.md").read_text()
+    text = (ROOT / "docs/internals/wire-protocol.md").read_text()
     table = text.split("\n### Options\n")[1].split("\n## ")[0]
     return {
         name
@@ -63,20 +65,20 @@ def test_the_python_client_writes_all_options() -> None:
 
 
 def test_the_swift_client_writes_all_options() -> None:
-    text = (ROOT / "Sources/Isthmus/TaskOptions.swift").read_text()
+    text = SWIFT_OPTIONS.read_text()
     written = set(re.findall(r'(?:Field|add)\("(\w+)"', text)) - {"cpu", "memory", "gpu"}
     assert {*written, RESOURCE} == declared()
 
 
 def test_all_options_are_documented_for_python() -> None:
-    page = (ROOT / "docs/python-client.md").read_text().split("\n## Options\n")[1].split("\n## ")[0]
+    page = REFERENCE.read_text().split("\n## Task options\n")[1].split("\n## ")[0]
     for name in get_type_hints(Options):
         assert f"`{name}" in page, name
         assert re.search(rf"\b{name}: ", isthmus.Client.options.__doc__ or ""), name
 
 
 def test_all_options_are_documented_for_swift() -> None:
-    page = (ROOT / "docs/swift-client.md").read_text().split("\n## Options")[1].split("\n## ")[0]
+    page = REFERENCE.read_text().split("\n## Task options in Swift\n")[1].split("\n## ")[0]
     documented = re.findall(r"(?:\||,) `([a-z]\w*)`", "\n".join(re.findall(r"^\|.*", page, re.MULTILINE)))
-    text = (ROOT / "Sources/Isthmus/TaskOptions.swift").read_text()
+    text = SWIFT_OPTIONS.read_text()
     assert sorted(documented) == sorted(re.findall(r"public var (\w+): [^{\n]*$", text, re.MULTILINE))

@@ -1,4 +1,7 @@
-"""Generates docs/parity.md from `rows.py`, and checks that it is complete: `python dev/parity/table.py`."""
+"""Generates docs/reference/parity.md from `rows.py`, and checks that it is complete.
+
+Run it as `python dev/parity/table.py`.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ sys.path.insert(0, str(Path(__file__).parent))
 from public_names import ROOT, python_names, swift_names
 from rows import ROWS, Row
 
-PAGE = ROOT / "docs" / "parity.md"
+PAGE = ROOT / "docs" / "reference" / "parity.md"
 
 _OPENING = (
     "# The two clients, side by side\n\n"
@@ -53,7 +56,7 @@ def problems() -> list[str]:
 
 
 def page() -> str:
-    """The content of docs/parity.md."""
+    """The content of docs/reference/parity.md."""
     lines = [_OPENING]
     for heading, rows in ROWS.items():
         lines += [f"## {heading}", "", "| | Python | Swift | |", "|---|---|---|---|"]

@@ -1,17 +1,56 @@
-"""The examples in docs/python-client.md produce the output that the page shows."""
+"""The examples in the manual and the README produce the output that their pages show."""
 
 from __future__ import annotations
 
 import doctest
+import re
+import subprocess
+import sys
+from pathlib import Path
 
+import pytest
 from client_support import ROOT
 
+import isthmus
 
-def test_the_examples_of_the_guide() -> None:
-    done = doctest.testfile(
-        str(ROOT / "docs" / "python-client.md"),
-        module_relative=False,
-        optionflags=doctest.IGNORE_EXCEPTION_DETAIL,
-    )
-    assert done.attempted > 20
+
+def blocks(page: Path, language: str) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```", page.read_text(), re.DOTALL | re.MULTILINE)
+
+
+#: The pages with examples at a prompt. Each has a client and names of its own.
+PAGES = [page for page in sorted((ROOT / "docs").rglob("*.md")) if "\n>>> " in page.read_text()]
+#: Whole programs. The comment after each `print` is its output.
+PROGRAMS = {
+    "README": blocks(ROOT / "README.md", "python")[0],
+    "guide": blocks(ROOT / "docs/guides/python-client.md", "python")[0],
+    **{f"quickstart-{n}": text for n, text in enumerate(blocks(ROOT / "docs/quickstart.md", "python"), 1)},
+}
+
+
+def test_the_examples_are_found() -> None:
+    assert sum(page.read_text().count("\n>>> ") for page in PAGES) > 50
+    assert len(PROGRAMS) >= 5
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
+def test_the_examples_of_a_page(page: Path) -> None:
+    # An empty line in place of each fence ends the expected output, and keeps the numbers of the lines.
+    text = re.sub(r"^```.*", "", page.read_text(), flags=re.MULTILINE)
+    with isthmus.Client(slots=2) as client:
+        names = {"__name__": "__main__", "isthmus": isthmus, "client": client}
+        examples = doctest.DocTestParser().get_doctest(text, names, page.name, str(page), 0)
+        done = doctest.DocTestRunner(verbose=False, optionflags=doctest.IGNORE_EXCEPTION_DETAIL).run(examples)
+    assert done.attempted == text.count("\n>>> ")
     assert done.failed == 0
+
+
+@pytest.mark.parametrize("name", PROGRAMS)
+def test_a_program_prints_what_its_comments_say(name: str, tmp_path: Path) -> None:
+    script = tmp_path / "example.py"
+    script.write_text(PROGRAMS[name])
+    expected = re.findall(r"^ *print\(.*\) +# (.*)", PROGRAMS[name], re.MULTILINE)
+    done = subprocess.run([sys.executable, script], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    assert expected
+    assert done.stdout.splitlines() == expected

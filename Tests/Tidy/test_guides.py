@@ -1,0 +1,36 @@
+"""A guide is short, and is written for users. Corner cases and constants belong into docs/reference."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+GUIDES = sorted((ROOT / "docs/guides").glob("*.md"))
+
+#: About five minutes of reading.
+GUIDE_BYTES_MAX = 8 << 10
+
+
+def constants() -> set[str]:
+    """The names of the limits in Swift and Python."""
+    swift = "".join(path.read_text() for path in (ROOT / "Sources/TaskModel").glob("*Limits.swift"))
+    python = "".join(path.read_text() for path in ROOT.glob("*/src/*/_limits.py"))
+    return {*re.findall(r"static let (\w+)", swift), *re.findall(r"^([A-Z_]+)\b[: ]", python, re.MULTILINE)}
+
+
+def test_guides_and_constants_are_found() -> None:
+    assert ROOT / "docs/guides/python-client.md" in GUIDES
+    assert {"sessionsMax", "GRAPH_TASKS_MAX", "EXCEPTION_BYTES_MAX"} <= constants()
+
+
+@pytest.mark.parametrize("page", GUIDES, ids=lambda page: page.stem)
+def test_a_guide_is_short(page: Path) -> None:
+    assert page.stat().st_size <= GUIDE_BYTES_MAX, "split it, or move corner cases to docs/reference"
+
+
+@pytest.mark.parametrize("page", GUIDES, ids=lambda page: page.stem)
+def test_a_guide_names_no_internal_constant(page: Path) -> None:
+    assert not constants() & set(re.findall(r"`(\w+)`", page.read_text())), "give the value instead"

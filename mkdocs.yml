@@ -1,0 +1,76 @@
+# The manual in docs/, as a site: `make docs`.
+site_name: Isthmus
+site_dir: .build/site
+# The site can then be read from its folder, without a server.
+use_directory_urls: false
+exclude_docs: /requirements.txt
+
+theme:
+  name: readthedocs
+  # It would be loaded from another host. Pygments colours the code when the site is built.
+  highlightjs: false
+extra_css: [style.css]
+
+markdown_extensions:
+  - toc: {permalink: true}
+  - codehilite: {guess_lang: false, noclasses: true}
+
+# With --strict, each warning fails the build.
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+nav:
+  - Contents: index.md
+  - install.md
+  - quickstart.md
+  - upgrading.md
+  - performance.md
+  - Guides:
+      - guides/python-client.md
+      - guides/notebooks.md
+      - guides/swift-client.md
+      - guides/swift-functions.md
+      - guides/retries.md
+      - guides/resources.md
+      - guides/graphs.md
+      - guides/nested-tasks.md
+      - guides/large-values.md
+      - guides/dask.md
+      - guides/background-jobs.md
+      - guides/backends.md
+      - guides/own-backend.md
+  - Deploy:
+      - deploy/cluster.md
+      - deploy/security.md
+      - deploy/durable-state.md
+      - deploy/engines.md
+      - deploy/monitoring.md
+  - Concepts:
+      - concepts/overview.md
+      - concepts/task-lifecycle.md
+      - concepts/scheduling.md
+      - concepts/durability.md
+      - concepts/executors.md
+  - Reference:
+      - reference/options.md
+      - reference/commands.md
+      - reference/json.md
+      - reference/errors.md
+      - reference/limits.md
+      - reference/metrics.md
+      - reference/python-client.md
+      - reference/swift-client.md
+      - reference/object-stores.md
+      - reference/backends.md
+      - reference/batches.md
+      - reference/parity.md
+  - Internals:
+      - internals/code-tour.md
+      - internals/architecture.md
+      - internals/wire-protocol.md
+      - internals/state-formats.md
+      - internals/hosting-python.md
+      - internals/testing.md
