@@ -366,4 +366,76 @@ def check():
     return f(1), Box[int](5).value, Child(3).value, f.__type_params__, bases, own
 """,
     },
+    (3, 14): {
+        "undefined names in annotations of functions": """
+import annotationlib, functools, inspect, typing
+def texts(one): return annotationlib.get_annotations(one, format=annotationlib.Format.STRING)
+def f(x: Undefined, y: int = 2, *, z: missing.Frame = 3) -> int: return x + y + z
+f.note = "kept"
+def nested(x: list[Undefined] | None, y: Undefined[int]): pass
+def broken(x: 1 / 0): return x
+def outer():
+    def inner(x: unbound) -> int: return x
+    return inner
+    unbound = int
+inner = outer()
+@functools.lru_cache
+def cached(x: Undefined) -> int: return x
+def check():
+    loose = annotationlib.get_annotations(nested, format=annotationlib.Format.FORWARDREF)
+    hints = [typing.evaluate_forward_ref(loose["y"], locals={"Undefined": set}), type(loose["x"])]
+    calls = f(1), f.note, f.__qualname__, broken(1), inner(1), cached(1)
+    return calls, texts(f), texts(inner), texts(cached), list(loose), hints
+""",
+        "annotations are used in the task": """
+import functools, inspect, typing
+def f(x: Later) -> int | None: return 1
+class Later: pass
+def number(value: int): return "int"
+class Parent(typing.TypedDict):
+    a: int
+def check():
+    show = functools.singledispatch(lambda value: "other")
+    show.register(number)
+    class Child(Parent):
+        b: str
+    wrapper = functools.wraps(f)(lambda x: 0)
+    return show(1), wrapper.__annotations__, str(inspect.signature(f)), Child.__annotations__
+""",
+        "undefined names in annotations of classes": """
+import abc, annotationlib, dataclasses, enum, functools, typing
+def texts(one): return annotationlib.get_annotations(one, format=annotationlib.Format.STRING)
+class Plain(abc.ABC):
+    Inner = int
+    a: Undefined
+    b: int
+    def method(self, x: Undefined) -> int: return 1
+    @functools.lru_cache
+    def cached(self, x: Inner) -> Plain: return x
+    @staticmethod
+    def static(x: Undefined): return x
+@dataclasses.dataclass(slots=True)
+class Data:
+    a: Undefined
+    b: Data | None = None
+class Row(typing.TypedDict, total=False):
+    a: typing.Required[int]
+    b: Undefined
+class Point(typing.NamedTuple):
+    a: Undefined
+    b: int = 2
+class Color(enum.Enum):
+    shade: Undefined
+    RED = 1
+class Known:
+    a: int
+    b: list[Known]
+Made = dataclasses.make_dataclass("Made", ["a", ("b", int)])
+def check():
+    calls = Plain().method(0), Plain().cached(2), Plain.static(3), Data(1, Data(2)), Point(1), Made(1, 2)
+    names = [field.name for field in dataclasses.fields(Data)], sorted(Row.__optional_keys__)
+    hints = [texts(one) for one in (Point, Color)], texts(Data.__init__)["a"], Made.__annotations__
+    return calls, names, hints, texts(Plain), texts(Row)["b"], list(texts(Row)), Known.__annotations__
+""",
+    },
 }

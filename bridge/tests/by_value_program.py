@@ -20,7 +20,7 @@ def write(file: str, cases: str) -> None:
 
     pickles, values = {}, {}
     for name, source in json.loads(Path(cases).read_text()).items():
-        exec(compile(source, f"<{name}>", "exec"), globals())
+        exec(compile(source, f"<{name}>", "exec", dont_inherit=True), globals())
         try:
             pickles[name] = by_value.dumps(globals()["check"], is_owner=True)
         except Exception as error:

@@ -45,7 +45,9 @@ def executor_binary() -> Path:
 
 def library_of(python: str | Path) -> str:
     """The libpython of an interpreter."""
-    code = "import os,sysconfig as s;print(os.path.join(*s.get_config_vars('LIBDIR','INSTSONAME')))"
+    # Not `INSTSONAME`: in a conda environment, that is the static library.
+    code = "import sysconfig as s\n"
+    code += "print('%s/libpython%s.so.1.0' % (*s.get_config_vars('LIBDIR','LDVERSION'),))"
     return subprocess.check_output([str(python), "-c", code], text=True).strip()
 
 

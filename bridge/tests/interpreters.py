@@ -7,6 +7,8 @@ import subprocess
 from pathlib import Path
 
 WANTED = ("3.10", "3.11", "3.12", "3.13")
+#: Python 3.14 in a conda environment, which dev/setup.sh creates.
+CONDA = Path(__file__).resolve().parents[2] / ".venv" / "conda" / "bin" / "python"
 
 
 def _version(python: Path) -> str | None:
@@ -35,7 +37,9 @@ def _find() -> tuple[dict[str, Path], list[str]]:
             found[python.parts[-3]] = python
     versions = {name.rpartition(".")[0] for name in found}
     missing = [f"pyenv {version}" for version in WANTED if version not in versions]
-    return found, missing + ["debian"] * ("debian" not in found)
+    if CONDA.exists():
+        found["conda-3.14"] = CONDA
+    return found, missing + [name for name in ("debian", "conda-3.14") if name not in found]
 
 
 PYTHONS, MISSING = _find()

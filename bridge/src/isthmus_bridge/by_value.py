@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import cloudpickle.cloudpickle as base
 
-from isthmus_bridge import classes, identities, namespaces, per_process, reducers
+from isthmus_bridge import classes, identities, lazy_annotations, namespaces, per_process, reducers
 
 # Pickles name the private ones in this module.
 from isthmus_bridge.reducers import (  # noqa: F401
@@ -40,7 +40,12 @@ class Pickler(reducers.Pickler):
         return classes.reduced(kind, is_owner=self.is_owner)
 
     def _dynamic_function_reduce(self, function: Any) -> Any:
-        reduced = super()._dynamic_function_reduce(function)
+        if getattr(function, "__annotate__", None) is None:
+            reduced = super()._dynamic_function_reduce(function)
+        else:
+            reduced = super()._dynamic_function_reduce(lazy_annotations.sendable(function))
+            slots = reduced[2][1]
+            slots["__annotate__"] = lazy_annotations.Annotate(slots["__annotations__"])
         parameters = getattr(function, "__type_params__", None)
         if parameters:
             reduced[2][1]["__type_params__"] = parameters

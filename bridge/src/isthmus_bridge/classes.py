@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 
 import cloudpickle.cloudpickle as base
 
-from isthmus_bridge import per_process
+from isthmus_bridge import lazy_annotations, per_process
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -65,6 +65,7 @@ def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
         state, _ = base._enum_getstate(kind)
         for name in members:
             state.pop(name, None)
+        lazy_annotations.replace_in_class(kind, state)
         values = {name: member.value for name, member in members.items()}
         made = kind.__bases__, kind.__name__, kind.__qualname__, values, kind.__module__, identity
         own = {name: _own_attributes(member) for name, member in members.items()}
@@ -90,6 +91,7 @@ def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
 def _attributes(kind: type) -> dict[str, Any]:
     attributes: dict[str, Any] = base._class_getstate(kind)[0]
     per_process.replace(attributes)
+    lazy_annotations.replace_in_class(kind, attributes)
     return attributes
 
 

@@ -61,7 +61,7 @@ ASYNCIO = 2
 _SMALL = frozenset({type(None), bool, int, float, str, bytes})
 """Types of simple results. Their pickles contain neither functions nor out-of-band buffers."""
 
-VERSIONS = ((3, 10), (3, 13))
+VERSIONS = ((3, 10), (3, 14))
 """The oldest and newest supported versions of Python."""
 
 
@@ -368,7 +368,7 @@ def _unsupported_reason() -> str:
     version = sys.version_info[:2]
     if not VERSIONS[0] <= version <= VERSIONS[1]:
         return (
-            f"{sys.executable} is Python {version[0]}.{version[1]}: an executor hosts 3.10 to 3.13. "
+            f"{sys.executable} is Python {version[0]}.{version[1]}: an executor hosts 3.10 to 3.14. "
             f"Choose another one with --python"
         )
     if not getattr(sys, "_is_gil_enabled", lambda: True)():

@@ -13,7 +13,7 @@ from typing import Any
 
 import cloudpickle.cloudpickle as base
 
-from isthmus_bridge import per_process, reducers
+from isthmus_bridge import lazy_annotations, per_process, reducers
 
 __all__ = ["Same", "data_mark", "leaf_mark", "mark"]
 
@@ -66,7 +66,8 @@ def _function_mark(function: types.FunctionType) -> object | None:
         return None
     defaults, keywords = function.__defaults__ or (), function.__kwdefaults__ or {}
     parts = [_constant_mark(value) for value in (*defaults, *keywords.values())]
-    parts += [_annotation_mark(value) for value in function.__annotations__.values()]
+    annotations = lazy_annotations.of_function(function)
+    parts += [_annotation_mark(value) for value in annotations.values()]
     if None in parts:
         return None
     try:
@@ -76,7 +77,7 @@ def _function_mark(function: types.FunctionType) -> object | None:
         return None
     return (
         *(function.__code__, Same(function.__globals__), function.__module__, function.__name__),
-        *(function.__qualname__, function.__doc__, (*keywords, *function.__annotations__), len(keywords)),
+        *(function.__qualname__, function.__doc__, (*keywords, *annotations), len(keywords)),
         *(parts, contents),
     )
 
@@ -87,7 +88,7 @@ def _constant_mark(value: Any) -> object | None:
 
 def _annotation_mark(value: Any) -> object | None:
     kind = type(value)
-    if kind.__module__ in {"typing", "types"} and kind.__name__ in _FORMS:
+    if kind.__module__ in {"typing", "types", "annotationlib"} and kind.__name__ in _FORMS:
         # Such objects are created each time, and are equal if they have the same content.
         return kind, value
     return _constant_mark(value)
@@ -95,7 +96,9 @@ def _annotation_mark(value: Any) -> object | None:
 
 _FORMS = frozenset(
     {
+        "ForwardRef",
         "GenericAlias",
+        "Union",
         "UnionType",
         "_GenericAlias",
         "_UnionGenericAlias",

@@ -8,6 +8,7 @@ Functions of `__main__` and functions defined inside other functions are pickled
 - Weak references: they are pickled with the object that they refer to. The cache of
   `functools.singledispatch` needs this.
 - Code objects: they keep their file name, which appears in tracebacks.
+- Forward references, and the functions that evaluate annotations: see `lazy_annotations`.
 
 `by_value` adds functions and classes. `marks`, which they need in the other process, does without them.
 """
@@ -26,7 +27,7 @@ from typing import TYPE_CHECKING, Any
 
 import cloudpickle.cloudpickle as base
 
-from isthmus_bridge import arrays, typing_forms
+from isthmus_bridge import arrays, lazy_annotations, typing_forms
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -60,6 +61,10 @@ class Pickler(base.Pickler):  # type: ignore[misc]
         elif kind.__module__ == "typing":
             if kind.__name__ in typing_forms.KINDS and not is_importable(value):
                 return typing_forms.reduced(value)
+        elif kind.__module__ == "annotationlib" and kind.__name__ == "ForwardRef":
+            return lazy_annotations.reduced_reference(value)
+        elif kind is types.FunctionType and lazy_annotations.is_annotate(value):
+            return lazy_annotations.reduced_annotate(value)
         elif kind.__module__ == _NAMESPACES_OF_PYDANTIC and kind.__name__ == "NsResolver":
             return kind, ()
         elif hasattr(kind, "reduce_by_value"):
@@ -107,6 +112,12 @@ def _property(function: Callable[..., Any], name: str | None) -> Any:
     made: Any = functools.cached_property(function)
     made.attrname = name
     return made
+
+
+def _reduced_partial_method(value: Any) -> Any:
+    # Since Python 3.14 its `__new__` needs arguments, which pickle does not pass.
+    make = copyreg._reconstructor  # type: ignore[attr-defined]
+    return make, (functools.partialmethod, object, None), vars(value)
 
 
 def _reduced_code(value: types.CodeType) -> Any:
@@ -173,6 +184,7 @@ def _set_state(value: Any, state: tuple[dict[str, Any], dict[str, Any]]) -> None
 _REDUCERS: dict[type, Callable[[Any], Any]] = {
     _CACHED: _reduced_cache,
     functools.cached_property: _reduced_property,
+    functools.partialmethod: _reduced_partial_method,
     types.CodeType: _reduced_code,
     io.TextIOWrapper: _reduced_file,
     weakref.ReferenceType: _reduced_reference,

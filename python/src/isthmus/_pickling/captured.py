@@ -26,21 +26,17 @@ from typing import Any, Final
 
 import cloudpickle.cloudpickle as base
 
+from isthmus_bridge import lazy_annotations as lazy
 from isthmus_bridge.by_value import has_usual_state, is_importable
 
 from .. import _limits as limits
+from .conditions import MISSING, Conditions
 from .packing import PickledByName
 
-_MISSING: Final = object()
 #: The globals that cloudpickle always includes, even if the code does not name them.
 _HEAD: Final = ("__package__", "__name__", "__path__", "__file__")
 
 _plain_parts: Final = attrgetter("__code__", "__module__", "__name__", "__qualname__", "__doc__")
-_FUNCTION_PARTS: Final = (
-    *("__code__", "__module__", "__name__", "__qualname__", "__doc__"),
-    *("__defaults__", "__kwdefaults__", "__dict__", "__annotations__"),
-)
-_function_parts: Final = attrgetter(*_FUNCTION_PARTS)
 _content: Final = attrgetter("cell_contents")
 _instance_parts: Final = attrgetter("__dict__", "__class__")
 _class_parts: Final = attrgetter("__bases__", "__name__", "__qualname__")
@@ -63,7 +59,7 @@ _LEAVES_BY_NAME: Final = frozenset(
         *("pathlib._local.PosixPath", "pathlib._local.PurePosixPath"),
         *("logging.Logger", "numpy.ufunc", "numpy._ArrayFunctionDispatcher", "_abc._abc_data"),
         *("isthmus.options.TaskOptions", "isthmus.options.SwiftFunction"),
-        *("_thread.lock", "_thread.RLock", "_thread._local"),
+        *("_thread.lock", "_thread.RLock", "_thread._local", "annotationlib.ForwardRef"),
         *("_collections._tuplegetter", "collections._tuplegetter", "dataclasses._DataclassParams"),
         *("dataclasses._FIELD_BASE", "dataclasses._MISSING_TYPE"),
         *("dataclasses._KW_ONLY_TYPE", "dataclasses._HAS_DEFAULT_FACTORY_CLASS"),
@@ -112,7 +108,7 @@ class Watch:
         self._modules = 0
         self._token: Any = None
         #: The conditions to check again. These cover what every function has.
-        self._conditions = _Conditions()
+        self._conditions = Conditions()
         #: Other attributes, and the contents of dicts, other containers and cells.
         self._parts: list[tuple[Callable[[Any], Iterable[Any]], Any, tuple[Any, ...]]] = []
         self._mappings: list[tuple[Mapping[Any, Any], tuple[Any, ...], tuple[Any, ...]]] = []
@@ -156,54 +152,6 @@ class Watch:
         return self.compare is None or self.compare(function)
 
 
-class _Conditions:
-    """Checks in one compiled expression that captured objects are still identical.
-
-    It runs for each task. A loop over the dozen values that a small function captures would take three times
-    as long.
-    """
-
-    def __init__(self) -> None:
-        self._terms: list[str] = []
-        self._objects: dict[str, Any] = {}
-
-    def _name(self, value: Any) -> str:
-        name = f"_{len(self._objects)}"
-        self._objects[name] = value
-        return name
-
-    def function_is(self, function: types.FunctionType) -> None:
-        """Require that all parts of the function are unchanged."""
-        name = self._name(function)
-        for part, value in zip(_FUNCTION_PARTS, _function_parts(function), strict=True):
-            self._terms.append(f"{name}.{part} is {self._name(value)}")
-
-    def globals_are(self, space: dict[str, Any], names: dict[str, Any]) -> None:
-        """Require that these globals have the values in `names`, or are missing."""
-        get, missing = self._name(space.get), self._name(_MISSING)
-        self._terms += [f"{get}({name!r}, {missing}) is {self._name(value)}" for name, value in names.items()]
-
-    def annotations_are(self, annotations: dict[str, Any]) -> None:
-        """Require the same annotations. Their order does not matter."""
-        self._terms.append(f"len({self._name(annotations)}) == {len(annotations)}")
-        self.globals_are(annotations, annotations)
-
-    def is_empty(self, container: Any) -> None:
-        """Require that the container is still empty."""
-        self._terms.append(f"not {self._name(container)}")
-
-    def compiled(self) -> Callable[[], bool]:
-        """A function that checks all conditions."""
-        check: Callable[[], bool] = eval(_expression(" and ".join(self._terms) or "True"), self._objects)
-        return check
-
-
-@functools.lru_cache(maxsize=256)
-def _expression(condition: str) -> types.CodeType:
-    """Compile the expression. Similar functions share it, because compiling takes longer than pickling."""
-    return compile(f"lambda: {condition}", "<what a function captured>", "eval")
-
-
 def _is_same(container: Any, items: tuple[Any, ...]) -> bool:
     return len(container) == len(items) and all(map(is_, container, items))
 
@@ -226,7 +174,7 @@ def _is_alike(one: Any, other: Any) -> bool:
     for mine, its in (
         (one.__kwdefaults__ or {}, other.__kwdefaults__ or {}),
         (one.__dict__, other.__dict__),
-        (one.__annotations__, other.__annotations__),
+        (lazy.of_function(one), lazy.of_function(other)),
     ):
         if not _is_same(mine, tuple(its)) or not all(map(is_, mine.values(), its.values())):
             return False
@@ -298,6 +246,9 @@ class _Walk:
         watch = self.watch
         if base._should_pickle_by_reference(function) and function is not watch.function:
             return
+        if lazy.is_annotate(function):
+            self._annotate(function)
+            return
         # Wrappers of the standard library may keep state, as dataclasses do to detect a recursive repr.
         is_library = _is_of_the_library(function)
         if not is_library and _may_assign(function.__code__, frozenset(function.__code__.co_freevars)):
@@ -311,8 +262,7 @@ class _Walk:
         for mapping in (function.__kwdefaults__, function.__dict__):
             if mapping is not None:
                 self._mapping(mapping, is_kept=is_library)
-        watch._conditions.annotations_are(function.__annotations__)
-        self._all(function.__annotations__.values(), is_kept=True)
+        self._annotations(function)
         if getattr(function, "__type_params__", ()):
             self.see(function.__type_params__, is_kept=True)  # type: ignore[attr-defined]
         if function.__closure__:
@@ -326,14 +276,38 @@ class _Walk:
         _, names = self.names.setdefault(id(space), (space, {}))
         for name in (*_HEAD, *base._extract_code_globals(function.__code__)):
             if name not in names:
-                names[name] = space.get(name, _MISSING)
-                if names[name] is not _MISSING:
+                names[name] = space.get(name, MISSING)
+                if names[name] is not MISSING:
                     self._global(names[name])
+
+    def _annotations(self, function: Any) -> None:
+        conditions = self.watch._conditions
+        if lazy.ARE_LAZY:
+            conditions.attribute_is(function, "__annotate__", function.__annotate__)
+        try:
+            values = function.__annotations__
+        except Exception:
+            self._annotate(function.__annotate__)
+            return
+        conditions.attribute_is(function, "__annotations__", values)
+        conditions.annotations_are(values)
+        self._all(values.values(), is_kept=True)
+
+    def _annotate(self, annotate: Any) -> None:
+        """Visit what an `__annotate__` returns, which changes if the program defines a missing name."""
+        self._seen[id(annotate)] = annotate
+        if type(annotate) is types.FunctionType:
+            space = annotate.__globals__
+            names = {name: space.get(name, MISSING) for name in annotate.__code__.co_names}
+            self.watch._conditions.globals_are(space, names)
+        self._all(lazy.evaluated(annotate).values(), is_kept=True)
 
     def _class(self, kind: Any) -> None:
         if kind in base._BUILTIN_TYPE_NAMES or base._should_pickle_by_reference(kind):
             return
         own = kind.__dict__
+        if own.get(lazy.OF_CLASSES) is not None:
+            self._annotate(own[lazy.OF_CLASSES])
         self.watch._parts.append((_class_parts, kind, _class_parts(kind)))
         if isinstance(kind, abc.ABCMeta):
             self.watch._token = abc.get_cache_token()
