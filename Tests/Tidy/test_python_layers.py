@@ -17,8 +17,8 @@ LAYERS = {
     "basics": "errors _limits _interrupts _import_guard _source_lines",
     "protocol": "_protocol.wire_fields _protocol.wire _protocol.small_submit _protocol.attempt_records "
     "_protocol.transfer_records _protocol.session _wire_fields",
-    "values": "_segments _pickling.packing _pickling.captured _pickling.diagnosis _pickling.function_cache "
-    "_outcomes _requirements options",
+    "values": "_segments _pickling.packing _pickling.conditions _pickling.captured _pickling.diagnosis "
+    "_pickling.function_cache _outcomes _requirements options",
     "transport": "_transport.keys _transport.channel _transport.memory _transport.zmtp _transport.unix "
     "_transport.pieces _transport.tcp _transport.search _transport.addresses",
     "tasks": "_ledger future",
@@ -31,7 +31,7 @@ LAYERS = {
     "many calls": "_map.element_errors _map.pace _map.source _map.room _map.sender _map.feed "
     "_graph.dask_graph _graph.dask_callbacks _graph.dask_shuffle _graph.nodes _graph.run",
     "client": "_running_task _completion _signatures.async_calls _signatures.calls _progress _view "
-    "_embedded _client_arguments client _current_client",
+    "_embedded _client_arguments client _current_client __main__",
     "backend workers": "_backend_worker.clients _backend_worker.link _backend_worker.attempts "
     "_backend_worker.channel backend_worker",
 }

@@ -1,0 +1,28 @@
+"""`python -m isthmus` is the command `isthmus`, also where the environment's scripts are not on the PATH."""
+
+from __future__ import annotations
+
+import os
+import sys
+
+from ._embedded import find_binary
+from .errors import ClusterError
+
+
+def main() -> None:
+    """Replace this process by the executable, so that it gets the signals and sets the exit code."""
+    try:
+        binary = str(find_binary())
+    except ClusterError as error:
+        sys.exit(f"isthmus: {error}")
+    # The executable cannot tell this Python from its own path in an editable install or the user's site.
+    if not os.environ.get("VIRTUAL_ENV"):
+        os.environ.setdefault("ISTHMUS_PYTHON", sys.executable)
+    try:
+        os.execv(binary, [binary, *sys.argv[1:]])
+    except OSError as error:
+        sys.exit(f"isthmus: {binary}: {error.strerror}")
+
+
+if __name__ == "__main__":
+    main()
