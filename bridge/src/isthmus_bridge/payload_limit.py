@@ -6,6 +6,8 @@ process instead of reporting an error, so such a value is refused before.
 
 import os
 
+from isthmus_bridge import machine
+
 __all__ = ["ADVICE", "PAYLOAD_BYTES_MAX", "PROTOCOL_BYTES_MAX"]
 
 _VARIABLE = "ISTHMUS_PAYLOAD_BYTES_MAX"
@@ -15,22 +17,10 @@ _MEMORY_SHARE = 0.4
 """The value and its copy leave a fifth of the memory."""
 
 
-def _memory() -> int:
-    """The memory of the machine, or of the container if that is less."""
-    machine = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    for name in ("memory.max", "memory/memory.limit_in_bytes"):
-        try:
-            with open(f"/sys/fs/cgroup/{name}", "rb") as file:
-                return min(machine, int(file.read()))
-        except (OSError, ValueError):
-            continue
-    return machine
-
-
 def _limit() -> int:
     text = os.environ.get(_VARIABLE)
     if not text:
-        return min(int(_memory() * _MEMORY_SHARE), PROTOCOL_BYTES_MAX)
+        return min(int(machine.memory_bytes() * _MEMORY_SHARE), PROTOCOL_BYTES_MAX)
     if not text.isdecimal() or not 0 < int(text) <= PROTOCOL_BYTES_MAX:
         raise ValueError(f"{_VARIABLE} is a number of bytes up to {PROTOCOL_BYTES_MAX}, not {text!r}")
     return int(text)

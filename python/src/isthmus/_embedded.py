@@ -25,6 +25,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import IO, Final
 
+from isthmus_bridge import machine
+
 from . import _limits as limits
 from .errors import ClusterError
 
@@ -155,7 +157,7 @@ class Cluster:
         self.directory = make_directory()
         self.log = self.directory / "log"
         command = [str(binary), "up", "--embedded", "--directory", str(self.directory)]
-        self.slots = slots or len(os.sched_getaffinity(0))
+        self.slots = slots or machine.cpus()
         command += ["--slots", str(self.slots)]
         command += ["--python", os.fspath(python) if python is not None else sys.executable]
         if swift is not None:
@@ -182,6 +184,9 @@ class Cluster:
     def wait_until_ready(self) -> None:
         """Read the line with the addresses of the cluster. Raises `ClusterError`."""
         output = _stream(self.process.stdout)
+        # Not `select.select`, which refuses descriptors from 1024 on.
+        poller = select.poll()
+        poller.register(output, select.POLLIN)
         began = time.monotonic()
         patience = limits.START_SECONDS
         line = b""
@@ -191,7 +196,7 @@ class Cluster:
                 patience = waited + limits.START_WITH_ERROR_SECONDS
             if waited >= patience:
                 self._give_up(f"did not become ready within {waited:.0f} s")
-            if not select.select([output], [], [], min(patience - waited, limits.START_LOOK_SECONDS))[0]:
+            if not poller.poll(1_000 * min(patience - waited, limits.START_LOOK_SECONDS)):
                 continue
             chunk = os.read(output.fileno(), 4096)
             if not chunk:
