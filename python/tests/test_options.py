@@ -42,6 +42,7 @@ from isthmus.options import TaskOptions
         ({"spread": True}, {"spread": True}),
         ({"spread": False}, {}),
         ({"kind": "ml"}, {"kind": "ml"}),
+        ({"mode": "thread"}, {"mode": "process"}),
         ({"backend": "ray", "fallback": False}, {"backend": "ray", "fallback": False}),
     ],
 )
@@ -196,3 +197,8 @@ def test_a_node_is_not_a_value(client: Client) -> None:
         client.submit(operator.not_, node).result(60)
     with pytest.raises(TypeError, match="takes a node made by `delayed`"):
         client.compute([node, 3])  # type: ignore[list-item]
+
+
+def test_the_mode_thread_runs_as_process_does(cluster: Client) -> None:
+    assert cluster.options(mode="thread").submit(pow, 2, 3).result(60) == 8
+    assert cluster.submit(isthmus.task(mode="thread")(pow), 2, 4).result(60) == 16

@@ -73,7 +73,8 @@ class Client(View, Executor):  # type: ignore[misc]
     Args:
         address: `ipc:///path/scheduler.ipc` or `tcp://host:port` of a running scheduler. For a cluster with
             standbys, a list of all addresses, or a string with commas between them.
-        slots: number of tasks that the embedded cluster runs at once. Default: the cores of this process.
+        slots: number of tasks that the embedded cluster runs at once. Default: the cores of this process, or
+            the cpu quota of its container if that is less.
         max_workers: the same as `slots`, under the name used by the standard library.
         keys: for TCP, the file `client.key` created by `isthmus keys`.
         python: the interpreter for tasks of the embedded cluster. Default: the one that runs this program.
@@ -191,7 +192,7 @@ class Client(View, Executor):  # type: ignore[misc]
         name: shown in listings.
         result: the codec of the value: "pickle", "neutral" or "raw" (bytes).
         priority: from -10 to 10; tasks with a larger number run earlier. Default: 0.
-        mode: "process"; "asyncio" if the function must be a coroutine function.
+        mode: "process"; "asyncio" if the function must be a coroutine function. "thread" is as "process".
         resources: what the task needs: {"cpu": 0.5, "gpu": 1, "memory": "2GiB", "licence": 1}.
         affinity: labels that the worker must have, for example {"zone": "a"}.
         anti_affinity: labels that the worker must not have.

@@ -15,7 +15,7 @@ from ._protocol.wire import FieldValue
 _MILLISECONDS_MAX: Final = 2**32 - 1
 
 ResultCodec = Literal["pickle", "neutral", "raw"]
-Mode = Literal["process", "asyncio"]
+Mode = Literal["process", "thread", "asyncio"]
 Kind = Literal["cpu", "io", "dataframe", "ml", "background", "latency", "gpu"]
 
 
@@ -85,7 +85,7 @@ class TaskOptions:
         _check_integer("priority", self.priority, -limits.PRIORITY_MAX, limits.PRIORITY_MAX + 1)
         _check_integer("replicas", self.replicas, 1, limits.REPLICAS_MAX + 1)
         _check_choice("result", self.result, ("pickle", "neutral", "raw"))
-        _check_choice("mode", self.mode, ("process", "asyncio"))
+        _check_choice("mode", self.mode, get_args(Mode))
         _check_choice("kind", self.kind, get_args(Kind))
         for name in ("idempotent", "spread", "fallback"):
             flag = getattr(self, name)
@@ -139,7 +139,8 @@ class TaskOptions:
             "retries": self.retries,
             "idempotent": self.idempotent,
             "replicas": self.replicas,
-            "mode": self.mode,
+            # They run alike, and not every released scheduler knows "thread".
+            "mode": "process" if self.mode == "thread" else self.mode,
             "name": self.name,
             "priority": self.priority,
             "spread": self.spread or None,
