@@ -43,7 +43,7 @@ compile() {
     swiftc "${rules[@]}" -emit-module -emit-module-path "$out/$module.swiftmodule" -emit-object \
         -module-name "$module" -o "$out/$module.o" "$@"
 }
-sources=(Sources/TaskModel/*.swift Sources/Wire/*.swift Tests/WireTests/RoundTrips.swift
+sources=(Sources/TaskModel/*.swift Sources/Wire/*/*.swift Tests/WireTests/RoundTrips.swift
     Tests/Fuzz/{Harness.swift,Meter.h,Meter.c})
 journal=(Sources/StateStore/Journal/SegmentFormat.swift Tests/Fuzz/JournalHarness.swift)
 resp=(Sources/RedisStore/RESP.swift Tests/Fuzz/RESPHarness.swift)
@@ -51,7 +51,7 @@ sources+=("${journal[@]}" "${resp[@]}")
 stamp=$(swiftc --version 2>/dev/null | cat - "${sources[@]}" "$0" | sha256sum)
 if [ "$stamp" != "$(cat "$out/stamp" 2>/dev/null)" ]; then
     compile TaskModel Sources/TaskModel/*.swift
-    compile Wire Sources/Wire/*.swift
+    compile Wire Sources/Wire/*/*.swift
     clang -O1 -fsanitize=address -c Tests/Fuzz/Meter.c -o "$out/Meter.o"
     swiftc "${rules[@]}" -module-name Fuzz -import-objc-header Tests/Fuzz/Meter.h \
         -Xclang-linker -fuse-ld=lld -o "$out/fuzz" \
