@@ -45,6 +45,7 @@ let package = Package(
         .library(name: "Isthmus", targets: ["Isthmus"]),
         .executable(name: "isthmus", targets: ["IsthmusCommand"]),
         .executable(name: "isthmus-executor", targets: ["ExecutorCommand"]),
+        .executable(name: "isthmus-simulator", targets: ["SimulatorCommand"]),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.8.2"),
@@ -77,6 +78,13 @@ let package = Package(
                 "SchedulerServer", "SchedulerCore", "WorkerCore", "SessionCore", "SessionTransport",
                 "StateStore", "ObjectCore", "ObjectStore", "Wire", "TaskModel", "ZeroMQ",
             ]),
+        .executableTarget(
+            name: "SimulatorCommand",
+            dependencies: [
+                "Simulation", "TaskModel", "Posix",
+                .product(name: "ArgumentParser", package: "swift-argument-parser"),
+            ],
+            swiftSettings: settings, linkerSettings: standalone),
 
         // MARK: Doing
         ours("SessionTransport", ["SessionCore", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
@@ -151,8 +159,7 @@ let package = Package(
             name: "IsthmusCommand",
             dependencies: [
                 "SchedulerServer", "WorkerServer", "ControlServer", "ControlAPI", "SessionTransport",
-                "ObjectStore", "StateStore", "RedisStore", "Simulation", "TaskModel", "ZeroMQ", "Posix",
-                "Isthmus", "Wire",
+                "ObjectStore", "StateStore", "RedisStore", "TaskModel", "ZeroMQ", "Posix", "Isthmus", "Wire",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "CoreMetrics", package: "swift-metrics"),
