@@ -3,20 +3,14 @@ internal import Glibc
 
 /// What this process can use of its machine.
 package enum Machine {
+    package static let pageBytes = sysconf(Int32(_SC_PAGESIZE))
+
+    /// The cpus that this process may run on, or the quota of its control groups if that is less.
+    package static var cpus: Int { max(1, min(Int(cposix_allowed_cpus()), ControlGroups().cpus ?? .max)) }
+
     /// The memory of the machine in bytes, or the limit of this process's control groups if that is less.
     package static var memoryBytes: Int {
-        var bytes = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
-        for line in text(of: "/proc/self/cgroup").split(separator: "\n") {
-            let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
-            guard fields.count == 3, fields[1].isEmpty || fields[1] == "memory" else { continue }
-            let (root, name) = fields[1].isEmpty ? ("", "memory.max") : ("/memory", "memory.limit_in_bytes")
-            let groups = fields[2].split(separator: "/")
-            for depth in 0...groups.count {
-                let path = (["/sys/fs/cgroup\(root)"] + groups[..<depth] + ["\(name)"]).joined(separator: "/")
-                if let limit = Int(text(of: path).prefix { $0 != "\n" }) { bytes = min(bytes, limit) }
-            }
-        }
-        return bytes
+        min(sysconf(Int32(_SC_PHYS_PAGES)) * pageBytes, ControlGroups().memoryBytes ?? .max)
     }
 
     /// The space that is free for this user in the file system of a folder, in bytes.
@@ -41,15 +35,5 @@ package enum Machine {
         guard unsafe getrlimit(kind, &limit) == 0, limit.rlim_cur < count else { return }
         limit.rlim_cur = min(rlim_t(count), limit.rlim_max)
         _ = unsafe setrlimit(kind, &limit)
-    }
-
-    /// The beginning of a file of the kernel; empty if it cannot be read.
-    private static func text(of path: String) -> String {
-        let opened = unsafe open(path, O_RDONLY | O_CLOEXEC)
-        guard opened >= 0 else { return "" }
-        let file = FileDescriptor(owning: opened)
-        var buffer = [UInt8](repeating: 0, count: 4_096)
-        guard case .bytes(let count) = try? file.read(into: &buffer) else { return "" }
-        return String(decoding: buffer[..<count], as: UTF8.self)
     }
 }

@@ -89,19 +89,6 @@ package enum Orphans {
         }
         return names
     }
-
-    private static func readFile(_ path: String, bytesMax: Int) throws(PosixError) -> [UInt8] {
-        let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw PosixError("opening \(path)") }
-        let file = FileDescriptor(owning: descriptor)
-        var bytes: [UInt8] = []
-        var piece = [UInt8](repeating: 0, count: 4096)
-        while bytes.count < bytesMax {
-            guard case .bytes(let count) = try file.read(into: &piece), count > 0 else { break }
-            bytes += piece[..<count]
-        }
-        return bytes
-    }
 }
 
 /// Whether a process has ended. False if it cannot be known, as for another user's.

@@ -193,3 +193,17 @@ package func readSmallFile(_ path: String) throws(PosixError) -> [UInt8] {
     guard case .bytes(let count) = try file.read(into: &bytes) else { return [] }
     return Array(bytes[..<count])
 }
+
+/// Reads a file whose size is not known in advance, as those in /proc. It stops soon after `bytesMax`.
+func readFile(_ path: String, bytesMax: Int) throws(PosixError) -> [UInt8] {
+    let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
+    guard descriptor >= 0 else { throw PosixError("opening \(path)") }
+    let file = FileDescriptor(owning: descriptor)
+    var bytes: [UInt8] = []
+    var piece = [UInt8](repeating: 0, count: 4096)
+    while bytes.count < bytesMax {
+        guard case .bytes(let count) = try file.read(into: &piece), count > 0 else { break }
+        bytes += piece[..<count]
+    }
+    return bytes
+}

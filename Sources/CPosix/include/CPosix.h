@@ -46,6 +46,9 @@ struct cposix_ready {
 // for ever. `capacity` is at most 64.
 int cposix_epoll_wait(int descriptor, struct cposix_ready *ready, int capacity, int64_t nanoseconds);
 
+// On how many cpus this thread may run.
+int cposix_allowed_cpus(void);
+
 // Gives the free pages of the heap back to the system, also those between what is in use.
 void cposix_trim_heap(void);
 

@@ -8,12 +8,15 @@ struct ReadyLine: Encodable {
     let addresses: [String]
     let control: String
     let pid: Int32
+    /// The slots of the worker in the same process, if there is one.
+    let slots: Int?
 
-    init(addresses: [String], control: String) {
+    init(addresses: [String], control: String, slots: Int? = nil) {
         let shown = addresses.filter { !$0.hasPrefix("inproc://") }
         address = shown.first ?? ""
         self.addresses = shown
         self.control = control
+        self.slots = slots
         pid = ProcessInfo.processInfo.processIdentifier
     }
 

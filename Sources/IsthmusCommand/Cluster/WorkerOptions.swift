@@ -8,7 +8,9 @@ internal import WorkerServer
 
 /// Options of a worker, shared by `up` and `worker`.
 struct WorkerOptions: ParsableArguments {
-    @Option(parsing: .unconditional, help: "How many tasks run at once. Default: the number of cores.")
+    @Option(
+        parsing: .unconditional,
+        help: "How many tasks run at once. Default: the number of cores, or a container's cpu quota.")
     var slots: Int?
     @OptionGroup var python: PythonOptions
 
@@ -148,7 +150,7 @@ struct WorkerOptions: ParsableArguments {
                 "there is no executable \"\(swift)\"; build it, then give its path with --swift")
         }
         var configuration = WorkerConfiguration(
-            scheduler: scheduler, slots: slots ?? ProcessInfo.processInfo.activeProcessorCount,
+            scheduler: scheduler, slots: slots ?? min(Machine.cpus, Limits.slotsPerWorkerMax),
             python: try python.choose(), swift: swift.map(ClusterPlaces.absolute),
             executor: place.executor, bridge: place.bridge)
         if configuration.python == nil && configuration.swift == nil {

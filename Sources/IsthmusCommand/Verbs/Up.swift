@@ -52,6 +52,7 @@ struct Up: AsyncParsableCommand {
             configuration: workerConfiguration, context: context, logger: Logger(label: "worker"))
         let backends = try worker.backends(
             scheduler: ClusterPlaces.schedulerAddress(in: directory), name: scheduler.clusterName)
+        let slots = workerConfiguration.slots
         defer { if embedded { removeDirectory(directory) } }
         // The services are stopped in reverse order, so the control API still works while the worker drains.
         try await ServiceRunner(isEmbedded: embedded, logger: Logger(label: "isthmus")).run(
@@ -64,7 +65,8 @@ struct Up: AsyncParsableCommand {
         ) {
             let addresses = try await schedulerService.listening()
             try await workerService.joined()
-            return try ReadyLine(addresses: addresses, control: try await control.listening()).text()
+            return try ReadyLine(addresses: addresses, control: try await control.listening(), slots: slots)
+                .text()
         }
     }
 

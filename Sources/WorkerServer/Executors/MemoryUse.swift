@@ -2,7 +2,7 @@ import Posix
 
 /// The resident memory of processes, as reported by the kernel.
 enum MemoryUse {
-    private static let pageBytes: UInt64 = 4096
+    private static let pageBytes = UInt64(Machine.pageBytes)
     /// How many descendants are examined. If a task has more child processes, the others are not counted.
     private static let processesMax = 256
 
