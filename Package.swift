@@ -16,11 +16,20 @@ let settings: [SwiftSetting] = [
 /// The generated gRPC code is not ours to edit, so it gets the language mode and nothing else.
 let generatedSettings: [SwiftSetting] = [.swiftLanguageMode(.v6)]
 
-/// The two executables carry the Swift runtime with them, so that a wheel works without a toolchain.
-/// What follows the first flag is what Foundation's static library needs and does not name by itself.
-let standalone: [LinkerSetting] = [
-    .unsafeFlags(["-static-stdlib", "-l_FoundationCShims", "-l_FoundationCollections", "-l_FoundationICU"])
+/// The executables carry the runtimes of Swift and C++ with them, so that a wheel works without a toolchain.
+let staticRuntimes: [LinkerSetting] = [
+    // What follows the first flag is what Foundation's static library needs and does not name by itself.
+    .unsafeFlags(["-static-stdlib", "-l_FoundationCShims", "-l_FoundationCollections", "-l_FoundationICU"]),
+    // If the executor loaded the system's libstdc++, the newer one of a conda environment would be ignored.
+    .unsafeFlags(["-L", Context.packageDirectory + "/Sources/CStandalone/linker"]),
+    .unsafeFlags(["-Xclang-linker", "-static-libgcc"]),
 ]
+
+func standalone(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+    .executableTarget(
+        name: name, dependencies: dependencies + ["CStandalone"], swiftSettings: settings,
+        linkerSettings: staticRuntimes)
+}
 
 func ours(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
     .target(name: name, dependencies: dependencies, swiftSettings: settings)
@@ -35,8 +44,11 @@ func inlined(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target
 }
 
 /// Tests read their scenarios and vectors from the source tree; `exclude` names what is not Swift there.
+/// Optimising the tests' own code would take longer than it saves.
 func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
-    .testTarget(name: name, dependencies: dependencies, exclude: exclude, swiftSettings: settings)
+    .testTarget(
+        name: name, dependencies: dependencies, exclude: exclude,
+        swiftSettings: settings + [.unsafeFlags(["-Onone"])])
 }
 
 let package = Package(
@@ -78,13 +90,12 @@ let package = Package(
                 "SchedulerServer", "SchedulerCore", "WorkerCore", "SessionCore", "SessionTransport",
                 "StateStore", "ObjectCore", "ObjectStore", "Wire", "TaskModel", "ZeroMQ",
             ]),
-        .executableTarget(
-            name: "SimulatorCommand",
-            dependencies: [
+        standalone(
+            "SimulatorCommand",
+            [
                 "Simulation", "TaskModel", "Posix",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ],
-            swiftSettings: settings, linkerSettings: standalone),
+            ]),
 
         // MARK: Doing
         ours("SessionTransport", ["SessionCore", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
@@ -155,9 +166,9 @@ let package = Package(
                 .product(name: "Logging", package: "swift-log"),
             ]),
         .executableTarget(name: "DemoFunctions", dependencies: ["Isthmus"], swiftSettings: settings),
-        .executableTarget(
-            name: "IsthmusCommand",
-            dependencies: [
+        standalone(
+            "IsthmusCommand",
+            [
                 "SchedulerServer", "WorkerServer", "ControlServer", "ControlAPI", "SessionTransport",
                 "ObjectStore", "StateStore", "RedisStore", "TaskModel", "ZeroMQ", "Posix", "Isthmus", "Wire",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -167,17 +178,15 @@ let package = Package(
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
                 .product(name: "GRPCCore", package: "grpc-swift-2"),
                 .product(name: "SwiftProtobuf", package: "swift-protobuf"),
-            ],
-            swiftSettings: settings, linkerSettings: standalone),
-        .executableTarget(
-            name: "ExecutorCommand", dependencies: ["PythonHost", "ExecutorRuntime", "Posix"],
-            swiftSettings: settings, linkerSettings: standalone),
+            ]),
+        standalone("ExecutorCommand", ["PythonHost", "ExecutorRuntime", "Posix"]),
 
         // MARK: C, as it is
         ours("ZeroMQ", ["CZeroMQ", "Posix"]),
         .systemLibrary(name: "CZeroMQ", providers: [.apt(["libzmq3-dev"])]),
         ours("Posix", ["TaskModel", "CPosix"]),
         .target(name: "CPosix"),
+        .target(name: "CStandalone", exclude: ["linker"]),
         .target(name: "CPython"),
         .target(name: "CProcessState"),
 
@@ -202,6 +211,7 @@ let package = Package(
         .target(
             name: "VirtualCluster", dependencies: ["SchedulerCore", "ObjectCore", "TaskModel"],
             path: "Tests/VirtualCluster", swiftSettings: settings),
+        tests("PosixTests", ["Posix"]),
         tests("ZeroMQTests", ["ZeroMQ", "Posix", "TaskModel", "TestSupport"]),
         tests("SessionTransportTests", ["SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
         tests("SessionCoreTests", ["SessionCore", "TaskModel"], exclude: ["Scenarios"]),
@@ -220,7 +230,12 @@ let package = Package(
                 "Vectors", "assign_vectors.py", "column_vectors.py", "make_vectors.py",
                 "malformed_vectors.py", "store_vectors.py", "vector_bytes.py",
             ]),
-        tests("IsthmusTests", ["Isthmus", "TestFunctions", "TestSupport"]),
+        tests(
+            "IsthmusTests",
+            [
+                "Isthmus", "TestFunctions", "TestSupport",
+                .product(name: "ArgumentParser", package: "swift-argument-parser"),
+            ]),
         .executableTarget(
             name: "TestFunctions", dependencies: ["Isthmus", "TestSupport"], path: "Tests/TestFunctions",
             swiftSettings: settings),

@@ -5,10 +5,12 @@
 #include <fcntl.h>
 #include <malloc.h>
 #include <pthread.h>
+#include <sched.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
@@ -97,8 +99,10 @@ int cposix_epoll_remove(int descriptor, int watched) {
 int cposix_epoll_wait(int descriptor, struct cposix_ready *ready, int capacity, int64_t nanoseconds) {
     struct epoll_event events[64];
     struct timespec time = {.tv_sec = nanoseconds / 1000000000, .tv_nsec = nanoseconds % 1000000000};
-    int count = epoll_pwait2(descriptor, events, capacity, nanoseconds < 0 ? NULL : &time, NULL);
-    if (count < 0 && errno == ENOSYS) {
+    // glibc has a function for it only since 2.35. Older container runtimes refuse it with EPERM.
+    int count = (int)syscall(SYS_epoll_pwait2, descriptor, events, capacity, nanoseconds < 0 ? NULL : &time,
+                             NULL, (size_t)0);
+    if (count < 0 && (errno == ENOSYS || errno == EPERM)) {
         int64_t milliseconds = nanoseconds < 0 ? -1 : (nanoseconds + 999999) / 1000000;
         if (milliseconds > 1000000000) {
             milliseconds = 1000000000;
@@ -110,6 +114,15 @@ int cposix_epoll_wait(int descriptor, struct cposix_ready *ready, int capacity, 
         ready[index].readiness = events[index].events;
     }
     return count;
+}
+
+int cposix_allowed_cpus(void) {
+    // Room for 8192 cpus, the most that Linux can be configured for.
+    cpu_set_t sets[8192 / CPU_SETSIZE];
+    if (sched_getaffinity(0, sizeof sets, sets) != 0) {
+        return (int)sysconf(_SC_NPROCESSORS_ONLN);
+    }
+    return CPU_COUNT_S(sizeof sets, sets);
 }
 
 void cposix_trim_heap(void) {

@@ -12,7 +12,7 @@ static void *find(void *library, const char *name, const char *path) {
     void *symbol = dlsym(library, name);
     if (symbol == NULL)
         snprintf(complaint, sizeof complaint,
-                 "%s has no symbol %s: it is not a CPython of version 3.10 to 3.13 with a GIL", path, name);
+                 "%s has no symbol %s: it is not a CPython of version 3.10 to 3.14 with a GIL", path, name);
     return symbol;
 }
 

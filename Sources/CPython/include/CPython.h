@@ -1,9 +1,9 @@
 #pragma once
 
 // The part of CPython's C API that an executor uses, as a table that is filled when the library of the chosen
-// environment is loaded: one binary serves Python 3.10 to 3.13. All of it is in the stable ABI, except
+// environment is loaded: one binary serves Python 3.10 to 3.14. All of it is in the stable ABI, except
 // PyObject_GetBuffer, PyBuffer_Release, PyBuffer_FillInfo (stable since 3.11) and Py_buffer, which is
-// declared here: its layout is the same in 3.10 to 3.13.
+// declared here: its layout is the same in 3.10 to 3.14.
 
 #include <stddef.h>
 #include <stdint.h>
@@ -11,7 +11,7 @@
 
 typedef ssize_t Py_ssize_t;
 
-// An object's head, as in every build of 3.10 to 3.13 that has a GIL and no reference tracing.
+// An object's head, as in every build of 3.10 to 3.14 that has a GIL and no reference tracing.
 typedef struct _object {
     Py_ssize_t ob_refcnt;
     struct _object *ob_type;
