@@ -180,6 +180,17 @@ import Wire
         try await cluster.stop()
     }
 
+    @Test func theModeThreadOfReleasedClientsIsAccepted() async throws {
+        let cluster = try await TestCluster()
+        let worker = try TestWorker(cluster).connected()
+        let client = try TestClient(cluster).connected()
+        client.defineOptions(1, [Field("mode", .string("thread"), matters: true)])
+        client.submit(1, options: 1)
+        try client.peer.flush()
+        #expect(try worker.assignment().head.mode == .process)
+        try await cluster.stop()
+    }
+
     @Test func tasksWithAnUnknownOptionAreRefusedByName() async throws {
         let cluster = try await TestCluster()
         let worker = try TestWorker(cluster).connected()

@@ -213,7 +213,8 @@ struct OptionTable {
 
     private static func mode(_ field: Field) throws(SubmitRefusal) -> ExecutionMode {
         switch field.string {
-        case "process": return .process
+        // Released clients send "thread", and their tasks ran like those with "process".
+        case "process", "thread": return .process
         case "asyncio": return .asyncio
         default: return try expect(field, nil, "process or asyncio")
         }
