@@ -1,45 +1,62 @@
 # The commands for working with this repository. `make` without arguments lists them.
 .DEFAULT_GOAL := help
-.PHONY: help setup build demo test check fuzz bench soak wheel proto clean
+.PHONY: help setup setup-tests demo build quick check test test-long docs fuzz simulate soak mutants bench \
+	wheel proto clean
+# Swift uses all cores by itself, and tests with real clocks should not compete with a build.
+.NOTPARALLEL:
 
 help: ## list the commands
-	@grep -E '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z]+):.*## (.*)/  make \1\t\2/' | expand -t 18
+	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  make \1\t\2/' | expand -t 20
 
-setup: ## install missing system packages, and create .venv
+setup: ## install missing system packages, and create .venv with the Python package
 	@dev/setup.sh
 
-build: setup ## build the release binaries and install the Python package into .venv
-	@dev/build.sh
+setup-tests: ## also install what the tests need: engines, linters and Redis
+	@dev/setup.sh --tests
 
-demo: build ## run an example with Python and Swift tasks on the source files of the standard library
+demo: setup ## run an example with Python and Swift tasks on the source files of the standard library
+	@dev/build-products.sh isthmus isthmus-executor DemoFunctions
 	@.venv/bin/python examples/stdlib-report/main.py
 
-test: build ## run all tests
-	@dev/test.sh
+build: setup ## build the executables, which .venv then uses
+	@dev/build-products.sh
 
-check: build ## check formatting, lint and types, then run all tests
+quick: ## run the tests of the cores in a debug build (TESTS=WireTests FILTER=regex)
+	@dev/quick.sh $(TESTS)
+
+check: setup-tests ## check formatting, lint and types
 	@dev/check.sh
+
+test: check docs ## check, then run every kind of test
+	@dev/build-products.sh --all
 	@dev/test.sh
 
-fuzz: setup ## fuzz each decoder for one minute
+test-long: fuzz soak mutants simulate ## run the four long campaigns below (about three hours)
+
+fuzz: setup-tests ## fuzz each decoder for one minute
 	@dev/fuzz.sh
 
-bench: build ## compare the performance with ProcessPoolExecutor, Ray, Dask and Celery
-	@dev/bench.sh
-
-soak: build ## run 100,000 tasks under random faults and check them (as root; SECONDS=300 TASKS=... SEED=...)
+soak: setup-tests build ## run 100,000 tasks under random faults and check them (as root; SECONDS=300 TASKS=... SEED=...)
 	@.venv/bin/python -m benchmarks.soak $(SECONDS:%=--seconds %) $(TASKS:%=--tasks %) $(SEED:%=--seed %)
 
-wheel: build ## build a wheel for other machines in dist/, which includes the libraries that it needs
-	@dev/wheel.sh
+mutants: setup-tests ## check that the simulator finds the bugs in Tests/Mutants
+	@dev/mutants.sh
 
 simulate: build ## simulate 10,000 seeds at each fault level, and 3 with 1,000 nodes (two hours)
 	@dev/simulate.sh
 
-mutants: setup ## check that the simulator finds the bugs in Tests/Mutants
-	@dev/mutants.sh
+docs: ## build the manual as a site in .build/site
+	@dev/setup.sh --docs
+	@.venv/bin/mkdocs build --quiet --strict --site-dir .build/site
 
-proto: ## regenerate the gRPC code from the .proto files (takes about ten minutes)
+bench: setup-tests ## compare the performance with ProcessPoolExecutor, Ray, Dask and Celery
+	@dev/build-products.sh isthmus isthmus-executor isthmus-simulator TestFunctions
+	@dev/bench.sh
+
+wheel: setup-tests build ## build a wheel for other machines in dist/, which includes the libraries that it needs
+	@dev/wheel.sh
+
+proto: ## regenerate the gRPC code from the .proto files
 	@dev/generate-protos.sh
 
 clean: ## remove all build results

@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
 # Generates the Swift code of the control API from its .proto file, and stores the hash of this file.
-# First builds the two generators, from the same package versions that the product uses.
+# First builds the two generators, from the same package versions that the product uses. They run for
+# a moment, so optimising them would only cost time.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 command -v protoc >/dev/null || { echo "generate-protos: install protobuf-compiler" >&2; exit 1; }
 for generator in protoc-gen-swift protoc-gen-grpc-swift-2; do
-    swift build -c release --product "$generator"
+    swift build -c debug --disable-index-store -debug-info-format none --product "$generator"
 done
-binaries=$(swift build -c release --show-bin-path)
+binaries=$(swift build -c debug --show-bin-path)
 
 cd Sources/ControlAPI/Protos
 proto=isthmus/control/v1/control.proto

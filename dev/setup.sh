@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# Installs missing Debian packages (as root or with sudo) and creates the virtual environment .venv.
+# Installs missing Debian packages (as root or with sudo) and creates the virtual environment .venv, in which
+# the Python package is installed from its sources. `--tests` adds what the tests and checks need, and `--docs`
+# what builds the manual.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -15,7 +17,8 @@ swift_version=$(swift --version 2>/dev/null | sed -nE 's/.*Swift version ([0-9]+
 # libzmq is used for connections over TCP. python3-dev contains Debian's libpython, which executors for
 # /usr/bin/python3 need. iproute2 connects the two simulated hosts of a test, and nftables drops their
 # packets. Redis is Celery's broker.
-packages=(libzmq3-dev python3-dev python3-venv iproute2 nftables redis-tools)
+packages=(libzmq3-dev python3-dev python3-venv)
+[ "${1:-}" != --tests ] || packages+=(iproute2 nftables redis-tools shellcheck)
 missing=()
 for package in "${packages[@]}"; do
     status=$(dpkg-query -W -f='${Status}' "$package" 2>/dev/null || true)
@@ -46,17 +49,32 @@ PY
     say "Creating .venv with $("$python" --version)"
     "$python" -m venv .venv
 fi
-stamp=.venv/.requirements-installed
-if [ dev/requirements.txt -nt "$stamp" ]; then
-    say "Installing Python requirements into .venv"
-    .venv/bin/python -m pip install --quiet --disable-pip-version-check -r dev/requirements.txt
+pip_install() { .venv/bin/python -m pip install --quiet --disable-pip-version-check "$@"; }
+
+stamp=.venv/.package-installed
+if [ python/pyproject.toml -nt "$stamp" ] || [ python/hatch_build.py -nt "$stamp" ]; then
+    say "Installing the package isthmus into .venv"
+    # The versions that the tests use. Constraints must not name extras.
+    sed -E 's/\[.*\]//' dev/requirements.txt >.venv/constraints.txt
+    pip_install --constraint .venv/constraints.txt --editable ./python
     touch "$stamp"
 fi
+
+install_requirements() {
+    local stamp=.venv/.$1-requirements-installed
+    [ "$1/requirements.txt" -nt "$stamp" ] || return 0
+    say "Installing $1/requirements.txt into .venv"
+    pip_install -r "$1/requirements.txt"
+    touch "$stamp"
+}
+[ "${1:-}" != --docs ] || install_requirements docs
+[ "${1:-}" = --tests ] || exit 0
+
+install_requirements dev
 # One test needs PyTorch. The usual build is for CUDA and takes gigabytes. Other tests do not see its folder.
 if [ ! -d .venv/torch/torch ]; then
     say "Installing PyTorch for the CPU into .venv/torch"
-    .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --no-compile \
-        --target .venv/torch torch==2.13.0+cpu 2>/dev/null ||
+    pip_install --no-deps --no-compile --target .venv/torch torch==2.13.0+cpu 2>/dev/null ||
         say "pip did not find it, so one test cannot run. Set PIP_EXTRA_INDEX_URL to PyTorch's CPU builds."
 fi
 # Debian's package redis-server consists of this link and a system service, which the tests do not need.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs all tests: those in Swift, a limited run of the fuzzer, and those in Python. A failure does not keep
-# the later ones from running. Arguments go to pytest.
+# Runs all tests: those in Swift, short runs of the fuzzer and of the mutants, and those in Python. A failure
+# does not keep the later ones from running. Arguments go to pytest.
 #
 # Tests with real processes wait for about half of their time, so two sequences of them run side by side. The
 # fuzzer and the simulator have no real clock, and take the processor time that is left.
@@ -24,6 +24,7 @@ trap 'trap - INT; kill 0' INT
 {
     check nice -n 10 dev/fuzz.sh --runs 200000
     check nice -n 10 "${swift_tests[@]}" --filter SimulationTests
+    check nice -n 10 dev/mutants.sh --sample
 } >"$logs/simulated" 2>&1 &
 {
     check "${pytest[@]}" python/tests "$@"

@@ -204,12 +204,3 @@ def test_the_compiler_still_leaks_values_overwritten_through_an_optional(tmp_pat
     subprocess.run(["swiftc", "-O", str(PROOF), "-o", str(program)], check=True)
     answer = subprocess.run([str(program)], check=True, capture_output=True, text=True).stdout
     assert answer == "1\n", "the compiler has been fixed: remove this test and the rule above"
-
-
-def test_every_mutant_still_applies() -> None:
-    stale = []
-    for path in sorted((ROOT / "Tests/Mutants").glob("*.patch")):
-        tried = ["git", "apply", "--check", "-C1", str(path)]
-        if subprocess.run(tried, cwd=ROOT, check=False, capture_output=True).returncode:
-            stale.append(path.name)
-    assert not stale, f"update these patches, because the code has changed: {stale}"

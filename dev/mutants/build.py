@@ -27,22 +27,15 @@ TESTS = {
 MANIFEST = """
 let mutated: Set = [{mutated}]
 for target in package.targets where mutated.contains(target.name) {{ target.dependencies.append("CMutant") }}
-package.products = []
 package.targets += [
     .target(name: "CMutant", path: "Tests/Mutants/CMutant"),
     .executableTarget(name: "Runner", dependencies: ["Simulation"], path: "Tests/Mutants/Runner"),
 ]
-var needed: Set = ["Runner", {tests}]
-for _ in package.targets {{
-    for target in package.targets where needed.contains(target.name) {{
-        for case .byNameItem(let name, _) in target.dependencies {{ needed.insert(name) }}
-    }}
-}}
-package.targets.removeAll {{ !needed.contains($0.name) }}
+keepOnly([{targets}])
 """
 
 
-def write_package(patches: list[Path]) -> None:
+def write_package(patches: list[Path], targets: list[str]) -> None:
     """Write the package: links to the unchanged folders, and copies of the others."""
     changed = combine(ROOT, patches)
     mutated = {path.parts[1] for path in changed}
@@ -74,8 +67,9 @@ def write_package(patches: list[Path]) -> None:
     if (ROOT / "Package.resolved").exists():
         shutil.copy(ROOT / "Package.resolved", PACKAGE)
     manifest = (ROOT / "Package.swift").read_text().replace(".treatAllWarnings(as: .error),", "")
-    names = [", ".join(f'"{name}"' for name in sorted(some)) for some in (mutated, TESTS)]
-    write(PACKAGE / "Package.swift", manifest + MANIFEST.format(mutated=names[0], tests=names[1]))
+    manifest += (ROOT / "dev/subset.swift").read_text()
+    names = [", ".join(f'"{name}"' for name in sorted(some)) for some in (mutated, targets)]
+    write(PACKAGE / "Package.swift", manifest + MANIFEST.format(mutated=names[0], targets=names[1]))
 
 
 def write(path: Path, text: str) -> None:
@@ -85,10 +79,15 @@ def write(path: Path, text: str) -> None:
         path.write_text(text)
 
 
-def build(patches: list[Path]) -> tuple[Path, Path]:
-    """Build the simulator and the tests with all mutants, and return the paths of both programs."""
-    write_package(patches)
-    command = ["swift", "build", "-c", "release", "--build-tests", "--package-path", str(PACKAGE)]
-    subprocess.run(command, check=True)
-    results = PACKAGE / ".build/release"
+def build(patches: list[Path], *, is_sample: bool) -> tuple[Path, Path]:
+    """Build the simulator and the tests with these mutants, and return the paths of both programs.
+
+    A sample plays few seeds and runs no tests, so it gets only a simulator, which is not optimised.
+    """
+    write_package(patches, ["Runner"] if is_sample else ["Runner", *TESTS])
+    configuration = "debug" if is_sample else "release"
+    flags = ["-c", configuration, "-debug-info-format", "none", "--disable-index-store"]
+    flags += ["--product", "Runner"] if is_sample else ["--build-tests"]
+    subprocess.run(["swift", "build", *flags, "--package-path", str(PACKAGE)], check=True)
+    results = PACKAGE / ".build" / configuration
     return results / "Runner", results / "isthmusPackageTests.xctest"

@@ -3,7 +3,8 @@
 All mutants are built into one program. The simulator first plays the seeds that found them before. Then those
 that are left share the time, until each has led to a broken guarantee, a trap or an endless loop; see
 `search.py`. What the simulator does not find is left to the unit tests. A row for each mutant is written to
-docs/testing.md. The program fails if a bug is not found at all, or if the simulator finds too few of them.
+Tests/Mutants/README.md. The program fails if a bug is not found at all, if the simulator finds too few of
+them, or if a patch does not fit the sources.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from functools import partial
 from pathlib import Path
 
 from build import ROOT, TESTS, build
+from schemata import fitting
 from search import FIRST_WORLD, Search, Seeds, worlds
 from table import Row, commit, read_rows, write_rows
 
@@ -34,6 +36,14 @@ SIMULATOR_SHARE = 0.85
 NOBODY = "**nobody**"
 #: The run that found a mutant, as `Programs.play` writes it.
 RUN = re.compile(r"seed (\d+), (\d+) nodes, (\w+)(?:, (\w+))?")
+#: For `--sample`: bugs in different modules that nearly every seed reveals, whatever else has changed.
+SAMPLE = [
+    "kept-not-sent-on-return",
+    "new-process-knows",
+    "next-commit-confirmed-too",
+    "value-forgotten-early",
+]
+SAMPLE_SEEDS = Seeds(1, 20, 5, "heavy")
 
 
 @dataclass
@@ -45,9 +55,9 @@ class Found:
 class Programs:
     """The simulator and the unit tests, which contain all mutants."""
 
-    def __init__(self, patches: list[Path]) -> None:
+    def __init__(self, patches: list[Path], *, is_sample: bool = False) -> None:
         self.patches = {patch.stem: patch for patch in patches}
-        self.simulator, self.tests = build(patches)
+        self.simulator, self.tests = build(patches, is_sample=is_sample)
         self._sound: set[str] = set()
 
     def _run(self, mutant: str, seconds: int, command: list[str]) -> subprocess.CompletedProcess[str]:
@@ -167,13 +177,35 @@ class Hunt:
         return RUN.search(self.rows[name].found_by) if name in self.rows else None
 
 
+def check_sample(patches: list[Path]) -> int:
+    """Play the first seeds with a few mutants. It does not change the table."""
+    if not patches:
+        return 0
+    programs = Programs(patches, is_sample=True)
+    missed = 0
+    for name in programs.patches:
+        found = programs.play(SAMPLE_SEEDS, name, worlds(programs.files(name))[0])
+        print(f"{name}: {found.by}: {found.seen}" if found else f"{name}: not found", flush=True)
+        missed += found is None
+    return 1 if missed else 0
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", help="mutants to test (default: all)")
     parser.add_argument("--minutes", type=float, default=30, help="time for the simulator")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="number of parallel processes")
+    parser.add_argument("--sample", action="store_true", help="the short run of `make test`")
     arguments = parser.parse_args()
-    programs = Programs(sorted((ROOT / "Tests/Mutants").glob("*.patch")))
+    every = {patch.stem: patch for patch in sorted((ROOT / "Tests/Mutants").glob("*.patch"))}
+    if unknown := [name for name in arguments.names if name not in every]:
+        parser.error(f"Tests/Mutants has no patch for: {', '.join(unknown)}")
+    patches, stale = fitting(ROOT, [every[name] for name in (SAMPLE if arguments.sample else every)])
+    for problem in stale:
+        print(f"left out: {problem}", file=sys.stderr)
+    if arguments.sample:
+        return check_sample(patches)
+    programs = Programs(patches)
     error = (
         programs.play(Seeds(1, 40, 5, "heavy"), "", FIRST_WORLD)
         or programs.play(Seeds(1, 200, 5, "heavy"), "", "objects")
@@ -184,8 +216,8 @@ def main() -> int:
     if error:
         print(f"an error is found without any mutant: {error.by}: {error.seen}", file=sys.stderr)
         return 1
-    hunt = Hunt(arguments.names or [*programs.patches], arguments.jobs)
-    hunt.rows = {name: row for name, row in hunt.rows.items() if name in programs.patches}
+    hunt = Hunt([name for name in arguments.names or every if name in programs.patches], arguments.jobs)
+    hunt.rows = {name: row for name, row in hunt.rows.items() if name in every}
     hunt.look(partial(hunt.repeat, programs))
     hunt.search(programs, arguments.minutes * 60)
     hunt.look(programs.test)
@@ -194,7 +226,9 @@ def main() -> int:
         hunt.note(name, Found(NOBODY, ""))
     simulated = sum(row.found_by.startswith("seed") for row in hunt.rows.values())
     print(f"{len(hunt.rows)} mutants: the simulator finds {simulated}; not found at all: {missed or 'none'}")
-    return 1 if missed or simulated < SIMULATOR_SHARE * len(hunt.rows) else 0
+    if stale:
+        print(f"{len(stale)} patches were left out. Update them:", *stale, sep="\n")
+    return 1 if missed or stale or simulated < SIMULATOR_SHARE * len(hunt.rows) else 0
 
 
 if __name__ == "__main__":

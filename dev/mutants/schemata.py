@@ -105,11 +105,25 @@ def combine(root: Path, patches: list[Path]) -> dict[Path, str]:
     return {path: originals[path].combined(changed) for path, changed in mutants.items()}
 
 
+def fitting(root: Path, patches: list[Path]) -> tuple[list[Path], list[str]]:
+    """The patches that fit the sources, and what is wrong with each of the others."""
+    fit, problems = [], []
+    for patch in patches:
+        try:
+            combine(root, [patch])
+            fit.append(patch)
+        except MutantError as error:
+            problems.append(str(error))
+    return fit, problems
+
+
 def patched(root: Path, patch: Path) -> dict[Path, str]:
     """The files that the patch changes, after the change."""
     paths = [Path(name) for name in re.findall(r"^\+\+\+ b/(.*)$", patch.read_text(), re.MULTILINE)]
     with tempfile.TemporaryDirectory() as folder:
         for path in paths:
+            if not (root / path).exists():
+                raise MutantError(f"{patch.name} does not fit the sources any more: there is no {path}")
             (folder / path).parent.mkdir(parents=True, exist_ok=True)
             (folder / path).write_text((root / path).read_text())
         command = ["git", "apply", "-C1", "--unsafe-paths", str(patch)]

@@ -1,4 +1,4 @@
-"""The table in docs/testing.md, with a row for each mutant in alphabetical order."""
+"""The table in Tests/Mutants/README.md, with a row for each mutant in alphabetical order."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from build import ROOT
 
-PAGE = ROOT / "docs/testing.md"
+PAGE = ROOT / "Tests/Mutants/README.md"
 HEAD = "| mutant | found by | what was seen | at |\n|---|---|---|---|\n"
 
 

@@ -1,0 +1,33 @@
+#!/usr/bin/env bash
+# Builds and runs some Swift tests without optimisation, in .build/quick. An edit then compiles only its file
+# and those that use it, instead of whole modules.
+#
+#   dev/quick.sh [TEST_TARGET...]   default: the tests of the cores
+#
+# FILTER=regex runs only the tests with matching names.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+if [ $# = 0 ]; then
+    mapfile -t cores < <(cd Tests && printf '%s\n' ./*CoreTests)
+    set -- "${cores[@]#./}" ObjectStoreTests
+fi
+for target in "$@"; do
+    grep -q "\"$target\"" Package.swift && [[ $target = *Tests ]] && continue
+    echo "dev/quick.sh: there is no test target $target. These exist: $(cd Tests && echo ./*Tests)" >&2
+    exit 2
+done
+
+package=.build/quick
+mkdir -p "$package"
+# Tests read pages of the manual, and start programs of the virtual environment.
+for name in Sources Tests benchmarks docs .venv; do ln -sfn "../../$name" "$package/$name"; done
+manifest=$(cat Package.swift dev/subset.swift && echo "keepOnly([$(printf '"%s", ' "$@")])")
+[ "$manifest" = "$(cat "$package/Package.swift" 2>/dev/null)" ] || echo "$manifest" >"$package/Package.swift"
+
+swift build --package-path "$package" --build-tests --disable-index-store -debug-info-format none
+# Only the tests of the cores may run in parallel: the others drive event loops that would block each other.
+options=(--testing-library swift-testing)
+[ -v cores ] || options+=(--no-parallel)
+[ -z "${FILTER:-}" ] || options+=(--filter "$FILTER")
+exec "$package/.build/debug/isthmusPackageTests.xctest" "${options[@]}"
