@@ -4,8 +4,8 @@ internal import Synchronization
 internal import TaskModel
 
 /// Records what the runner is doing in memory that the worker can read at any time, even after this process
-/// has died (docs/wire-protocol.md, "The executor's socket"). It shows the worker whether an attempt is
-/// running, is waiting for an initializer, or is held up by something else between two attempts.
+/// has died (docs/internals/wire-protocol.md, "The executor's socket"). It shows the worker whether an
+/// attempt is running, is waiting for an initializer, or is held up by something else between two attempts.
 ///
 /// Unchecked because it holds a pointer. Only this value uses the mapping, and only the runner's thread
 /// writes to it, except for the word that `socketIsLost` writes.

@@ -92,8 +92,8 @@ package final class ExecutorChannel: Sendable {
         }
     }
 
-    /// Reports that this executor can run tasks. `fields` are described in docs/wire-protocol.md; `wire` and
-    /// `pid` are added.
+    /// Reports that this executor can run tasks. `fields` are described in docs/internals/wire-protocol.md;
+    /// `wire` and `pid` are added.
     package func ready(_ fields: [Field]) {
         let all = [
             Field("wire", .unsigned(UInt64(FrameHeader.version))), Field("pid", .unsigned(ownProcessID())),

@@ -4,8 +4,8 @@ internal import Synchronization
 internal import TaskModel
 
 /// A copy of the outcomes that have not been sent yet, in memory that the worker can read after this process
-/// has died (docs/wire-protocol.md, "The executor's socket"). So a task that kills the executor does not
-/// destroy the results of earlier tasks.
+/// has died (docs/internals/wire-protocol.md, "The executor's socket"). So a task that kills the executor
+/// does not destroy the results of earlier tasks.
 ///
 /// Unchecked because it holds a pointer. Only this value uses the mapping, and access is exclusive, because
 /// the journal is protected by the lock around `OutcomeOutput`.

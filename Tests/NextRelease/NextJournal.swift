@@ -1,6 +1,6 @@
 // The journal of the next release. Each commit begins with an entry of a kind that this release does not
-// know, and the segment gets the next minor version. The layouts are those of docs/reliability.md and
-// Entries.swift. They are repeated here, so that a change of them fails the tests of upgrades.
+// know, and the segment gets the next minor version. The layouts are those of docs/internals/state-formats.md
+// and Entries.swift. They are repeated here, so that a change of them fails the tests of upgrades.
 
 import Foundation
 import Posix

@@ -1,5 +1,6 @@
 // A batch is a name under which the scheduler keeps tasks and results without their client. Another client
-// reads them through tasks of its own, which are attached to them. See "Batches" in docs/wire-protocol.md.
+// reads them through tasks of its own, which are attached to them. See "Batches" in
+// docs/internals/wire-protocol.md.
 
 public import FoundationEssentials
 import Posix

@@ -10,8 +10,8 @@ public struct TaskFunction: Hashable, Sendable {
     }
 
     let form: Form
-    /// Whether the function is called once per row of the columns in its argument (docs/wire-protocol.md,
-    /// "Chunks").
+    /// Whether the function is called once per row of the columns in its argument
+    /// (docs/internals/wire-protocol.md, "Chunks").
     var isChunked = false
 
     /// A Python callable that workers can import, written as `module:qualified.name`: `math:hypot`,

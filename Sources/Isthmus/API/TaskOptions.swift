@@ -202,7 +202,7 @@ extension TaskOptions {
         /// Whether the task may run elsewhere if its `backend` is unavailable. If not, it ends as `refused`.
         public var fallback: Bool
         /// Options of the engine that `backend` names, as a JSON object: `{"queue": "slow"}` for Celery, or
-        /// `{"runtime_env": {…}}` for Ray. Such a task never runs elsewhere. See docs/backends.md.
+        /// `{"runtime_env": {…}}` for Ray. Such a task never runs elsewhere. See docs/reference/backends.md.
         public var backendOptions: String?
 
         /// Makes a placement. Parameters that are omitted place no restriction.

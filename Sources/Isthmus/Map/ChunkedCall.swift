@@ -3,8 +3,8 @@ import Wire
 /// Calls a function once per row, so that many elements of a `map` run as one task.
 ///
 /// The argument of the task is a list of columns. Its value holds the results in order, up to the first
-/// element that failed, and a description of that failure (docs/wire-protocol.md, "Chunks"). Elements after
-/// the failed one are not run.
+/// element that failed, and a description of that failure (docs/internals/wire-protocol.md, "Chunks").
+/// Elements after the failed one are not run.
 struct ChunkedCall {
     private let body: TaskRegistry.Body
 

@@ -1,6 +1,6 @@
 // A durable session outlives its link. The next scheduler knows what the store has: the submissions that
 // were accepted, and perhaps more. The client keeps the rest of what it has written, and repeats it over the
-// new link. See "Returning clients" in docs/wire-protocol.md.
+// new link. See "Returning clients" in docs/internals/wire-protocol.md.
 
 import Synchronization
 import TaskModel

@@ -1,4 +1,4 @@
-// Answers what clients ask about batches; see "Batches" in docs/wire-protocol.md.
+// Answers what clients ask about batches; see "Batches" in docs/internals/wire-protocol.md.
 
 import SchedulerCore
 import SessionTransport

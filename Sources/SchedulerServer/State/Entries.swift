@@ -5,7 +5,7 @@
 //
 // Definitions, submissions and outcomes are stored as the records of the protocol, so a new scheduler reads
 // them with the same code as a frame. Times are nanoseconds since 1970, because the next scheduler has
-// another monotonic clock. docs/reliability.md has the rules for changing the format.
+// another monotonic clock. docs/internals/state-formats.md has the rules for changing the format.
 
 import SessionTransport
 import TaskModel

@@ -1,4 +1,4 @@
-// The limits that are checked in contests, and how they follow from docs/task-lifecycle.md.
+// The limits that are checked in contests, and how they follow from docs/concepts/scheduling.md.
 
 import TaskModel
 

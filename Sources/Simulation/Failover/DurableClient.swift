@@ -1,7 +1,8 @@
 import TaskModel
 import Wire
 
-/// A client with one session, which follows "Returning clients" and "Batches" in docs/wire-protocol.md.
+/// A client with one session, which follows "Returning clients" and "Batches" in
+/// docs/internals/wire-protocol.md.
 final class DurableClient: FailoverPeer {
     /// The passing ones have the durability none.
     enum Kind { case plain, named, detached, passing, detachedPassing }

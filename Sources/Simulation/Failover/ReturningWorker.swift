@@ -1,8 +1,8 @@
 import TaskModel
 import Wire
 
-/// A worker that follows "Returning workers" in docs/wire-protocol.md. Its executors are only slots. Each run
-/// returns another value, so the auditor can tell from which values a result was computed.
+/// A worker that follows "Returning workers" in docs/internals/wire-protocol.md. Its executors are only
+/// slots. Each run returns another value, so the auditor can tell from which values a result was computed.
 final class ReturningWorker: FailoverPeer {
     private final class Attempt {
         let head: Wire.Assignment

@@ -4,7 +4,7 @@ import TaskModel
 import Wire
 import ZeroMQ
 
-/// The transfers of one link of a client; see "Transfers of clients" in docs/wire-protocol.md.
+/// The transfers of one link of a client; see "Transfers of clients" in docs/internals/wire-protocol.md.
 final class ClientChunks {
     /// Called with the sequence of a task whose transfer is not complete.
     var onProgress: (UInt64) -> Void = { _ in }

@@ -90,7 +90,7 @@ final class ObjectClient {
         world.expect(hasLeft || chunks.isEmpty, "client \(line.session) rests in the middle of a transfer")
     }
 
-    /// Follows "Returning clients" in docs/wire-protocol.md.
+    /// Follows "Returning clients" in docs/internals/wire-protocol.md.
     private func repeatAll() {
         world.note("client \(line.session) is back")
         world.count(.clientReturned)

@@ -6,8 +6,8 @@ package enum ProtocolVersion {
     package static let highest: UInt16 = 1
 }
 
-/// A hello, welcome or refusal. Their layout is the same in all protocol versions (docs/wire-protocol.md,
-/// "Handshake frames").
+/// A hello, welcome or refusal. Their layout is the same in all protocol versions
+/// (docs/internals/wire-protocol.md, "Handshake frames").
 package struct Handshake: Hashable, Sendable {
     package enum Kind: UInt8, Sendable {
         case hello = 1

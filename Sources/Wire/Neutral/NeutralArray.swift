@@ -48,8 +48,8 @@ package struct NeutralArray: Hashable, Sendable {
     }
 }
 
-/// The parsed form of a dtype: byte order, kind and size of an element (docs/wire-protocol.md, "Neutral
-/// values").
+/// The parsed form of a dtype: byte order, kind and size of an element (docs/internals/wire-protocol.md,
+/// "Neutral values").
 package struct ArrayElementType: Hashable, Sendable {
     package let bigEndian: Bool
     /// `b` bool, `i` and `u` integers, `f` float, `c` complex, `S` bytes, `U` text, `V` void, `m` and `M`

@@ -1,5 +1,5 @@
-/// A value that both Swift and Python can read (docs/wire-protocol.md, "Neutral values"). The format is
-/// MessagePack with extensions for n-dimensional arrays, UUIDs, decimal numbers, points in time and
+/// A value that both Swift and Python can read (docs/internals/wire-protocol.md, "Neutral values"). The
+/// format is MessagePack with extensions for n-dimensional arrays, UUIDs, decimal numbers, points in time and
 /// dependencies.
 package enum NeutralValue: Hashable, Sendable {
     case null

@@ -1,7 +1,7 @@
 import TaskModel
 
 /// A column of a `map` chunk whose elements all have the same type, so that they are encoded and decoded
-/// together (docs/wire-protocol.md, "Chunks").
+/// together (docs/internals/wire-protocol.md, "Chunks").
 package enum PackedColumn: Hashable, Sendable {
     case integers([Int64])
     case floats([Double])

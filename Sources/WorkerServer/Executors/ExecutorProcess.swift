@@ -88,8 +88,8 @@ final class ExecutorProcess {
 
     private static let journalHeader = 64
 
-    /// What the executor is doing, or was doing when it died (docs/wire-protocol.md, "The executor's
-    /// socket").
+    /// What the executor is doing, or was doing when it died (docs/internals/wire-protocol.md, "The
+    /// executor's socket").
     var activity: ExecutorActivity {
         switch journalNumber(8..<12) {
         case 1: .nothing

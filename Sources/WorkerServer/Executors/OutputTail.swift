@@ -2,7 +2,7 @@ import Posix
 import TaskModel
 
 /// The last bytes that a process wrote to a memory file and that were not collected yet. Collected parts
-/// read as zeros (docs/wire-protocol.md, "The executor's socket"), which do not occur in text.
+/// read as zeros (docs/internals/wire-protocol.md, "The executor's socket"), which do not occur in text.
 func tail(of file: borrowing FileDescriptor, bytesMax: Int) -> [UInt8] {
     guard let size = try? file.size(), size > 0 else { return [] }
     let start = max(0, size - bytesMax)

@@ -1,6 +1,6 @@
 // A worker of a durable cluster keeps its work when its scheduler is replaced. In a new session, it repeats
 // the outcomes that the old scheduler may not have stored, and then names the objects and the attempts that
-// it still has. See "Returning workers" in docs/wire-protocol.md.
+// it still has. See "Returning workers" in docs/internals/wire-protocol.md.
 
 import Logging
 import ObjectStore

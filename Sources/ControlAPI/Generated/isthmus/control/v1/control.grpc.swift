@@ -163,7 +163,7 @@ extension Isthmus_Control_V1_Control {
     /// > Source IDL Documentation:
     /// >
     /// > What a person or an operator's tool asks a scheduler. Tasks and their results never travel here: they
-    /// > take the data plane (docs/wire-protocol.md).
+    /// > take the data plane (docs/internals/wire-protocol.md).
     /// > 
     /// > Address: a Unix socket `control.sock` (mode 0600) in the cluster's directory, or TCP with TLS and the
     /// > metadata entry `authorization: Bearer TOKEN`.
@@ -331,7 +331,7 @@ extension Isthmus_Control_V1_Control {
     /// > Source IDL Documentation:
     /// >
     /// > What a person or an operator's tool asks a scheduler. Tasks and their results never travel here: they
-    /// > take the data plane (docs/wire-protocol.md).
+    /// > take the data plane (docs/internals/wire-protocol.md).
     /// > 
     /// > Address: a Unix socket `control.sock` (mode 0600) in the cluster's directory, or TCP with TLS and the
     /// > metadata entry `authorization: Bearer TOKEN`.
@@ -497,7 +497,7 @@ extension Isthmus_Control_V1_Control {
     /// > Source IDL Documentation:
     /// >
     /// > What a person or an operator's tool asks a scheduler. Tasks and their results never travel here: they
-    /// > take the data plane (docs/wire-protocol.md).
+    /// > take the data plane (docs/internals/wire-protocol.md).
     /// > 
     /// > Address: a Unix socket `control.sock` (mode 0600) in the cluster's directory, or TCP with TLS and the
     /// > metadata entry `authorization: Bearer TOKEN`.
@@ -967,7 +967,7 @@ extension Isthmus_Control_V1_Control {
     /// > Source IDL Documentation:
     /// >
     /// > What a person or an operator's tool asks a scheduler. Tasks and their results never travel here: they
-    /// > take the data plane (docs/wire-protocol.md).
+    /// > take the data plane (docs/internals/wire-protocol.md).
     /// > 
     /// > Address: a Unix socket `control.sock` (mode 0600) in the cluster's directory, or TCP with TLS and the
     /// > metadata entry `authorization: Bearer TOKEN`.
@@ -1173,7 +1173,7 @@ extension Isthmus_Control_V1_Control {
     /// > Source IDL Documentation:
     /// >
     /// > What a person or an operator's tool asks a scheduler. Tasks and their results never travel here: they
-    /// > take the data plane (docs/wire-protocol.md).
+    /// > take the data plane (docs/internals/wire-protocol.md).
     /// > 
     /// > Address: a Unix socket `control.sock` (mode 0600) in the cluster's directory, or TCP with TLS and the
     /// > metadata entry `authorization: Bearer TOKEN`.

@@ -1059,7 +1059,7 @@ package nonisolated struct Isthmus_Control_V1_SessionRefused: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// As in docs/wire-protocol.md, "version" for example.
+  /// As in docs/internals/wire-protocol.md, "version" for example.
   package var code: String = String()
 
   package var message: String = String()
