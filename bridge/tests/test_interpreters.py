@@ -19,7 +19,7 @@ print(json.dumps({
     "executable": sys.executable, "prefix": sys.prefix, "base_prefix": sys.base_prefix,
     "exec_prefix": sys.exec_prefix, "path": [path for path in sys.path if path],
     "site": site.getsitepackages(),
-    "flags": str(sys.flags), "version": sys.version, "encoding": sys.getfilesystemencoding(),
+    "flags": str(sys.flags), "version": sys.hexversion, "encoding": sys.getfilesystemencoding(),
     "sigint": str(signal.getsignal(signal.SIGINT)), "sigpipe": str(signal.getsignal(signal.SIGPIPE)),
     "sigterm": str(signal.getsignal(signal.SIGTERM)), "argv": sys.argv,
 }))
@@ -235,7 +235,9 @@ def test_modules_are_imported_only_when_needed(executor: driver.Executor) -> Non
     def loaded() -> list[str]:
         import sys
 
-        return [name for name in ("cloudpickle", "dataclasses", "asyncio", "numpy") if name in sys.modules]
+        # Since Python 3.14, `logging` imports `dataclasses`.
+        names = ["cloudpickle", "asyncio", "numpy"] + ["dataclasses"] * (sys.version_info < (3, 14))
+        return [name for name in names if name in sys.modules]
 
     def adder() -> object:
         return lambda value: value + 1

@@ -1,4 +1,4 @@
-"""The client and the executors on a Python that was built for old systems, as that of conda-forge is."""
+"""The client and the executors on Python 3.14 from conda-forge, and on a Python built for old systems."""
 
 from __future__ import annotations
 
@@ -7,7 +7,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-#: Removes what that Python lacks, in every process that has it on its path.
+from client_support import ROOT
+
+CONDA = ROOT / ".venv" / "conda"
+
+#: Removes what a Python for old systems lacks, in every process that has it on its path.
 SITE = """
 import fcntl, mmap, os, select, signal
 
@@ -56,3 +60,90 @@ def test_a_python_without_the_newer_system_calls(tmp_path: Path) -> None:
     )
     assert done.returncode == 0, done.stderr
     assert "the embedded cluster was killed by SIGKILL" in done.stdout
+
+
+def run_in_conda(source: str, tmp_path: Path) -> list[str]:
+    """The lines that a script prints in the conda environment."""
+    python, script = CONDA / "bin" / "python", tmp_path / "script.py"
+    assert python.exists(), f"{CONDA} is missing: dev/setup.sh creates it if micromamba is installed"
+    script.write_text(source)
+    sources = os.pathsep.join(str(ROOT / folder / "src") for folder in ("python", "bridge"))
+    done = subprocess.run(
+        [python, "-W", "error", script],
+        env=os.environ | {"PYTHONPATH": sources},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stderr
+    return done.stdout.splitlines()
+
+
+NEEDS_LIBSTDCXX = """
+import isthmus
+
+def task():
+    import sqlite3
+
+    with open("/proc/self/maps") as maps:
+        return {line.split()[-1].rpartition("/")[0] for line in maps if "libstdc++" in line}
+
+with isthmus.Client(slots=1) as client:
+    print(*client.submit(task).result(60))
+"""
+
+
+def test_tasks_get_the_libstdcxx_of_a_conda_environment(tmp_path: Path) -> None:
+    """Its SQLite uses ICU, which needs a newer libstdc++ than that of many systems."""
+    assert run_in_conda(NEEDS_LIBSTDCXX, tmp_path) == [str((CONDA / "lib").resolve())]
+
+
+LAZY_ANNOTATIONS = """
+import dataclasses, functools, typing
+import isthmus
+from isthmus_bridge import by_value
+
+@dataclasses.dataclass
+class Data:
+    frame: Frame
+    @functools.cache
+    def cached(value: Frame): return value
+
+class Row(typing.TypedDict):
+    count: int
+
+class Point(typing.NamedTuple):
+    x: Frame
+
+calls = []
+
+def helper(x: Frame | None) -> Row:
+    calls.append(x)
+    return Row(count=len(calls))
+
+@isthmus.task
+def task(x: Frame) -> Data:
+    return Data(helper(x)), Point(x), Row.__annotations__
+
+def hint():
+    return typing.get_type_hints(helper, localns={"Frame": str})["x"]
+
+if __name__ == "__main__":
+    pickled, dumps = [], by_value.dumps
+    by_value.dumps = lambda *args, **how: pickled.append(1) or dumps(*args, **how)
+    with isthmus.Client(slots=1) as client:
+        print(*[task.submit(n).result(60) for n in range(20)][-1])
+        print(len(pickled) <= 3)
+        print(client.submit(hint).result(60))
+        Frame = bytes
+        print(client.submit(hint).result(60))
+"""
+
+
+def test_lazy_annotations_of_a_script(tmp_path: Path) -> None:
+    assert run_in_conda(LAZY_ANNOTATIONS, tmp_path) == [
+        "Data(frame={'count': 20}) Point(x=19) {'count': <class 'int'>}",
+        "True",
+        "str | None",
+        "bytes | None",
+    ]

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 __all__ = [
     "ARE_LAZY",
+    "BODY",
     "OF_CLASSES",
     "Annotate",
     "evaluated",
@@ -30,6 +31,8 @@ ARE_LAZY: Final = sys.version_info >= (3, 14)
 
 OF_CLASSES: Final = "__annotate_func__"
 """The entry of a class's `__dict__` that has its `__annotate__`."""
+BODY: Final = "__classdictcell__"
+"""The entry in which a `NamedTuple` keeps the names of its class body, which only `__annotate__` needs."""
 _CACHE: Final = "__annotations_cache__"
 
 #: Values of `annotationlib.Format`.
@@ -110,6 +113,7 @@ def replace_in_class(kind: type, attributes: dict[str, Any]) -> None:
     annotate = kind.__dict__.get(OF_CLASSES)
     if annotate is None:
         return
+    attributes.pop(BODY, None)
     values = kind.__dict__.get(_CACHE)
     if values is None:
         values = evaluated(annotate, kind)

@@ -308,6 +308,8 @@ class _Walk:
         own = kind.__dict__
         if own.get(lazy.OF_CLASSES) is not None:
             self._annotate(own[lazy.OF_CLASSES])
+            body = own.get(lazy.BODY)
+            self._seen[id(body)] = body
         self.watch._parts.append((_class_parts, kind, _class_parts(kind)))
         if isinstance(kind, abc.ABCMeta):
             self.watch._token = abc.get_cache_token()
