@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import subprocess
@@ -60,6 +61,13 @@ def test_a_cluster_starts_and_leaves_nothing_behind() -> None:
     client.shutdown()
     assert not is_alive(pid)
     assert not directory.exists()
+
+
+def test_the_default_slots_are_the_processors_that_may_be_used(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("isthmus_bridge.machine.cpus", lambda: 1)
+    with Client() as client:
+        status = subprocess.check_output([find_binary(), "status", "--json", "--control", client.control])
+    assert json.loads(status)["slots"] == 1
 
 
 def test_arguments_are_checked_before_anything_starts() -> None:
