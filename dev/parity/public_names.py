@@ -106,10 +106,12 @@ _CONFORMANCES = re.compile(
 
 def swift_names() -> set[str]:
     """The public declarations of the module, without those that protocols of the standard library require."""
-    names: set[str] = set()
-    for path in sorted(SWIFT.rglob("*.swift")):
-        names |= _declared(path.read_text())
-    return _without_repeats({name for name in names if not _CONFORMANCES.search(name)})
+    return _without_repeats({name for name in swift_declarations(SWIFT) if not _CONFORMANCES.search(name)})
+
+
+def swift_declarations(folder: Path) -> set[str]:
+    """All public declarations of the module in this folder."""
+    return {name for path in folder.rglob("*.swift") for name in _declared(path.read_text())}
 
 
 def _declared(text: str) -> set[str]:

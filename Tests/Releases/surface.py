@@ -1,0 +1,187 @@
+"""What a release offers to programs, as lines of text that begin with their kind.
+
+`python Tests/Releases/surface.py CHECKOUT > Tests/Releases/surfaces/COMMIT.txt` records it; see README.md.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import python_surface
+from cluster_kit import BINARY, DEADLINE_SECONDS, ROOT, Cluster, eventually
+from google.protobuf import descriptor_pb2
+
+import isthmus
+
+sys.path.insert(0, str(ROOT / "dev" / "parity"))
+
+import public_names
+
+
+def swift(checkout: Path) -> Iterator[str]:
+    yield from public_names.swift_declarations(checkout / "Sources" / "Isthmus")
+
+
+def environment(checkout: Path) -> Iterator[str]:
+    for pattern in ("Sources/**/*.swift", "python/src/**/*.py", "bridge/src/**/*.py"):
+        for path in checkout.glob(pattern):
+            yield from re.findall(r'"(ISTHMUS_[A-Z_]+)"', path.read_text())
+
+
+def grpc(checkout: Path) -> Iterator[str]:
+    folder = checkout / "Sources" / "ControlAPI" / "Protos"
+    with tempfile.NamedTemporaryFile() as file:
+        protoc = [
+            sys.executable,
+            "-m",
+            "grpc_tools.protoc",
+            f"-I{folder}",
+            f"--descriptor_set_out={file.name}",
+        ]
+        subprocess.run([*protoc, *folder.rglob("*.proto")], check=True)
+        descriptors = descriptor_pb2.FileDescriptorSet.FromString(Path(file.name).read_bytes())
+    for proto in descriptors.file:
+        yield from _proto_types(proto.package, proto.message_type, proto.enum_type)
+        for service in proto.service:
+            for call in service.method:
+                request = "stream " * call.client_streaming + call.input_type
+                response = "stream " * call.server_streaming + call.output_type
+                yield f"{proto.package}.{service.name}/{call.name}({request}) {response}"
+
+
+def _proto_types(scope: str, messages: Any, enums: Any) -> Iterator[str]:
+    for enum in enums:
+        yield from (f"{scope}.{enum.name}.{value.name} = {value.number}" for value in enum.value)
+    for message in messages:
+        name = f"{scope}.{message.name}"
+        yield name
+        yield from _proto_types(name, message.nested_type, message.enum_type)
+        for field in message.field:
+            kind = field.type_name or field.Type.Name(field.type).removeprefix("TYPE_").lower()
+            repeated = "repeated " * (field.label == field.LABEL_REPEATED)
+            yield f"{name}.{field.name} = {field.number} {repeated}{kind}"
+
+
+def commands(_: Path) -> Iterator[str]:
+    """Verbs, their flags and the values of these. What may be left out stands in brackets."""
+    for verb in _described(BINARY)["subcommands"]:
+        name = verb["commandName"]
+        simulator = BINARY.with_name("isthmus-simulator")
+        yield from _command(
+            f"isthmus {name}", _described(simulator) if name == "simulate" and simulator.exists() else verb
+        )
+    yield from _command("isthmus", _described(BINARY) | {"subcommands": []})
+    usage = _output(sys.executable, "-m", "isthmus.backend_worker", "--help")
+    yield from (f"isthmus.backend_worker {flag}" for flag in re.findall(r"--[a-z-]+", usage))
+
+
+def _output(*command: Any) -> str:
+    return subprocess.run(command, check=True, capture_output=True, text=True).stdout
+
+
+def _described(executable: Path) -> dict[str, Any]:
+    described: dict[str, Any] = json.loads(_output(executable, "--experimental-dump-help"))["command"]
+    return described
+
+
+def _command(title: str, command: dict[str, Any]) -> Iterator[str]:
+    yield title
+    positions = 0
+    for argument in command.get("arguments", []):
+        if argument["kind"] == "positional":
+            positions += 1
+            names = [f"ARGUMENT{positions}"]
+        else:
+            names = [("--" if each["kind"] == "long" else "-") + each["name"] for each in argument["names"]]
+        for name in names:
+            usage = name + " VALUE" * (argument["kind"] == "option") + "..." * argument["isRepeating"]
+            yield f"{title} [{usage}]" if argument["isOptional"] else f"{title} {usage}"
+            yield from (f"{title} {name}={value}" for value in argument.get("allValues", []))
+    for verb in command.get("subcommands", []):
+        yield from _command(f"{title} {verb['commandName']}", verb)
+
+
+def json_fields(_: Path) -> Iterator[str]:
+    """The fields that each verb prints for a cluster in which no list of objects is empty."""
+    with tempfile.TemporaryDirectory(prefix="isthmus-test-") as folder:
+        cluster = Cluster(Path(folder))
+        try:
+            for title, answer in _answers(cluster):
+                yield from _fields(f"{title} ", answer)
+        finally:
+            cluster.stop_everything()
+
+
+def _answers(cluster: Cluster) -> Iterator[tuple[str, Any]]:
+    def printed(name: str, field: str) -> Any:
+        def found() -> Any:
+            whole = [line for line in cluster.log(name).splitlines() if line[:1] + line[-1:] == "{}"]
+            return next(
+                (each for each in map(json.loads, whole) if field in each and "level" not in each), None
+            )
+
+        return eventually(found, f"{name} prints its line")
+
+    yield "version", json.loads(_output(BINARY, "version", "--json"))
+    cluster.start(
+        "up", "up", "--directory", str(cluster.directory / "up"), "--slots", "1", "--python", sys.executable
+    )
+    cluster.scheduler("--unservable-grace", "never")
+    cluster.worker("--gpus", "1")
+    for name in ("up", "scheduler", "worker"):
+        yield name, printed(name, "pid")
+    client = cluster.client()
+    with client.detached("batch") as batch:
+        ended = batch.submit(print, "some output")
+        ended.result(DEADLINE_SECONDS)
+    unplaced = client.options(affinity={"no": "worker"}).submit(abs, 1)
+    waiting = client.submit(abs, unplaced)
+    client.flush(DEADLINE_SECONDS)
+    for verb in ("status", "nodes", "backends", "tasks", "results"):
+        yield verb, cluster.listing(verb)
+    yield "explain", cluster.listing("explain", waiting.task_id)
+    yield "output", cluster.listing("output", ended.task_id)
+    yield "results NAME", cluster.listing("results", "batch")
+    yield "results NAME --forget", cluster.listing("results", "batch", "--forget")
+    yield "cancel", cluster.listing("cancel", waiting.task_id)
+    yield "drain", cluster.listing("drain", "worker")
+
+
+def _fields(path: str, value: Any) -> Iterator[str]:
+    if isinstance(value, list):
+        for each in value:
+            yield from _fields(f"{path}[]", each)
+    # The keys of labels are data.
+    elif isinstance(value, dict) and not path.endswith(".labels"):
+        for name, each in value.items():
+            yield f"{path}.{name}"
+            yield from _fields(f"{path}.{name}", each)
+
+
+#: The kinds whose lines a later release must have too. Those of Python are checked one by one.
+KINDS: dict[str, Callable[[Path], Iterator[str]]] = {
+    "swift": swift,
+    "command": commands,
+    "json": json_fields,
+    "grpc": grpc,
+    "environment": environment,
+}
+
+
+def main(checkout: Path) -> None:
+    if not all(Path(path).resolve().is_relative_to(checkout) for path in (isthmus.__file__, BINARY)):
+        sys.exit(f"Set PYTHONPATH and ISTHMUS_BINARY to the package and the executable in {checkout}.")
+    entries = {"python": python_surface.public_entries(), "pickle": python_surface.pickled_entries()}
+    for kind, found in (entries | {kind: read(checkout) for kind, read in KINDS.items()}).items():
+        print(*(f"{kind} {entry}" for entry in sorted(set(found))), sep="\n")
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]).resolve())
