@@ -288,6 +288,10 @@ class CeleryBackend(GroupingBackend):
         self.registered.cancel(calls, running=running)
         super().cancel(calls, running=running)
 
+    def seen_active(self, name: str) -> None:
+        """Called by `celery_watch` when a worker says that it runs this group or task."""
+        self.registered.begun(name)
+
     def given_up(self, name: str, detail: str, *, may_have_run: bool) -> None:
         """Called by `celery_watch` when no worker has this group or task any more."""
         if name in self.registered.calls:

@@ -16,7 +16,7 @@ import contextlib
 import functools
 import itertools
 import pickle
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from celery import Task
 from celery.exceptions import OperationalError, SoftTimeLimitExceeded, TimeLimitExceeded, WorkerLostError
@@ -29,9 +29,9 @@ from isthmus_bridge.backends.celery_task import DROPPED, REVOKED, SENT, exchange
 from isthmus_bridge.calls import NEUTRAL, PICKLE, load_arguments
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
-    from isthmus_bridge.backends.celery import CeleryBackend
+    from isthmus_bridge.backends.celery_watch import Watch
 
 __all__ = ["RegisteredTasks"]
 
@@ -39,10 +39,24 @@ _TASK_MARK, _MARK_BYTES = b"_unpickle_task", 256
 """This text appears in a pickle that begins with a registered task."""
 
 
+class _Backend(Protocol):
+    """What registered tasks need of `CeleryBackend`."""
+
+    app: Any
+    send_options: dict[str, Any]
+    workers: Watch
+    notify: Callable[[], object]
+
+    @property
+    def store(self) -> Any: ...
+    def request(self, action: Callable[..., object], *args: Any) -> None: ...
+    def queue_problem(self, task: str, how: dict[str, Any], args: Any, kwargs: Any) -> str: ...
+
+
 class RegisteredTasks:
     """The ids of the tasks begin with `prefix`."""
 
-    def __init__(self, backend: CeleryBackend, prefix: str) -> None:
+    def __init__(self, backend: _Backend, prefix: str) -> None:
         self._backend = backend
         self._app = backend.app
         self._ids = (f"{prefix}-task-{number}" for number in itertools.count())

@@ -9,12 +9,10 @@ from __future__ import annotations
 
 import threading
 import time
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-
-    from isthmus_bridge.backends.celery import CeleryBackend
+    from collections.abc import Collection, Sequence
 
 __all__ = ["Watch"]
 
@@ -34,10 +32,28 @@ Its reply may be on its way.
 """
 
 
+class _Backend(Protocol):
+    """What the watch needs of `CeleryBackend`."""
+
+    app: Any
+
+    @property
+    def is_connected(self) -> bool: ...
+    def wait_closed(self, seconds: float) -> bool: ...
+    def has(self, name: str) -> bool: ...
+    def state(self, name: str) -> tuple[bool, str]: ...
+    def claims(self, names: Sequence[str]) -> dict[str, str]: ...
+    def claim(self, name: str) -> bool: ...
+    def check_own_queue(self) -> None: ...
+    def seen_active(self, name: str) -> None: ...
+    def given_up(self, name: str, detail: str, *, may_have_run: bool) -> None: ...
+    def lost(self, detail: str) -> None: ...
+
+
 class Watch:
     """Asks the workers regularly, in a thread of its own."""
 
-    def __init__(self, backend: CeleryBackend) -> None:
+    def __init__(self, backend: _Backend) -> None:
         self._backend = backend
         self._sent: dict[str, float] = {}
         self._missing: dict[str, int] = {}
@@ -152,7 +168,7 @@ class Watch:
         known = {name: state for answer in answers.values() for name, (state, _) in answer.items()}
         for name in old:
             if known.get(name) == "active":
-                backend.registered.begun(name)
+                backend.seen_active(name)
             if name in known:
                 self._missing.pop(name, None)
             else:

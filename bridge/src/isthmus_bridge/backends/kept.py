@@ -7,14 +7,14 @@ value from that reply, and the value is not sent to the engine again.
 from __future__ import annotations
 
 import struct
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from isthmus_bridge.backends.base import Call
-    from isthmus_bridge.backends.remote import Result
     from isthmus_bridge.calls import Payload
+    from isthmus_bridge.results import Part
 
 __all__ = ["BYTES_MIN", "Kept", "find", "replace"]
 
@@ -35,6 +35,13 @@ class Kept(NamedTuple):
     """The index of the value's call in its group."""
     connection: int
     """The number of the connection to the engine, since a handle is useless after a reconnect."""
+
+
+class _Result(Protocol):
+    """What a reply has for a call that has ended."""
+
+    @property
+    def parts(self) -> Sequence[Part]: ...
 
 
 def replace(calls: Sequence[Call], connection: int) -> tuple[Sequence[Call], list[Any]]:
@@ -64,7 +71,7 @@ def replace(calls: Sequence[Call], connection: int) -> tuple[Sequence[Call], lis
     return replaced, handles
 
 
-def find(value: Payload, replies: Sequence[Sequence[Result | None]]) -> Payload:
+def find(value: Payload, replies: Sequence[Sequence[_Result | None]]) -> Payload:
     """The payload of a value, which may be in one of these replies."""
     codec, data, _ = value
     if codec != _CODEC:
