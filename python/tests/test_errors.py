@@ -123,3 +123,15 @@ def test_errors_name_objects_that_cannot_leave_the_process(cluster: Client, make
 def test_an_open_file_as_a_result_is_named(cluster: Client) -> None:
     with pytest.raises(NotSerializable, match=r"open returned _io\.TextIOWrapper.*open file '/etc/"):
         cluster.submit(open, "/etc/hostname").result(30)
+
+
+def test_an_exception_that_is_false_keeps_its_class(cluster: Client) -> None:
+    class Problems(Exception):
+        def __len__(self) -> int:
+            return 0
+
+    def fail() -> None:
+        raise Problems
+
+    with pytest.raises(Problems):
+        cluster.submit(fail).result(60)

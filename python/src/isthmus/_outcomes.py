@@ -201,7 +201,7 @@ def _exception(
         made: BaseException = errors.InitializerFailed(initializer_words(head.detail))
         made.__cause__ = _rebuilt(payload)
     elif status == "exception" and reason in _NOT_LOADABLE and head.detail:
-        cause = _rebuilt(payload) or _summary(head, parts, traceback)
+        cause = _raised(head, payload, parts, traceback)
         if isinstance(cause, ModuleNotFoundError):
             made = errors.TaskModuleNotFound(head.detail)
             made.name = cause.name
@@ -212,12 +212,12 @@ def _exception(
         made.__cause__ = cause
     elif status == "exception" and reason == "notSerializable":
         made = errors.NotSerializable(head.detail)
-        cause = _rebuilt(payload) or _summary(head, parts, traceback)
+        cause = _raised(head, payload, parts, traceback)
         if traceback and cause.__cause__ is None:
             cause.__cause__ = remote_traceback(traceback)
         made.__cause__ = errors.pickling_error(cause)
     elif payload is not None or status == "exception":
-        made = _rebuilt(payload) or _summary(head, parts, traceback)
+        made = _raised(head, payload, parts, traceback)
         if head.detail and head.detail != str(made):
             traceback = f"{traceback}\n{head.detail}" if traceback else head.detail
     else:
@@ -287,6 +287,14 @@ def _rebuilt(payload: wire.Payload | None) -> BaseException | None:
         raise_if_from_handler(error)
         return None
     return made if isinstance(made, BaseException) else None
+
+
+def _raised(
+    head: wire.OutcomeHead, payload: wire.Payload | None, parts: list[tuple[int, wire.Payload]], text: str
+) -> BaseException:
+    """The task's own exception, even one that is false, or else its summary. `text` is the traceback."""
+    made = _rebuilt(payload)
+    return made if made is not None else _summary(head, parts, text)
 
 
 def _was_raised(parts: list[tuple[int, wire.Payload]]) -> bool:
