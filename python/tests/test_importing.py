@@ -92,7 +92,8 @@ def test_a_child_of_a_script_without_a_guard_starts_no_cluster(tmp_path: Path, m
             print(child.exitcode)
     """
     done = run(tmp_path, script)
-    assert done.stdout == "1\n"
+    # The fork server of newer versions imports the script itself, so already `start` fails.
+    assert done.stdout == "1\n" or (not done.stdout and "child.start()" in done.stderr)
     assert "module '__mp_main__' starts a cluster while a child process" in done.stderr
 
 
