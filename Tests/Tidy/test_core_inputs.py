@@ -1,6 +1,7 @@
 """A server changes a core only through `absorb`, `decide` and the methods that are listed here.
 
-Any other input is an event, so that observers and the simulator's coverage see it. See docs/architecture.md.
+Any other input is an event, so that observers and the simulator's coverage see it. See
+docs/internals/architecture.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Generates Vectors/*.json from docs/wire-protocol.md.
+"""Generates Vectors/*.json from docs/internals/wire-protocol.md.
 
 This script shares no code with the Swift and Python implementations, so that the vectors reveal errors in
 both. After adding a frame or record, add a case here and run:

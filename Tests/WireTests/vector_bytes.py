@@ -1,4 +1,4 @@
-"""Encodes frames and records as described in docs/wire-protocol.md (see make_vectors.py)."""
+"""Encodes frames and records as described in docs/internals/wire-protocol.md (see make_vectors.py)."""
 
 from __future__ import annotations
 

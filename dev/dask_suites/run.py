@@ -1,6 +1,6 @@
 """Runs Dask's own tests of arrays and data frames through `dask_get`, and those that fail on `distributed`.
 
-It fails if a test passes only on `distributed`. See docs/testing.md.
+It fails if a test passes only on `distributed`. See docs/internals/testing.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The encoding described in docs/wire-protocol.md, checked with the vectors that the Swift tests also use."""
+"""The encoding of docs/internals/wire-protocol.md, checked with the vectors that the Swift tests also use."""
 
 from __future__ import annotations
 

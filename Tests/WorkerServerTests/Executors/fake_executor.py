@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A fake executor, which implements the executor's protocol (docs/wire-protocol.md) but runs no real tasks.
+"""A fake executor, which speaks the protocol of docs/internals/wire-protocol.md but runs no real tasks.
 
 The arguments of an attempt are a text with a command, such as `sleep 2`. The worker starts this program like
 a Swift executor.

@@ -1,6 +1,6 @@
 """Packs the columns of a `map` chunk: lists whose elements have the same type are encoded in one step.
 
-docs/wire-protocol.md, "Chunks", defines the format. Swift implements it too.
+docs/internals/wire-protocol.md, "Chunks", defines the format. Swift implements it too.
 """
 
 from __future__ import annotations

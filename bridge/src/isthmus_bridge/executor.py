@@ -41,7 +41,7 @@ FORGET_FUNCTION = 5
 DEVICES = 6
 NO_MEMORY = 7
 
-# Status and reason of an outcome (docs/wire-protocol.md).
+# Status and reason of an outcome (docs/internals/wire-protocol.md).
 VALUE = 0
 EXCEPTION = 1
 CANCELLED = 2

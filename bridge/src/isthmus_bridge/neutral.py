@@ -1,4 +1,4 @@
-"""Encodes and decodes neutral values, which Swift and Python can both read (see docs/wire-protocol.md).
+"""Encodes and decodes neutral values, which Swift and Python both read (docs/internals/wire-protocol.md).
 
 The format is MessagePack with extension types: 1 n-dimensional array, 2 dependency, 3 UUID, 4 decimal number,
 5 point in time. None, bool, int, float, str, bytes, list, dict, `uuid.UUID`, `decimal.Decimal` and NumPy

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Backend", "BackendError", "Call", "CallId", "Function", "Health", "Options", "Outcome", "Setup"]
 
-# Status and reason of an outcome (docs/wire-protocol.md).
+# Status and reason of an outcome (docs/internals/wire-protocol.md).
 VALUE, EXCEPTION, CANCELLED, LOST, TIMED_OUT, REFUSED = range(6)
 NO_REASON = 0
 EXECUTOR_CRASHED = 1

@@ -1,8 +1,8 @@
 """What the client of a durable session repeats when it returns to another scheduler.
 
-See "Returning clients" in docs/wire-protocol.md. `submit` does nothing for this. The frames that the
-scheduler has acknowledged are kept until their tasks are accepted, which means recorded. Only what the store
-may still lack then remains of them: definitions, cancellations, and the last releases.
+See "Returning clients" in docs/internals/wire-protocol.md. `submit` does nothing for this. The frames that
+the scheduler has acknowledged are kept until their tasks are accepted, which means recorded. Only what the
+store may still lack then remains of them: definitions, cancellations, and the last releases.
 
 The caller holds the lock of the link. After an interrupt, a step is made again without harm.
 """

@@ -1,4 +1,7 @@
-"""Encoding of the records about attempts and their functions; see docs/wire-protocol.md. No IO, no state."""
+"""Encoding of the records about attempts and their functions. No IO, no state.
+
+See docs/internals/wire-protocol.md.
+"""
 
 from __future__ import annotations
 

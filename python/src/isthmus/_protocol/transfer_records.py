@@ -1,6 +1,6 @@
 """Encoding of the `transfer` records, with which large values cross TCP in chunks. No IO, no state.
 
-See docs/wire-protocol.md.
+See docs/internals/wire-protocol.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Encodes and decodes the frames and records that a client needs; see docs/wire-protocol.md. No IO, no state.
+"""Encodes and decodes the frames and records of a client (docs/internals/wire-protocol.md). No IO, no state.
 
 Functions that encode return a part of a frame. Functions that decode check every length before they use it.
 """

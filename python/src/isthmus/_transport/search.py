@@ -1,4 +1,4 @@
-"""Finds the leader among the schedulers of a cluster; see "Finding the leader" in docs/wire-protocol.md.
+"""Finds the leader among the schedulers; see "Finding the leader" in docs/internals/wire-protocol.md.
 
 The state machine of a session decides when to connect. The search decides where, and sets the times of the
 session's policy. With one address and a scheduler without a store, it changes nothing.
