@@ -25,6 +25,12 @@ _DASK = "Dask is a Python library; Swift graphs consist of `TaskNode` objects"
 ROWS: dict[str, list[Row]] = {
     "Making a client": [
         Row("starting a cluster", "Client", "Client; Client.makeEmbedded"),
+        Row(
+            "deprecated names",
+            "",
+            "Client.embedded*; Function; Outcome; TaskOptions.Retries.backoffMax",
+            "Swift only: they are from the first release",
+        ),
         Row("joining a cluster", "Client.address", "Client.address; Client(connecting)"),
         Row("slots", "Client(slots); Client(max_workers)", "Client.makeEmbedded(slots)"),
         Row("key file", "Client(keys)", "Client(keys)"),
