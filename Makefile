@@ -47,7 +47,7 @@ simulate: build ## simulate 10,000 seeds at each fault level, and 3 with 1,000 n
 
 docs: ## build the manual as a site in .build/site
 	@dev/setup.sh --docs
-	@.venv/bin/mkdocs build --quiet --strict --site-dir .build/site
+	@.venv/bin/mkdocs build --strict --site-dir .build/site
 
 bench: setup-tests ## compare the performance with ProcessPoolExecutor, Ray, Dask and Celery
 	@dev/build-products.sh isthmus isthmus-executor isthmus-simulator TestFunctions

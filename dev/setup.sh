@@ -77,5 +77,14 @@ if [ ! -d .venv/torch/torch ]; then
     pip_install --no-deps --no-compile --target .venv/torch torch==2.13.0+cpu 2>/dev/null ||
         say "pip did not find it, so one test cannot run. Set PIP_EXTRA_INDEX_URL to PyTorch's CPU builds."
 fi
+# A real conda environment, which is also the tests' Python 3.14. With icu, its sqlite3 needs a newer libstdc++
+# than the system has.
+if [ ! -x .venv/conda/bin/python ]; then
+    say "Creating the conda environment .venv/conda"
+    conda=$(command -v micromamba || command -v mamba || command -v conda) &&
+        "$conda" create --yes --quiet --prefix "$PWD/.venv/conda" --override-channels --channel conda-forge \
+            python=3.14.8 libsqlite=3.54.1 icu=78.3 cloudpickle=3.1.2 pyzmq=27.2.0 >/dev/null ||
+        say "That needs micromamba, mamba or conda, and conda-forge. Without it, the tests of conda fail."
+fi
 # Debian's package redis-server consists of this link and a system service, which the tests do not need.
 ln -sf /usr/bin/redis-check-rdb .venv/bin/redis-server
