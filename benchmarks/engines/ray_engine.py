@@ -6,12 +6,15 @@ import os
 from collections.abc import Callable, Iterable
 from typing import Any
 
-os.environ.setdefault("RAY_USAGE_STATS_ENABLED", "0")
-
-import ray
+from isthmus_bridge.backends import ray_local
 
 from ..work import add_one, add_up
 from .base import Graph
+
+ray_local.require_token()
+ray_local.confine()
+
+import ray  # noqa: E402 - it reads the environment when it is imported
 
 
 class RayEngine:

@@ -115,7 +115,10 @@ def _start_servers(layout: Layout, stack: contextlib.ExitStack) -> Any:
 @contextlib.contextmanager
 def ray(layout: Layout) -> Iterator[Cluster]:
     """For TCP, a node with its own object store for each worker. Otherwise one node."""
-    os.environ.setdefault("RAY_USAGE_STATS_ENABLED", "0")
+    from isthmus_bridge.backends import ray_local
+
+    ray_local.require_token()
+    ray_local.confine()
     os.environ.update(TASKS_IMPORTABLE)
     import ray
     from ray.cluster_utils import Cluster as Nodes

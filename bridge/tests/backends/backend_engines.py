@@ -16,7 +16,7 @@ from typing import Any
 
 from cluster_kit import BINARY, Cluster, children_of, descendants_of
 
-from isthmus_bridge.backends import celery_task, following
+from isthmus_bridge.backends import celery_task, following, ray_local
 from isthmus_bridge.backends.base import Backend
 from isthmus_bridge.backends.celery import CeleryBackend
 from isthmus_bridge.backends.dask import DaskBackend
@@ -26,7 +26,7 @@ from isthmus_bridge.backends.ray import HEAD_ENVIRONMENT, RayBackend
 SECONDS = 60.0
 
 # Used for all Ray clusters of the tests. Ray reads these variables when it is imported.
-os.environ |= {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": secrets.token_hex(32)}
+os.environ |= {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": secrets.token_hex(32), **ray_local.ENVIRONMENT}
 
 PORTS = range(24_001, 32_768)
 """Above the ports of Ray's own processes, and below those that Linux hands out to any socket."""
@@ -184,7 +184,8 @@ class Dask(Engine):
 
     def start(self) -> None:
         dask = (sys.executable, "-m", "dask")
-        place = ("--host", "127.0.0.1", "--no-dashboard")
+        # Even without a dashboard, each process has an HTTP server, by default on all addresses.
+        place = ("--host", "127.0.0.1", "--no-dashboard", "--dashboard-address", "127.0.0.1:0")
         self.run("scheduler", *dask, "scheduler", "--port", str(self.port), *place)
         count = ("--nworkers", "2", "--nthreads", "1", "--resources", "GPU=1,licence=1")
         self.run("worker", *dask, "worker", f"tcp://127.0.0.1:{self.port}", *count, *place)
@@ -203,14 +204,12 @@ class Ray(Engine):
         self.short = Path(f"/tmp/irt{os.getpid()}-{self.port}")
 
     def start(self) -> None:
-        command = (sys.executable, "-m", "ray.scripts.scripts", "start", "--head", "--block", "--num-cpus=2")
-        command += (
+        command = ray_local.head_command(
             f"--port={self.own_port}",
             f"--ray-client-server-port={self.port}",
             f"--temp-dir={self.short}",
         )
-        command += ("--node-ip-address=127.0.0.1", "--include-dashboard=false", "--disable-usage-stats")
-        command += ("--num-gpus=1", '--resources={"licence": 1}')
+        command += ("--num-cpus=2", "--num-gpus=1", '--resources={"licence": 1}')
         self.run("head", *command, **HEAD_ENVIRONMENT)
 
     def end(self) -> None:

@@ -16,6 +16,9 @@ if TYPE_CHECKING:
 
     from isthmus.client import TaskView
 
+# Without TCP, Dask would look for its route to a public address.
+SMALL_DASK = {"processes": False, "n_workers": 1, "protocol": "tcp", "dashboard_address": "127.0.0.1:0"}
+
 BEGIN = {
     "dask": """
 import distributed
@@ -73,7 +76,7 @@ def test_values_of_the_engine_are_arguments(client: TaskView, engine: Engine, cl
 def test_values_of_another_cluster_are_refused(client: TaskView) -> None:
     import distributed
 
-    with distributed.Client(processes=False, n_workers=1, dashboard_address=":0") as other:
+    with distributed.Client(**SMALL_DASK) as other:
         error = client.submit(abs, other.submit(abs, -1)).exception(SECONDS)
     assert isinstance(error, LookupError)
     assert "another Dask cluster" in str(error)
@@ -83,6 +86,6 @@ def test_values_of_another_cluster_are_refused(client: TaskView) -> None:
 def test_values_of_another_engine_are_refused(client: TaskView) -> None:
     import distributed
 
-    with distributed.Client(processes=False, n_workers=1, dashboard_address=":0") as other:
+    with distributed.Client(**SMALL_DASK) as other:
         error = client.submit(abs, other.submit(abs, -1)).exception(SECONDS)
     assert "only tasks with the option backend='dask' can use" in str(error)

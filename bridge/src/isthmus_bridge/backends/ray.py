@@ -18,7 +18,6 @@ import json
 import logging
 import os
 import pickle
-import secrets
 import signal
 import socket
 import subprocess
@@ -31,11 +30,12 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.backends import base, demands, following
+from isthmus_bridge.backends import base, demands, following, ray_local
 from isthmus_bridge.backends.base import BackendError, Options
 from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
+from isthmus_bridge.backends.ray_local import MODE
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -44,8 +44,6 @@ if TYPE_CHECKING:
 
 __all__ = ["RayBackend", "make"]
 
-MODE = "RAY_AUTH_MODE"
-"""The environment variable that determines whether a cluster requires a token from its clients."""
 CLIENT_PORT = 10001
 """The port on which `ray start --head` listens for clients."""
 LOOK_SECONDS = 2.0
@@ -169,9 +167,9 @@ class RayBackend(GroupingBackend):
         super().__init__(f"Ray at {address}" if address else "Ray")
         self._address = address
         self._own_slots = slots
-        if address is None and MODE not in os.environ:
+        if address is None:
             # Ray reads it when it is imported, both here and in the cluster.
-            os.environ |= {MODE: "token", "RAY_AUTH_TOKEN": secrets.token_hex(32)}
+            ray_local.require_token()
         self._ray: Any = _imported()
         self._process: subprocess.Popen[bytes] | None = None
         self._needs_cluster = True
@@ -243,18 +241,16 @@ class RayBackend(GroupingBackend):
         self._own_address = f"127.0.0.1:{ports[1]}"
         # Ray creates its sockets in this folder, so its path has to be short.
         self._folder = tempfile.TemporaryDirectory(prefix="ir", ignore_cleanup_errors=True)
-        command = [sys.executable, "-m", "ray.scripts.scripts", "start", "--head", "--block"]
-        command += [
+        command = ray_local.head_command(
             f"--port={ports[0]}",
             f"--ray-client-server-port={ports[1]}",
-            "--node-ip-address=127.0.0.1",
-        ]
-        command += [f"--num-cpus={self._own_slots}", "--include-dashboard=false", "--disable-usage-stats"]
-        command += [f"--temp-dir={self._folder.name}"]
-        environment = {**HEAD_ENVIRONMENT, **os.environ}
-        self._process = following.start(
-            command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+            f"--num-cpus={self._own_slots}",
+            f"--temp-dir={self._folder.name}",
         )
+        environment = {**HEAD_ENVIRONMENT, **os.environ}
+        errors = Path(self._folder.name, "start.err")
+        with errors.open("wb") as file:
+            self._process = following.start(command, env=environment, stdout=subprocess.DEVNULL, stderr=file)
         until = time.monotonic() + START_SECONDS
         while time.monotonic() < until and self._process.poll() is None and not self._closed.is_set():
             with contextlib.suppress(OSError):
@@ -262,7 +258,9 @@ class RayBackend(GroupingBackend):
                 self._needs_cluster = False
                 return
             self._closed.wait(0.1)
-        raise RuntimeError(f"`ray start` did not succeed; its logs are in {self._folder.name}")
+        last = errors.read_text(encoding="utf-8", errors="replace").strip().rpartition("\n")[2]
+        cause = f" ({last})" if last else ""
+        raise RuntimeError(f"`ray start` did not succeed{cause}; its logs are in {self._folder.name}")
 
     def _has_ended(self) -> bool:
         return self._process is None or self._process.poll() is not None
