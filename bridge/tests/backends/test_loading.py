@@ -23,7 +23,7 @@ from isthmus_bridge.backends.loading import load
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-DOCS = Path(__file__).resolve().parents[3] / "docs" / "backends.md"
+DOCS = Path(__file__).resolve().parents[3] / "docs" / "guides" / "own-backend.md"
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,30 @@ def test_a_new_ray_cluster_gets_a_token_before_ray_is_imported() -> None:
     )
     mode, error = done.stdout.splitlines()
     assert mode == "token"
-    assert error == "ray?slots=1: the engine cannot be imported here (no ray): pip install 'ray[client]'"
+    assert error == "ray?slots=1: the engine cannot be imported here (no ray): pip install 'isthmus[ray]'"
+
+
+@pytest.mark.parametrize(("kind", "package"), [("dask", "distributed"), ("celery", "celery")])
+def test_the_error_for_a_missing_engine_names_its_extra(
+    kind: str, package: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delitem(sys.modules, f"isthmus_bridge.backends.{kind}")
+    for name in [name for name in sys.modules if name.partition(".")[0] == package]:
+        monkeypatch.setitem(sys.modules, name, None)
+    with pytest.raises(BackendError, match=re.escape(f"pip install 'isthmus[{kind}]'")):
+        load(kind)
+
+
+def test_a_ray_that_does_not_start_says_why(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    # `ray start` finds this package first.
+    (tmp_path / "ray").mkdir()
+    (tmp_path / "ray" / "__init__.py").write_text("raise RuntimeError('out of order')")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    backend = load("ray?slots=1")
+    try:
+        eventually(lambda: "RuntimeError: out of order" in backend.health().detail, "the cause is reported")
+    finally:
+        backend.close()
 
 
 @pytest.mark.parametrize("kind", ["dask", "ray"])
@@ -115,7 +138,7 @@ def test_an_engine_started_by_a_backend_ends_with_it(kind: str) -> None:
 
 
 def test_the_guide_shows_the_example() -> None:
-    guide = DOCS.read_text().partition("## Writing a backend")[2]
+    guide = DOCS.read_text()
     quoted = re.findall(r"```\w+\n(.*?)```", guide, re.DOTALL)
     assert quoted
     example = "".join(path.read_text() for path in engines.EXAMPLE.iterdir() if path.is_file())

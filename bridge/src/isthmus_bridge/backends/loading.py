@@ -14,12 +14,12 @@ Options follow after a question mark, separated by `&`: `dask?slots=4`.
 from __future__ import annotations
 
 import importlib
-import os
 import re
 from importlib.metadata import entry_points
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import parse_qsl
 
+from isthmus_bridge import machine
 from isthmus_bridge.backends.base import Backend, BackendError
 
 if TYPE_CHECKING:
@@ -32,9 +32,9 @@ GROUP = "isthmus.backends"
 
 #: What each of them needs.
 _BUILTIN = {
-    "dask": "pip install distributed",
-    "ray": "pip install 'ray[client]'",
-    "celery": "pip install 'celery[redis]'",
+    "dask": "pip install 'isthmus[dask]'",
+    "ray": "pip install 'isthmus[ray]'",
+    "celery": "pip install 'isthmus[celery]'",
     "futures": "",
 }
 
@@ -52,7 +52,7 @@ class Address(NamedTuple):
         """The slots of a new cluster: the option `slots`, or the number of processors."""
         text = self.options.get("slots")
         if text is None:
-            return len(os.sched_getaffinity(0))
+            return machine.cpus()
         if not text.isdecimal() or int(text) < 1:
             raise BackendError(f"{self.text}: slots is {text!r}, which is not a number of at least 1")
         return int(text)
