@@ -33,8 +33,8 @@ if ! PATH="$PWD/.venv/bin:$PATH" LD_LIBRARY_PATH="$work/libraries" \
     cat "$work/log" >&2
     if grep -q 'too-recent' "$work/log"; then
         LD_LIBRARY_PATH="$work/libraries" "$python" -m auditwheel show "$work"/plain/isthmus-*.whl >&2
-        echo "The executables need a newer system than one with glibc $glibc. Build them on an older system," \
-            "or accept the version that is named above, for example: GLIBC=2.39 make wheel" >&2
+        echo "The executables need a newer system than one with glibc $glibc. Build them on an older" \
+            "system, or accept the version that is named above, for example: GLIBC=2.39 make wheel" >&2
     fi
     exit 1
 fi

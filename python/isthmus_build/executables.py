@@ -21,7 +21,8 @@ _GET_SWIFT = (
     f"Install Swift {OLDEST_SWIFT[0]}.{OLDEST_SWIFT[1]} or later from https://swift.org/install, put `swift` "
     f"on PATH, and run this command again.\n{_OTHER_WAYS}"
 )
-_USES_ZEROMQ = "#include <zmq.h>\nint main(void) { return !zmq_ctx_new(); }\n"
+#: gRPC needs zlib.
+_USES_LIBRARIES = "#include <zlib.h>\n#include <zmq.h>\nint main(void) { return 0; }\n"
 
 
 class BuildError(Exception):
@@ -49,7 +50,7 @@ def provide(repository: Path) -> list[Path]:
         print(f"There is no `swift` on PATH. Using the executables in {paths[0].parent}.", file=sys.stderr)
         return paths
     _check_swift(swift)
-    _check_zeromq(swift)
+    _check_libraries(swift)
     if subprocess.run(["bash", "dev/build-products.sh", *NAMES], cwd=repository, check=False).returncode:
         raise BuildError("Swift could not build the executables. Its messages are above.")
     return paths
@@ -69,19 +70,19 @@ def _check_swift(swift: str) -> None:
         raise BuildError(f"{swift} is {version[0]}, which is too old.\n{_GET_SWIFT}")
 
 
-def _check_zeromq(swift: str) -> None:
-    """Swift would notice a missing libzmq only after minutes of compiling."""
+def _check_libraries(swift: str) -> None:
+    """Swift would notice a missing library only after minutes of compiling."""
     # The toolchain's own compiler searches the same folders as the build.
     folders = [Path(swift).parent, Path(swift).resolve().parent, *os.get_exec_path()]
     clang = shutil.which("clang", path=os.pathsep.join(map(str, folders)))
     if clang is None:
         return
     with tempfile.TemporaryDirectory() as folder:
-        command = [clang, "-x", "c", "-", "-lzmq", "-o", f"{folder}/program"]
-        done = subprocess.run(command, input=_USES_ZEROMQ, capture_output=True, text=True, check=False)
+        command = [clang, "-x", "c", "-", "-lzmq", "-lz", "-o", f"{folder}/program"]
+        done = subprocess.run(command, input=_USES_LIBRARIES, capture_output=True, text=True, check=False)
     if done.returncode:
         raise BuildError(
-            f"{done.stderr}\nThe build needs libzmq and its headers. Install them, and run this command "
-            "again:\n  Debian, Ubuntu: apt-get install libzmq3-dev\n"
-            "  Fedora, RHEL with EPEL: dnf install zeromq-devel"
+            f"{done.stderr}\nThe build needs libzmq and zlib with their headers. Install them, and run "
+            "this command again:\n  Debian, Ubuntu: apt-get install libzmq3-dev zlib1g-dev\n"
+            "  Fedora, RHEL with EPEL: dnf install zeromq-devel zlib-devel"
         )
