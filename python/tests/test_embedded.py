@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
 import subprocess
@@ -63,11 +62,18 @@ def test_a_cluster_starts_and_leaves_nothing_behind() -> None:
     assert not directory.exists()
 
 
-def test_the_default_slots_are_the_processors_that_may_be_used(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("isthmus_bridge.machine.cpus", lambda: 1)
-    with Client() as client:
-        status = subprocess.check_output([find_binary(), "status", "--json", "--control", client.control])
-    assert json.loads(status)["slots"] == 1
+def test_the_default_slots_are_the_processors_that_may_be_used() -> None:
+    process = program(
+        """
+        import os
+        from isthmus import Client
+        os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])
+        with Client() as client:
+            print(client._slots)
+        """
+    )
+    out, err = finished(process)
+    assert out == "1\n", err
 
 
 def test_arguments_are_checked_before_anything_starts() -> None:

@@ -25,8 +25,6 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import IO, Final
 
-from isthmus_bridge import machine
-
 from . import _limits as limits
 from .errors import ClusterError
 
@@ -157,8 +155,10 @@ class Cluster:
         self.directory = make_directory()
         self.log = self.directory / "log"
         command = [str(binary), "up", "--embedded", "--directory", str(self.directory)]
-        self.slots = slots or machine.cpus()
-        command += ["--slots", str(self.slots)]
+        #: Unless it is given, the cluster chooses it and says so when it is ready; older releases do not.
+        self.slots = slots
+        if slots is not None:
+            command += ["--slots", str(slots)]
         command += ["--python", os.fspath(python) if python is not None else sys.executable]
         if swift is not None:
             command += ["--swift", os.fspath(swift)]
@@ -206,6 +206,7 @@ class Cluster:
         try:
             ready = json.loads(line)
             self.address, self.control = str(ready["address"]), str(ready["control"])
+            self.slots = ready.get("slots", self.slots)
         except (ValueError, KeyError, TypeError):
             self._give_up(f"did not say where it listens: {line[:200]!r}")
         try:
