@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds executables into .build/release, and only what they need. It needs nothing but Swift and libzmq.
+# Builds executables into .build/release, and only what they need. It needs Swift, libzmq and zlib.
 #
 #   dev/build-products.sh [PRODUCT...]   default: the three executables of an installation
 #   dev/build-products.sh --all          also the tests, the benchmarks and the examples' functions
@@ -15,9 +15,11 @@ build() { swift build -c release -debug-info-format "${DEBUG_INFO:-none}" "${fla
 if [ ! -e .build/release/isthmus ]; then
     echo "First build: with the dependencies, it takes about 15 minutes on two cores."
 fi
-if [ "${1:-}" = --all ]; then
-    build --build-tests
-    exit
+installed=(isthmus isthmus-executor isthmus-simulator)
+[ $# -gt 0 ] || set -- "${installed[@]}"
+if [ "$1" = --all ]; then
+    mapfile -d '' others < <(grep -Pzo '\.executableTarget\(\s*name: "\K\w+' Package.swift)
+    set -- "${installed[@]}" isthmusPackageTests "${others[@]}"
 fi
-[ $# -gt 0 ] || set -- isthmus isthmus-executor isthmus-simulator
+# Without --product, Swift also builds the tools of all plugins of the dependencies, among them protoc.
 for product in "$@"; do build --product "$product"; done

@@ -87,7 +87,9 @@ def build(patches: list[Path], *, is_sample: bool) -> tuple[Path, Path]:
     write_package(patches, ["Runner"] if is_sample else ["Runner", *TESTS])
     configuration = "debug" if is_sample else "release"
     flags = ["-c", configuration, "-debug-info-format", "none", "--disable-index-store"]
-    flags += ["--product", "Runner"] if is_sample else ["--build-tests"]
-    subprocess.run(["swift", "build", *flags, "--package-path", str(PACKAGE)], check=True)
+    for product in ["Runner"] if is_sample else ["Runner", "isthmusPackageTests"]:
+        subprocess.run(
+            ["swift", "build", *flags, "--product", product, "--package-path", PACKAGE], check=True
+        )
     results = PACKAGE / ".build" / configuration
     return results / "Runner", results / "isthmusPackageTests.xctest"
