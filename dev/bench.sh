@@ -11,7 +11,7 @@ if [ benchmarks/requirements.txt -nt .venv-bench/.requirements-installed ]; then
     .venv-bench/bin/python -m pip install --quiet --disable-pip-version-check -r benchmarks/requirements.txt
     touch .venv-bench/.requirements-installed
 fi
-.venv-bench/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --force-reinstall ./python
+.venv-bench/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --editable ./python
 cp --no-dereference --remove-destination .venv/bin/redis-server .venv-bench/bin
 if [ $# = 0 ]; then
     set -- --report docs/performance.md

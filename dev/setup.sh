@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs missing Debian packages (as root or with sudo) and creates the virtual environment .venv, in which
-# the Python package is installed from its sources. `--tests` adds what the tests and checks need, and `--docs`
-# what builds the manual.
+# the Python package is installed from its sources. `--tests` adds what the tests and checks need, and
+# `--docs` what builds the manual.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -14,10 +14,10 @@ swift_version=$(swift --version 2>/dev/null | sed -nE 's/.*Swift version ([0-9]+
 [ "$(printf '6.3\n%s\n' "$swift_version" | sort -V | head -1)" = 6.3 ] ||
     fail "Swift $swift_version is too old. Install Swift 6.3 or later from https://swift.org/install."
 
-# libzmq is used for connections over TCP. python3-dev contains Debian's libpython, which executors for
-# /usr/bin/python3 need. iproute2 connects the two simulated hosts of a test, and nftables drops their
-# packets. Redis is Celery's broker.
-packages=(libzmq3-dev python3-dev python3-venv)
+# libzmq is used for connections over TCP, and zlib by gRPC. python3-dev contains Debian's libpython, which
+# executors for /usr/bin/python3 need. iproute2 connects the two simulated hosts of a test, and nftables drops
+# their packets. Redis is Celery's broker.
+packages=(libzmq3-dev zlib1g-dev python3-dev python3-venv)
 [ "${1:-}" != --tests ] || packages+=(iproute2 nftables redis-tools shellcheck)
 missing=()
 for package in "${packages[@]}"; do
@@ -52,7 +52,8 @@ fi
 pip_install() { .venv/bin/python -m pip install --quiet --disable-pip-version-check "$@"; }
 
 stamp=.venv/.package-installed
-if [ python/pyproject.toml -nt "$stamp" ] || [ python/hatch_build.py -nt "$stamp" ]; then
+if [ ! -e "$stamp" ] ||
+    [ -n "$(find pyproject.toml python/*.toml python/*.py python/scripts -newer "$stamp")" ]; then
     say "Installing the package isthmus into .venv"
     # The versions that the tests use. Constraints must not name extras.
     sed -E 's/\[.*\]//' dev/requirements.txt >.venv/constraints.txt
@@ -77,8 +78,8 @@ if [ ! -d .venv/torch/torch ]; then
     pip_install --no-deps --no-compile --target .venv/torch torch==2.13.0+cpu 2>/dev/null ||
         say "pip did not find it, so one test cannot run. Set PIP_EXTRA_INDEX_URL to PyTorch's CPU builds."
 fi
-# A real conda environment, which is also the tests' Python 3.14. With icu, its sqlite3 needs a newer libstdc++
-# than the system has.
+# A real conda environment, which is also the tests' Python 3.14. With icu, its sqlite3 needs a newer
+# libstdc++ than the system has.
 if [ ! -x .venv/conda/bin/python ]; then
     say "Creating the conda environment .venv/conda"
     conda=$(command -v micromamba || command -v mamba || command -v conda) &&

@@ -19,10 +19,11 @@ def readelf(option, name):
 
 
 @pytest.mark.parametrize("name", EXECUTABLES)
-def test_an_executable_needs_only_glibc_and_libzmq(name):
+def test_an_executable_loads_no_library_of_cxx_or_swift(name):
     """Any library that the executor has loaded hides the one of a conda environment."""
     needed = set(re.findall(r"\(NEEDED\).*\[(lib[^.]*)\.", readelf("--dynamic", name)))
-    assert needed - {"libm"} == ({"libc"} if name == "isthmus-executor" else {"libc", "libzmq"})
+    others = set() if name == "isthmus-executor" else {"libzmq", "libz"}
+    assert {"libc"} <= needed <= {"libc", "libm"} | others
 
 
 def test_extension_modules_do_not_get_the_cxx_runtime_of_the_executor():

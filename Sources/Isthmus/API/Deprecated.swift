@@ -1,9 +1,11 @@
 // Names of an earlier release. `Argument` is not among them: in a program that also imports ArgumentParser,
 // it would make `@Argument` ambiguous.
 
+/// The function that a task calls.
 @available(*, deprecated, renamed: "TaskFunction")
 public typealias Function = TaskFunction
 
+/// How a task ended, without its value.
 @available(*, deprecated, renamed: "TaskOutcome")
 public typealias Outcome = TaskOutcome
 
