@@ -14,7 +14,7 @@ BRIDGE = Path(__file__).resolve().parents[2] / "bridge" / "src" / "isthmus_bridg
 
 #: All modules from the lowest layer up. A module may only import earlier ones, even for type checkers.
 LAYERS = {
-    "basics": "errors _limits _interrupts _import_guard _source_lines",
+    "basics": "errors _limits _locks _interrupts _import_guard _source_lines",
     "protocol": "_protocol.wire_fields _protocol.wire _protocol.small_submit _protocol.attempt_records "
     "_protocol.transfer_records _protocol.session _wire_fields",
     "values": "_segments _pickling.packing _pickling.conditions _pickling.captured _pickling.diagnosis "
@@ -70,6 +70,8 @@ def private_names(tree: ast.Module) -> set[str]:
                 found.add(node.target.id)
             elif isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store) and is_own(node):
                 found.add(node.attr)
+    # The standard library's locks have this one, and so does the client's wrapper of them.
+    found.discard("_at_fork_reinit")
     return {name for name in found if name.startswith("_") and not name.endswith("__")}
 
 

@@ -7,7 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from client_support import ROOT
+from client_support import HERE, ROOT
 
 CONDA = ROOT / ".venv" / "conda"
 
@@ -70,7 +70,7 @@ def run_in_conda(source: str, tmp_path: Path) -> list[str]:
     sources = os.pathsep.join(str(ROOT / folder / "src") for folder in ("python", "bridge"))
     done = subprocess.run(
         [python, "-W", "error", script],
-        env=os.environ | {"PYTHONPATH": sources},
+        env=os.environ | {"PYTHONPATH": f"{sources}{os.pathsep}{HERE}"},
         capture_output=True,
         text=True,
         check=False,
@@ -147,3 +147,35 @@ def test_lazy_annotations_of_a_script(tmp_path: Path) -> None:
         "str | None",
         "bytes | None",
     ]
+
+
+INTERRUPTS = """
+import os
+import isthmus
+from isthmus._ledger import outcome_lock
+from signal_injector import SignalInjector
+
+def interrupt(_):
+    raise KeyboardInterrupt
+
+def submit():
+    client.submit(eval("lambda: 1")).add_done_callback(id)
+
+with isthmus.Client(slots=1) as client:
+    injector, ledger, is_left = SignalInjector(interrupt), client._engine.ledger, True
+    while is_left:
+        try:
+            is_left = injector(submit)
+        except KeyboardInterrupt:
+            pass
+        locks = ledger.lead_lock, ledger.link_lock, ledger.outbox_lock, outcome_lock
+        if any(lock._is_owned() for lock in locks) or not ledger.functions_lock.acquire(timeout=30):
+            print("a lock is held after", injector.place, flush=True)
+            os._exit(0)
+        ledger.functions_lock.release()
+    print(len(injector) > 100, client.submit(pow, 2, 3).result(60))
+"""
+
+
+def test_an_interrupt_leaves_no_lock_held_on_python_3_14(tmp_path: Path) -> None:
+    assert run_in_conda(INTERRUPTS, tmp_path) == ["True 8"]

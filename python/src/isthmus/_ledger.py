@@ -22,6 +22,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 from . import _limits as limits
 from ._interrupts import TasksByCell
+from ._locks import plain_lock, reentrant_lock
 from ._outcomes import RawOutcome, choices, status
 from ._protocol import wire
 from ._protocol.session import Session
@@ -39,7 +40,7 @@ _unpack_plain = wire.PLAIN_OUTCOME.unpack_from
 
 #: Held while a future gets its first watcher, and while outcomes are stored in futures. There is one lock for
 #: all clients, because `wait` and `as_completed` of concurrent.futures lock all their futures at once.
-outcome_lock: Any = threading.RLock()
+outcome_lock: Any = reentrant_lock()
 
 #: Futures whose callbacks wait for a value that is still in the cluster. Their tasks have left the table, and
 #: the program need not keep a future to get its callbacks. `outcome_lock` protects this set.
@@ -215,13 +216,13 @@ class Ledger:
         self.call_back = call_back
         #: Held by the thread that drives the link while it waits. These locks are reentrant, so a signal
         #: handler can detect that it interrupted the owner of one.
-        self.lead_lock: Any = threading.RLock()
+        self.lead_lock: Any = reentrant_lock()
         #: Held while the link is changed.
-        self.link_lock: Any = threading.RLock()
+        self.link_lock: Any = reentrant_lock()
         #: Held while the table of functions that are sent by value is changed.
-        self.functions_lock: Any = threading.Lock()
+        self.functions_lock: Any = plain_lock()
         #: Held while something is added to the outbox, and therefore by `submit`.
-        self.outbox_lock: Any = threading.RLock()
+        self.outbox_lock: Any = reentrant_lock()
         #: Unfinished tasks by sequence number. The thread that removes a future decides how it ends.
         self.table: dict[int, Any] = {}
         #: Tasks that were cancelled here but whose outcome has not arrived. They still use credit.
@@ -291,7 +292,7 @@ class Ledger:
         """Reset the state in a forked child, where no other thread exists."""
         # If a signal handler forked while it waited, a frame of this thread may hold these locks and will
         # release them. Create new locks instead of resetting them.
-        self.lead_lock, self.link_lock = threading.RLock(), threading.RLock()
+        self.lead_lock, self.link_lock = reentrant_lock(), reentrant_lock()
         # Other objects keep references to these two, so reset them.
         self.functions_lock._at_fork_reinit()
         self.outbox_lock._at_fork_reinit()

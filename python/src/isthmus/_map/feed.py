@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import logging
 import operator
-import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
@@ -26,6 +25,7 @@ from .. import _limits as limits
 from .._engine.engine import Engine
 from .._engine.subtasks import current_attempt
 from .._interrupts import is_interactive
+from .._locks import reentrant_lock
 from .._submitter import Submitter
 from .._task import TaskFunction
 from ..errors import ExecutorCrashed, LimitExceeded
@@ -69,7 +69,7 @@ class Feed:
         self._room = Room(engine, submitter)
         self._is_finite = pace.remaining is not None
         #: Held while a chunk is created or taken, but never during a wait.
-        self._lock = threading.RLock()
+        self._lock = reentrant_lock()
         #: All chunks whose results have not been taken, in order, and those that were running at the last
         #: check.
         self._pending: deque[Chunk] = deque()
@@ -311,7 +311,7 @@ class Feed:
 
     def forked(self) -> None:
         """Reset the lock in a forked child, where the thread that held it does not exist."""
-        self._lock = threading.RLock()
+        self._lock = reentrant_lock()
 
     def close(self, *, running: bool = False) -> None:
         """Cancel the chunks that were not taken; with `running`, even those that are running.
