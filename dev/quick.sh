@@ -25,7 +25,7 @@ for name in Sources Tests benchmarks docs .venv; do ln -sfn "../../$name" "$pack
 manifest=$(cat Package.swift dev/subset.swift && echo "keepOnly([$(printf '"%s", ' "$@")])")
 [ "$manifest" = "$(cat "$package/Package.swift" 2>/dev/null)" ] || echo "$manifest" >"$package/Package.swift"
 
-swift build --package-path "$package" --build-tests --disable-index-store -debug-info-format none
+swift build --package-path "$package" --build-tests -debug-info-format none
 # Only the tests of the cores may run in parallel: the others drive event loops that would block each other.
 options=(--testing-library swift-testing)
 [ -v cores ] || options+=(--no-parallel)
