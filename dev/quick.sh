@@ -4,7 +4,7 @@
 #
 #   dev/quick.sh [TEST_TARGET...]   default: the tests of the cores
 #
-# FILTER=regex runs only the tests with matching names.
+# FILTER=regex runs only the tests with matching names. Without it, five long suites are left out.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -29,5 +29,10 @@ swift build --package-path "$package" --build-tests -debug-info-format none
 # Only the tests of the cores may run in parallel: the others drive event loops that would block each other.
 options=(--testing-library swift-testing)
 [ -v cores ] || options+=(--no-parallel)
-[ -z "${FILTER:-}" ] || options+=(--filter "$FILTER")
+if [ -n "${FILTER:-}" ]; then
+    options+=(--filter "$FILTER")
+else
+    # These play up to millions of tasks, which takes minutes without optimisation. `make test` runs them.
+    options+=(--skip '\.(BackendChange|BackendChoice|Fairness|Scale|FaultyLink)Tests/')
+fi
 exec "$package/.build/debug/isthmusPackageTests.xctest" "${options[@]}"
