@@ -91,9 +91,9 @@ def test_the_error_for_a_missing_binary_suggests_a_solution(monkeypatch: pytest.
         Client()
     monkeypatch.delenv("ISTHMUS_BINARY")
     monkeypatch.setenv("PATH", "/nowhere")
-    if not (Path(isthmus.__file__).parent / "bin" / "isthmus").exists():
-        with pytest.raises(isthmus.ClusterError, match="make build"):
-            Client()
+    monkeypatch.setattr("isthmus._embedded.__file__", "/nowhere/_embedded.py")
+    with pytest.raises(isthmus.ClusterError, match="make build"):
+        Client()
 
 
 def test_a_cluster_that_cannot_start_executors_reports_why(
