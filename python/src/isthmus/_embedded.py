@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from . import _limits as limits
+from ._folder import working_directory
 from .errors import ClusterError
 
 _LOG_TAIL_BYTES: Final = 4_000
@@ -154,6 +155,8 @@ class Cluster:
         binary = find_binary()
         self.directory = make_directory()
         self.log = self.directory / "log"
+        #: The working directory of its tasks.
+        self.folder = working_directory()
         command = [str(binary), "up", "--embedded", "--directory", str(self.directory)]
         #: Unless it is given, the cluster chooses it and says so when it is ready; older releases do not.
         self.slots = slots

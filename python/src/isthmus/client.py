@@ -29,6 +29,7 @@ from ._client_arguments import (
 from ._current import enter, leave
 from ._embedded import Cluster
 from ._engine.engine import Engine
+from ._folder import FolderWatch
 from ._interrupts import is_interactive
 from ._ledger import reset_outcome_lock
 from ._submitter import Submitter
@@ -165,6 +166,7 @@ class Client(View, Executor):  # type: ignore[misc]
             engine.watch_process(cluster.descriptor, cluster.say_why_it_ended)
             engine.link.quote_log = cluster.quoted_log
             engine.when_closed(cluster.stop)
+            engine.outbox.folder = FolderWatch(cluster.folder, engine.later)
         self._engine = engine
         self._submitter = submitter
         self._task_options, self._number = TaskOptions(), 0
@@ -238,7 +240,11 @@ class Client(View, Executor):  # type: ignore[misc]
         """
         name = f"batch-{secrets.token_hex(4)}" if name is None else name
         _batches.check_name(name)
-        return self._make_detached(name=name)
+        client = self._make_detached(name=name)
+        watch = self._engine.outbox.folder
+        if watch is not None:
+            client._engine.outbox.folder = FolderWatch(watch.folder, client._engine.later)
+        return client
 
     def attach(self, name: str) -> list[Future[Any]]:
         """A future for each task that the batch keeps, in the order of their submission.

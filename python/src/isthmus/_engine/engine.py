@@ -137,6 +137,8 @@ class Engine(Cancelling):
         """
         outbox = self.outbox
         if is_first:
+            if outbox.folder is not None:
+                outbox.folder.look()
             if len(self.table) > 1 and _monotonic() - self.link.pushed_at < limits.GATHER_SECONDS:
                 self.wake()
                 return

@@ -9,6 +9,7 @@ from hashlib import blake2b
 from typing import NamedTuple
 
 from .. import _limits as limits
+from .._folder import FolderWatch
 from .._ledger import Ledger
 from .._protocol import wire
 from ..errors import LimitExceeded
@@ -60,6 +61,8 @@ class Outbox:
         #: The same sets of options, indexed by number.
         self.option_sets: list[TaskOptions] = [TaskOptions()]
         self._named: dict[tuple[int, str], int] = {}
+        #: Only the clients of an embedded cluster have one.
+        self.folder: FolderWatch | None = None
 
     def has_room_for(self, frame: Frame) -> bool:
         """Whether the scheduler has granted credit for the tasks of a frame."""
@@ -81,6 +84,9 @@ class Outbox:
 
     def close_frame(self) -> None:
         """Close the frame being gathered. The caller holds the lock."""
+        # `Engine.send_gathered` has looked for the first task.
+        if self.tasks > 1 and self.folder is not None:
+            self.folder.look()
         while self.records:
             records, size = self.records, self.size
             body = b"".join(records)
