@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copyreg
 import os
 import pickle
 import sys
@@ -145,11 +146,28 @@ def _shortened(value: Any) -> Any:
     return f"<{_class_name(type(value))} of {size} bytes left out: more than EXCEPTION_BYTES_MAX allows>"
 
 
+def _is_lost_by_tblib(error: BaseException) -> bool:
+    """Dask lets tblib pickle all exceptions. It skips constructors, which set fields like `code` of these."""
+    reducer = copyreg.dispatch_table.get(type(error))
+    has_fields = isinstance(error, (SystemExit, StopIteration, SyntaxError, UnicodeError))
+    return has_fields and getattr(reducer, "__module__", "") == "tblib.pickling_support"
+
+
+class _Plain:
+    """Pickled like the exception, without regard to `copyreg`."""
+
+    def __init__(self, error: BaseException) -> None:
+        self._error = error
+
+    def __reduce__(self) -> Any:
+        return self._error.__reduce__()
+
+
 def _pickled(error: BaseException) -> bytes | None:
     """The pickled exception, if unpickling it gives an exception of the same class."""
     plain = None
     try:
-        data = dump_by_value(error)
+        data = dump_by_value(_Plain(error) if _is_lost_by_tblib(error) else error)
         restored = pickle.loads(data)
         if type(restored) is type(error):
             plain = data

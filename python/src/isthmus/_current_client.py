@@ -6,7 +6,7 @@ import os
 from typing import Any, Final
 
 from . import _current
-from ._running_task import get_task
+from ._running_task import get_task, require_native
 from ._transport.addresses import needs_keys
 from .client import Client
 from .errors import ClusterError
@@ -46,6 +46,8 @@ def dask_get(dsk: Any, keys: Any, **kwargs: Any) -> Any:
 
 
 def _client_of_task() -> Client | None:
+    # An engine cannot lend the slot of a waiting task, and its workers may not reach the scheduler.
+    require_native("the client of a task (isthmus.current())")
     if get_task() is None:
         return None
     if _task_clients and _task_clients[0].is_open:

@@ -4,7 +4,22 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from isthmus_bridge import engine_calls
+
 from ._engine.subtasks import current_attempt
+from .errors import ClusterError
+
+
+def require_native(what: str) -> None:
+    """Call this first in a service that tasks can only use on the cluster's own workers.
+
+    On an engine that Isthmus has chosen, the call ends and runs elsewhere. If it cannot be moved, this raises
+    a `ClusterError`, whose message begins with `what`. Everywhere else it does nothing.
+    """
+    try:
+        engine_calls.require_native(what)
+    except engine_calls.LimitError as error:
+        raise ClusterError(str(error)) from None
 
 
 def get_devices() -> list[str]:
@@ -32,7 +47,10 @@ def get_task() -> RunningTask | None:
 
     This is useful for file names that two attempts must not share, or for the program's own logs.
     """
-    running = current_attempt()
+    try:
+        running = current_attempt() or engine_calls.attempt()
+    except engine_calls.LimitError as error:
+        raise ClusterError(str(error)) from None
     if running is None:
         return None
     session, sequence, attempt = running

@@ -104,6 +104,10 @@ class Call(NamedTuple):
     """The initializers of the call's session."""
     kept: tuple[Any, ...] = ()
     """For each value, `Outcome.kept` of the call that returned it here, or None. Empty if there are none."""
+    can_move: bool = False
+    """Whether the scheduler runs the call on another backend if this one refuses it."""
+    is_idempotent: bool = True
+    """If false, the call must not be refused once it has started."""
 
 
 def size_of(*payloads: Payload) -> int:

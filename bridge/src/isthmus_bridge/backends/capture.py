@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import copy
 import logging
+import os
 import sys
 import threading
 from typing import Any
@@ -28,6 +29,8 @@ class _Captured(threading.local):
 
 
 _captured = _Captured()
+# Nobody would read what a forked child captures.
+os.register_at_fork(after_in_child=lambda: setattr(_captured, "texts", None))
 
 
 class _Stream:

@@ -106,6 +106,8 @@ class GroupingBackend(Backend):
         """The measured run time of a call, by the digest of its function."""
         self._value_bytes: dict[bytes, int] = {}
         """The size of the last value of each function that returned a large one."""
+        self._limits: dict[tuple[int, bytes], str] = {}
+        """What functions needed and could not have here, by session and digest; see `engine_calls`."""
         self._connection = 0
         """The number of times that the engine was connected."""
         self._recent = 1
@@ -267,6 +269,9 @@ class GroupingBackend(Backend):
         idle = self.slots() - len(self._groups)
         share = math.ceil(len(calls) / idle) if idle > 0 else GROUP_CALLS_MAX
         for call in calls:
+            if call.can_move and (limit := self._limits.get((call.id.session, _key(call)))):
+                self._ready.append(Outcome(call.id, base.REFUSED, base.UNSERVABLE, limit))
+                continue
             size = min(self._group_size(call), share)
             if size == 1:
                 self._go([call])
@@ -396,6 +401,11 @@ class GroupingBackend(Backend):
                 for kind, codec, data, buffers in result.parts
             )
             outcome = Outcome(call.id, result.status, result.reason, result.detail, parts, result.ran)
+            if result.limit and call.can_move and not call.is_idempotent:
+                # The scheduler only learns from refusals, so the next call is refused before it starts.
+                if len(self._limits) >= FUNCTIONS_MAX:
+                    self._limits.clear()
+                self._limits[call.id.session, _key(call)] = result.limit
             if result.status == base.VALUE:
                 self._learn(call, result.ran)
                 if self.keeps_values and self._is_large(call, parts[0]):

@@ -18,9 +18,9 @@ import time
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from isthmus_bridge import calls, references, results
+from isthmus_bridge import calls, engine_calls, references, results
 from isthmus_bridge._limits import INLINE_BYTES_MAX
-from isthmus_bridge.backends import base, capture, kept
+from isthmus_bridge.backends import base, capture, hosting, kept
 from isthmus_bridge.backends.sessions import sessions
 from isthmus_bridge.cancellation import CANCELLED, TIMED_OUT, TaskCancelled
 from isthmus_bridge.namespaces import loading
@@ -54,6 +54,9 @@ class Work(NamedTuple):
     arguments: calls.Payload
     values: tuple[calls.Payload, ...]
     codec: int
+    attempt: tuple[int, int, int]
+    can_move: bool
+    is_idempotent: bool
 
 
 class Order(NamedTuple):
@@ -72,6 +75,8 @@ class Result(NamedTuple):
     detail: str
     parts: tuple[results.Part, ...]
     ran: float = 0.0
+    limit: str = ""
+    """What the call needed and could not have on this engine; see `engine_calls`."""
 
 
 def task(group: Sequence[Call]) -> Packed:
@@ -86,7 +91,8 @@ def task(group: Sequence[Call]) -> Packed:
             number = numbers.setdefault(call.function.digest, len(numbers))
             functions[call.function.digest] = call.function
         values = tuple(map(_shared_payload, call.values))
-        work.append(Work(number, _shared_payload(call.arguments), values, call.result_codec))
+        how = (call.result_codec, call.id[:], call.can_move, call.is_idempotent)
+        work.append(Work(number, _shared_payload(call.arguments), values, *how))
     setups = tuple((setup.function, setup.arguments) for setup in first.setups)
     head = Head(first.id.session, first.options.timeout, first.options.grace, setups)
     return _pack((head, tuple(functions.values()), work))
@@ -158,12 +164,17 @@ def run(
     elif name in _orders:
         here.order = _orders.pop(name)
     try:
-        if threading.current_thread() is threading.main_thread():
-            here.run_on_main(signals, (lambda: ask(name)) if ask else None)
-        else:
-            here.run_beside(is_alone=is_alone)
+        with hosting.children:
+            if threading.current_thread() is threading.main_thread():
+                with here.shutdown:
+                    here.run_on_main(signals, (lambda: ask(name)) if ask else None)
+            else:
+                here.run_beside(is_alone=is_alone)
     finally:
         del _runs[name]
+        if here.shutdown.error is not None:
+            # The process may survive, and an initializer that was interrupted has not failed.
+            sessions.forget(head.session)
     return _pack([result and _shared_result(result) for result in here.results])
 
 
@@ -215,6 +226,7 @@ class _Run:
         """Whether its thread did not stop and was abandoned."""
         self.is_done = False
         self.wake = threading.Event()
+        self.shutdown = hosting.Shutdown()
 
     def run_on_main(self, signals: Sequence[int], ask: Callable[[], Order] | None) -> None:
         """Run all calls in this thread. Signals stop the running call."""
@@ -247,7 +259,7 @@ class _Run:
         session = sessions.get(self.head.session)
         for index, work in enumerate(self.work):
             # A group is killed if it still runs after the grace period, so its other calls go back instead.
-            if self.is_left or self.order.running:
+            if self.is_left or self.order.running or self.shutdown.error is not None:
                 break
             if index in self.order.waiting:
                 continue
@@ -265,6 +277,7 @@ class _Run:
                 self.current = -1
                 if results[index] is None:
                     results[index] = _failed(error)
+        engine_calls.forget_thread(threading.get_ident())
 
     def run_beside(self, *, is_alone: bool) -> None:
         """Run all calls in another thread, and supervise it."""
@@ -311,34 +324,56 @@ class _Run:
                 return True
             time.sleep(0.005)
         self.is_left = True
+        engine_calls.forget_thread(thread.ident or 0)
         self.results = [*self.results]
         self.results[index] = _stopped(reason)
         return False
 
     def _run_one(self, work: Work, session: Session) -> Result:
+        here = engine_calls.EngineCall(work.attempt, is_repeated=work.can_move and work.is_idempotent)
+        result = self._call(work, session, here)
+        if not here.limit or result.status in (base.CANCELLED, base.TIMED_OUT):
+            return result
+        if here.is_repeated:
+            # Even a value is dropped: the task may have caught the error, and done something else instead.
+            return _refused(here.limit)
+        return result._replace(limit=here.limit)
+
+    def _call(self, work: Work, session: Session, here: engine_calls.EngineCall) -> Result:
         began = time.perf_counter()
         capture.begin()
         try:
             refusal = session.prepare(self.head.setups)
             if refusal is not None:
                 words = f"the initializer of the session failed: {refusal.class_name}: {refusal.message}"
-                parts = results.failure_parts(refusal)
-                return Result(base.LOST, base.INITIALIZER_FAILED, words, parts + capture.end())
+                parts = results.failure_parts(refusal) + capture.end()
+                if work.can_move:
+                    # It may work elsewhere. If not, the cluster's own workers report the failure.
+                    return _refused(words)
+                return Result(base.LOST, base.INITIALIZER_FAILED, words, parts)
             function = None if work.function is None else self.functions[work.function]
             values = tuple(map(_writable, work.values))
             call, args, kwargs = session.load(function, _writable(work.arguments), values)
+            if work.can_move and not work.is_idempotent and (limit := hosting.foreseen_limit(call)):
+                capture.end()
+                return _refused(limit)
             began = time.perf_counter()
-            value = call(*args, **kwargs)
-            if isinstance(value, CoroutineType):
-                value = asyncio.run(value)
+            with here:
+                value = call(*args, **kwargs)
+                if isinstance(value, CoroutineType):
+                    value = asyncio.run(value)
             ran = time.perf_counter() - began
             del args, kwargs, values
             parts = results.value_parts(value, work.codec, call)
+            references.check_result(value, parts[0][2])
             if any(memoryview(one).nbytes > base.PART_BYTES_MAX for one in (parts[0][2], *parts[0][3])):
                 raise results.TooLargeError(f"its result is too large; {base.TOO_LARGE}")
             return Result(base.VALUE, base.NO_REASON, "", parts + capture.end(), ran)
         except BaseException as error:
             result = _failed(error)
+            if limit := hosting.limit_behind(error):
+                here.limit = here.limit or limit
+                result = result._replace(detail=result.detail or limit)
         return result._replace(parts=result.parts + capture.end(), ran=time.perf_counter() - began)
 
 
@@ -359,6 +394,11 @@ def _shared_result(result: Result) -> Result:
         (kind, *_shared_payload((codec, data, buffers))) for kind, codec, data, buffers in result.parts
     )
     return result._replace(parts=parts)
+
+
+def _refused(limit: str) -> Result:
+    """The result with which the scheduler runs a call elsewhere, and avoids this engine for its function."""
+    return Result(base.REFUSED, base.UNSERVABLE, limit, ())
 
 
 def _stopped(reason: int) -> Result:

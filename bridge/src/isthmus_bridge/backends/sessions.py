@@ -90,11 +90,14 @@ class Sessions:
         found = self._sessions.pop(number, None) or Session(number, self._functions, self._setups)
         self._sessions[number] = found
         if len(self._sessions) > SESSIONS_MAX:
-            oldest = next(iter(self._sessions))
-            del self._sessions[oldest]
-            self._functions.forget_session(oldest)
-            self._setups.forget_session(oldest)
+            self.forget(next(iter(self._sessions)))
         return found
+
+    def forget(self, number: int) -> None:
+        """Drop a session. Its next call begins with the initializers."""
+        self._sessions.pop(number, None)
+        self._functions.forget_session(number)
+        self._setups.forget_session(number)
 
 
 sessions = Sessions()

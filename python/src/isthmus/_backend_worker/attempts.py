@@ -230,6 +230,8 @@ class WorkerSession:
             assignment.result_codec,
             self._clients.setups(name.session),
             self._clients.kept(assignment.values),
+            assignment.can_move,
+            assignment.is_idempotent,
         )
 
     def take(self, room: int) -> list[Call]:

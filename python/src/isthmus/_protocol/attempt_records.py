@@ -30,6 +30,8 @@ _PAYLOAD = Struct("<BBHI")
 
 _HAS_DEVICES = 1
 _HAS_PREDECESSOR = 4
+_STAYS = 32
+_IS_NOT_IDEMPOTENT = 64
 _VALUE_IS_HELD = 1
 #: Flags of `wire.BLOCKED`.
 _GOES_ON = 1
@@ -72,6 +74,9 @@ class Assignment(NamedTuple):
     values: list[wire.Payload | Reference]
     fields: dict[str, wire.FieldValue]
     """The options that only an engine's worker gets."""
+    can_move: bool = True
+    """Whether the task runs on another backend if this engine refuses it."""
+    is_idempotent: bool = True
 
 
 class Definition(NamedTuple):
@@ -115,8 +120,9 @@ def decode_assign(data: wire.Bytes, record: wire.Record, attachments: Sequence[w
         count = wire.unpack(_COUNT, data, offset, "number of fields")[0]
         fields, _ = wire.decode_fields(data, offset + _COUNT.size, count)
     return Assignment(
-        name, function, kind, codec, mode, rank, timeout, grace, follows, arguments, values, fields
-    )
+        name, function, kind, codec, mode, rank, timeout, grace, follows, arguments, values, fields,
+        can_move=not record.flags & _STAYS, is_idempotent=not record.flags & _IS_NOT_IDEMPOTENT,
+    )  # fmt: skip
 
 
 def decode_run_inside(
