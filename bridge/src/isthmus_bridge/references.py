@@ -7,6 +7,8 @@ lets the engine provide the value, and the worker puts it in the place of the re
 
 from __future__ import annotations
 
+import contextlib
+import io
 import json
 import re
 import sys
@@ -16,9 +18,20 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-__all__ = ["Origin", "Reference", "are_possible", "found", "given", "keys", "replaced", "value"]
+__all__ = [
+    "Origin",
+    "Reference",
+    "are_possible",
+    "check_result",
+    "found",
+    "given",
+    "keys",
+    "replaced",
+    "value",
+]
 
 _TEXT = re.compile(rb"isthmus-reference:[0-9a-f]+;")
+_RAY_CLASS = re.compile(rb"ObjectRef")
 
 
 class Origin(NamedTuple):
@@ -100,6 +113,34 @@ def _origin_in_ray(reference: Any) -> Origin:
         context.set_out_of_band_serialization()
         context.get_and_clear_contained_object_refs()
     return Origin("ray", worker._global_node.cluster_id.hex(), data.hex())
+
+
+def check_result(result: Any, pickled: Any) -> None:
+    """Raise `NotSerializableError` if a task's result contains an object reference of Ray.
+
+    Its pickle has no owner, so `ray.get` would wait for ever.
+    """
+    reference: Any = getattr(sys.modules.get("ray"), "ObjectRef", None)
+    if reference is None or not _RAY_CLASS.search(pickled):
+        return
+    import cloudpickle
+
+    from isthmus_bridge.results import NotSerializableError
+
+    seen = []
+
+    class Search(cloudpickle.Pickler):  # type: ignore[misc]
+        def persistent_id(self, one: Any) -> None:
+            if isinstance(one, reference):
+                seen.append(one)
+
+    with contextlib.suppress(Exception):
+        Search(io.BytesIO(), 5, buffer_callback=lambda _: None).dump(result)
+    if seen:
+        raise NotSerializableError(
+            f"the result contains {seen[0]!r}, which is only valid inside Ray: return its value, "
+            "ray.get(reference)"
+        )
 
 
 def found(arguments: Any) -> dict[str, Origin]:
