@@ -81,6 +81,21 @@ def test_there_is_one_warning_for_each_backend_and_outage(
     assert "fallback=False" in found[0]
 
 
+def test_only_a_value_ends_an_outage(
+    client: Client, tmp_path: Path, warnings: Callable[[], list[str]]
+) -> None:
+    ray, dask = client.options(backend="ray"), client.options(backend="dask")
+    (tmp_path / "ray").touch()
+    assert place(ray.submit(abs, -1)) == ("native", "fallback")
+    (tmp_path / "ray").unlink()
+    assert isinstance(ray.submit(int, "x").exception(60), ValueError)
+    # Warnings keep their order, so one about Ray would come before this one.
+    (tmp_path / "dask").touch()
+    assert place(dask.submit(abs, -1)) == ("native", "fallback")
+    eventually(lambda: any("'dask'" in text for text in warnings()), "the warning is logged")
+    assert not any("runs tasks again" in text for text in warnings())
+
+
 def test_a_task_that_never_started_has_no_backend(cluster: Client) -> None:
     future = cluster.options(resources={"telescope": 1}).submit(abs, -1)
     assert future.exception(60) is not None

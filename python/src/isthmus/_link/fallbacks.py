@@ -51,7 +51,8 @@ class Fallbacks:
             return
         if head.choice in _FALLBACK:
             self._fell_back(requested, future, head)
-        elif requested in self._unavailable:
+        elif requested in self._unavailable and wire.STATUSES[head.status] == "value":
+            # Other outcomes may be those of tasks that the outage has ended.
             self._unavailable.discard(requested)
             self._returned[requested] = self._ledger.sequence
             self._later(partial(_logger.warning, "the backend %r runs tasks again", requested))
