@@ -1,4 +1,4 @@
-"""Runs calls on a Dask cluster, either an existing one or a `LocalCluster` started by this backend.
+"""Runs calls on a Dask cluster, either an existing one or one started by this backend.
 
 A group of calls is one Dask task. A worker plugin provides this package's code, so it need not be installed
 on the workers. Dask runs a task again if it loses the worker or the value. A group is therefore claimed at
@@ -12,6 +12,7 @@ import ast
 import asyncio
 import collections
 import contextlib
+import re
 import sys
 import threading
 import time
@@ -20,12 +21,11 @@ import zlib
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-import dask.config
 import distributed
 from distributed.diagnostics.plugin import SchedulerPlugin, WorkerPlugin
 
 from isthmus_bridge import references
-from isthmus_bridge.backends import base, demands
+from isthmus_bridge.backends import base, dask_local, dask_tls, demands
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.group import BEGUN_SECONDS
@@ -43,16 +43,6 @@ LOOK_SECONDS = 2.0
 """The longest time between two questions to the scheduler."""
 SCATTER_BYTES_MIN = 1 << 20
 """Larger arguments are sent to a worker and do not use the scheduler's memory."""
-CLUSTER_DEFAULTS = {
-    "distributed": {
-        "admin": {"tick": {"interval": "500ms"}, "system-monitor": {"disk": False}},
-        "worker": {"profile": {"enabled": False}},
-    }
-}
-"""For a cluster started by the backend, which has no dashboard.
-
-To feed one, each process of Dask wakes 150 times per second, also when it is idle.
-"""
 
 _NAMES = {"GPU": "gpu", "MEMORY": "memory"}
 """Our names for the resources that Dask's documentation suggests."""
@@ -229,18 +219,12 @@ class DaskBackend(GroupingBackend):
         with warnings.catch_warnings():
             # Ignore warnings about different versions; `check` has a clearer message.
             warnings.simplefilter("ignore")
+            how = {"timeout": CONNECT_SECONDS, "set_as_default": False, "name": "isthmus"}
             if self._address is None:
-                dask.config.update_defaults(CLUSTER_DEFAULTS)
-                self._cluster = distributed.LocalCluster(
-                    n_workers=self._own_slots,
-                    threads_per_worker=1,
-                    dashboard_address=None,
-                    silence_logs=50,
-                    scheduler_kwargs={"allowed_failures": 0},
-                )
-            client = distributed.Client(
-                self._cluster or self._address, timeout=CONNECT_SECONDS, set_as_default=False, name="isthmus"
-            )
+                self._cluster = dask_local.Cluster(self._own_slots)
+                client = distributed.Client(self._cluster, **how)
+            else:
+                client = dask_tls.connect(self._address, is_first=not self._connection, **how)
         try:
             self.check(client.get_versions())
             client.register_plugin(
@@ -487,9 +471,10 @@ def make(address: Address) -> DaskBackend:
         address.check("slots")
         return DaskBackend(None, address.slots())
     address.check("resources")
-    host, colon, port = address.place.rpartition(":")
-    if not host or not colon or not port.isdecimal():
+    match = re.fullmatch(r"(?:tcp://|tls://)?[^/]+:(\d+)", address.place)
+    if match is None or not 0 < int(match[1]) < 1 << 16:
         raise BackendError(
-            f"{address.text}: write dask://HOST:PORT with the port of the scheduler, usually 8786"
+            f"{address.text}: write dask://HOST:PORT with the port of the scheduler, usually 8786, "
+            "or dask://tls://HOST:PORT"
         )
-    return DaskBackend(f"tcp://{address.place}", resources=resources)
+    return DaskBackend(dask_tls.complete(address.place), resources=resources)

@@ -14,6 +14,7 @@ Options follow after a question mark, separated by `&`: `dask?slots=4`.
 from __future__ import annotations
 
 import importlib
+import math
 import re
 from importlib.metadata import entry_points
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -69,9 +70,12 @@ class Address(NamedTuple):
 
     def _number(self, name: str, text: str) -> float:
         try:
-            return float(text)
+            number = float(text)
         except ValueError:
             raise BackendError(f"{self.text}: {text!r} in {name} is not a number") from None
+        if not 0 <= number < math.inf:
+            raise BackendError(f"{self.text}: {text!r} in {name} is not a finite number of at least 0")
+        return number
 
     def check(self, *known: str) -> None:
         """Raise `BackendError` if there are unknown options."""
@@ -88,6 +92,8 @@ def load(text: str) -> Backend:
         return _builtin(address)
     found = [point for point in entry_points(group=GROUP) if point.name == address.scheme]
     if not found:
+        if address.scheme in {"tcp", "tls"}:
+            raise BackendError(f"{text!r} names no engine; for a scheduler of Dask, write dask://{text}")
         names = sorted({*_BUILTIN, *(point.name for point in entry_points(group=GROUP))})
         raise BackendError(f"{text!r} is not a known backend; there are {', '.join(names)}")
     try:

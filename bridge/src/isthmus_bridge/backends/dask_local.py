@@ -1,0 +1,75 @@
+"""Starts a Dask cluster that only this user can reach. It opens no TCP port."""
+
+from __future__ import annotations
+
+import subprocess
+from typing import Any
+
+import dask.config
+import distributed
+from distributed.system import MEMORY_LIMIT
+
+from isthmus_bridge.backends import dask_sockets, folders
+
+__all__ = ["Cluster"]
+
+DEFAULTS = {
+    "distributed": {
+        "admin": {"tick": {"interval": "500ms"}, "system-monitor": {"disk": False}},
+        "worker": {"profile": {"enabled": False}},
+    }
+}
+"""The cluster has no dashboard. To feed one, each process of Dask wakes 150 times per second, even idle."""
+
+
+class _WithoutHttp:
+    def start_http_server(self, *_: Any, **__: Any) -> None:
+        """Even without a dashboard, Dask would serve logs and metrics. No option prevents that."""
+
+
+class _Scheduler(_WithoutHttp, distributed.Scheduler):  # type: ignore[misc]
+    pass
+
+
+class _Worker(_WithoutHttp, distributed.Worker):  # type: ignore[misc]
+    """A new process imports this module to unpickle the class, and so learns the transport."""
+
+
+class Cluster(distributed.SpecCluster):  # type: ignore[misc]
+    """Like a `LocalCluster` of `slots` processes with one thread each."""
+
+    def __init__(self, slots: int) -> None:
+        self._sockets = folders.for_sockets(dask_sockets.NAME_BYTES_MAX)
+        # The pipe is also closed if this process is killed, as that of an embedded cluster is.
+        self._sweeper = subprocess.Popen(
+            ["/bin/sh", "-c", 'read -r _; rm -rf -- "$0"', self._sockets.name],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            start_new_session=True,
+        )
+        dask.config.update_defaults(DEFAULTS)
+        dask.config.set({dask_sockets.FOLDER: self._sockets.name})
+        place = {"protocol": dask_sockets.SCHEME, "host": dask_sockets.HOST, "dashboard": False}
+        scheduler = {**place, "port": 0, "allowed_failures": 0}
+        worker = {
+            **place,
+            "worker_class": _Worker,
+            "nthreads": 1,
+            "memory_limit": MEMORY_LIMIT // slots,
+            "silence_logs": 50,
+        }
+        super().__init__(
+            scheduler={"cls": _Scheduler, "options": scheduler},
+            workers={index: {"cls": distributed.Nanny, "options": worker} for index in range(slots)},
+            silence_logs=50,
+        )
+
+    def close(self, timeout: float | None = None) -> Any:
+        """End the processes, and remove their sockets."""
+        try:
+            return super().close(timeout)
+        finally:
+            if self._sweeper.returncode is None:
+                self._sweeper.communicate()
+            self._sockets.cleanup()

@@ -1,0 +1,24 @@
+"""Private folders for the Unix sockets of an engine that a backend starts."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+
+from isthmus_bridge.backends.base import BackendError
+
+__all__ = ["for_sockets"]
+
+PATH_BYTES_MAX = 107
+"""The longest path of a Unix socket on Linux."""
+_NAME = "/isXXXXXXXX"
+
+
+def for_sockets(bytes_inside: int) -> tempfile.TemporaryDirectory[str]:
+    """A folder that only this user can enter, in which a socket's relative path may have this length."""
+    places = (tempfile.gettempdir(), "/tmp", "/var/tmp")
+    for place in places:
+        fits = len(os.fsencode(place)) + len(_NAME) + 1 + bytes_inside <= PATH_BYTES_MAX
+        if fits and os.access(place, os.W_OK | os.X_OK):
+            return tempfile.TemporaryDirectory(prefix="is", dir=place, ignore_cleanup_errors=True)
+    raise BackendError(f"{places[0]} is too long for the paths of sockets: set TMPDIR to a shorter folder")
