@@ -54,9 +54,9 @@ class Work(NamedTuple):
     arguments: calls.Payload
     values: tuple[calls.Payload, ...]
     codec: int
-    attempt: tuple[int, int, int]
-    can_move: bool
-    is_idempotent: bool
+    attempt: tuple[int, int, int] = (0, 0, 0)
+    can_move: bool = False
+    is_idempotent: bool = True
 
 
 class Order(NamedTuple):
