@@ -42,6 +42,12 @@ A console has a few. A program that compiles formulas can create any number.
 SPACES_KEPT_MAX = 32
 """Such namespaces that an executor keeps with their values, for each session: the most recently used ones."""
 
+CACHES_KEPT_MAX = 32
+"""Caches of `lru_cache` that an executor keeps for a session although no global or class refers to them.
+
+A program may create any number of such functions, and each cache may hold a model.
+"""
+
 HELD_ITEMS_MAX = 16
 """Items of a list or dict that a client keeps in order to recognise it.
 

@@ -2,22 +2,35 @@
 
 Functions are recreated by `namespaces.make_function`, so that the functions of a session share their globals
 in an executor. For classes, see `classes`; for locks, thread-local data and context variables in globals and
-class attributes, `per_process`; for other objects, `reducers`.
+class attributes, `per_process`; for `lru_cache`, `caches`; for other objects, `reducers`.
 """
 
 from __future__ import annotations
 
+import hashlib
 import io
+import os
 import pickle
+import sys
+import weakref
+from collections import OrderedDict
 from typing import TYPE_CHECKING, Any
 
 import cloudpickle.cloudpickle as base
 
-from isthmus_bridge import classes, identities, lazy_annotations, namespaces, per_process, reducers
+from isthmus_bridge import (
+    caches,
+    classes,
+    dependencies,
+    identities,
+    lazy_annotations,
+    namespaces,
+    per_process,
+    reducers,
+)
 
 # Pickles name the private ones in this module.
 from isthmus_bridge.reducers import (  # noqa: F401
-    _cached,
     _property,
     _reference,
     _set_state,
@@ -35,6 +48,18 @@ class Pickler(reducers.Pickler):
     """The pickler for everything that is sent by value. `is_owner`: see `classes`."""
 
     is_owner = False
+
+    def _reduced_cache(self, wrapper: Any) -> tuple[Any, ...]:
+        parameters: Any = wrapper.cache_parameters()
+        if self.is_owner:
+            # As an attribute, because executors of earlier releases pass each item on to `lru_cache`.
+            parameters = OrderedDict(parameters)
+            parameters.stamp = self._stamp(wrapper)
+        return _cached, (wrapper.__wrapped__, parameters)
+
+    def _stamp(self, wrapper: Any) -> caches.Stamp | None:
+        stamp = _stamps[wrapper] = _new_stamp(wrapper)
+        return stamp
 
     def _reduced_class(self, kind: type, usual: tuple[Any, ...]) -> tuple[Any, ...]:  # noqa: ARG002
         return classes.reduced(kind, is_owner=self.is_owner)
@@ -64,14 +89,76 @@ class _OwnersPickler(Pickler):
     is_owner = True
 
 
+class _ComparingPickler(_OwnersPickler):
+    """Repeats the last stamps, which saves hashing: a change also shows in the rest of the pickle."""
+
+    def _stamp(self, wrapper: Any) -> caches.Stamp | None:
+        return _stamps.get(wrapper)
+
+
+class _StampPickler(_OwnersPickler):
+    """Pickles an `lru_cache` function for its digest."""
+
+    def _stamp(self, wrapper: Any) -> caches.Stamp | None:
+        return "", _identity(wrapper)
+
+    def reducer_override(self, value: Any) -> Any:
+        if value is dependencies.dependency:
+            raise pickle.PicklingError("the pickle of a future does not say which one it is")
+        return super().reducer_override(value)
+
+    def _reduced_class(self, kind: type, usual: tuple[Any, ...]) -> tuple[Any, ...]:
+        reduced = super()._reduced_class(kind, usual)
+        # It appears when the first instance is pickled.
+        reduced[2][0].pop("__slotnames__", None)
+        return reduced
+
+
+_identities: weakref.WeakKeyDictionary[Any, bytes] = weakref.WeakKeyDictionary()
+_stamps: weakref.WeakKeyDictionary[Any, caches.Stamp | None] = weakref.WeakKeyDictionary()
+
+
+def _identity(wrapper: Any) -> bytes:
+    """Tells equal wrappers apart, so that a definition that runs again starts with an empty cache."""
+    return _identities.get(wrapper) or _identities.setdefault(wrapper, os.urandom(16))
+
+
+def _new_stamp(wrapper: Any) -> caches.Stamp | None:
+    """The stamp of an `lru_cache` function with all that it captures now. None if it cannot have one."""
+    module, name = getattr(wrapper, "__module__", ""), getattr(wrapper, "__qualname__", "")
+    owner: Any = sys.modules.get(module)
+    *path, last = name.split(".")
+    for part in path:
+        owner = getattr(owner, part, None)
+    is_global = not path and getattr(owner, last, None) is wrapper
+    digest, file = hashlib.sha256(), io.BytesIO()
+    try:
+        # A method reaches its class through an argument.
+        _StampPickler(file, 5, buffer_callback=lambda buffer: digest.update(buffer.raw())).dump(
+            (wrapper, owner if isinstance(owner, type) else None)
+        )
+    except Exception:
+        return None
+    digest.update(file.getbuffer())
+    return f"{module}:{name}" if is_global else _identity(wrapper).hex(), digest.digest()
+
+
+def _cached(function: Callable[..., Any], parameters: dict[str, Any]) -> Any:
+    return caches.kept(function, parameters, getattr(parameters, "stamp", None))
+
+
 def dumps(
     value: Any,
     buffer_callback: Callable[[pickle.PickleBuffer], Any] | None = None,
     *,
     is_owner: bool = False,
+    is_compared: bool = False,
 ) -> bytes:
-    """Pickle `value`, by value where its name is unknown in the other process. `is_owner`: see `classes`."""
+    """Pickle `value`, by value where its name is unknown in the other process. `is_owner`: see `classes`.
+
+    `is_compared` says that the pickle is not sent, but only compared with an earlier one of the owner.
+    """
     file = io.BytesIO()
-    kind = _OwnersPickler if is_owner else Pickler
+    kind = _ComparingPickler if is_compared else _OwnersPickler if is_owner else Pickler
     kind(file, 5, buffer_callback=buffer_callback).dump(value)
     return file.getvalue()

@@ -9,7 +9,7 @@ import sys
 import types
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import dependencies, layouts, namespaces, neutral
+from isthmus_bridge import caches, dependencies, layouts, namespaces, neutral
 from isthmus_bridge._limits import SOURCE_MODULES_MAX
 from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.dependencies import ONE_DEPENDENCY, only_dependencies
@@ -151,6 +151,7 @@ class Functions:
         for key in [key for key in self._definitions if key[0] == session]:
             self.forget(*key)
         namespaces.forget_session(session)
+        caches.forget_session(session)
 
     def load(self, session: int, function: int) -> Callable[..., Any]:
         """Return the callable. Raises `FunctionError`."""

@@ -3,7 +3,7 @@
 Functions of `__main__` and functions defined inside other functions are pickled by value. This module adds:
 
 - `functools.lru_cache`: the wrapper is a C object that is always pickled by name. Here the function and the
-  cache parameters are pickled; the cache starts empty in the other process.
+  cache parameters are pickled, without the content of the cache.
 - `functools.cached_property`: it contains a lock in some versions of Python, so only its function is pickled.
 - Weak references: they are pickled with the object that they refer to. The cache of
   `functools.singledispatch` needs this.
@@ -56,6 +56,8 @@ class Pickler(base.Pickler):  # type: ignore[misc]
             reduced = reduce(value)
             if reduced is not NotImplemented:
                 return reduced
+        elif kind is _CACHED and not is_importable(value):
+            return self._reduced_cache(value)
         elif kind.__module__ in {"numpy", "torch"} and (reduce := arrays.reducers().get(kind)):
             return reduce(value)
         elif kind.__module__ == "typing":
@@ -81,6 +83,10 @@ class Pickler(base.Pickler):  # type: ignore[misc]
         """How a class is pickled by value. `usual` is cloudpickle's way."""
         return usual
 
+    def _reduced_cache(self, wrapper: Any) -> tuple[Any, ...]:
+        """How the wrapper of `lru_cache` is pickled by value."""
+        return _new_cache, (wrapper.__wrapped__, wrapper.cache_parameters())
+
 
 def is_importable(value: Any) -> bool:
     """Whether another process can find the value by its module and name."""
@@ -94,13 +100,7 @@ def is_importable(value: Any) -> bool:
     return found is value
 
 
-def _reduced_cache(value: Any) -> Any:
-    if is_importable(value):
-        return NotImplemented
-    return _cached, (value.__wrapped__, value.cache_parameters())
-
-
-def _cached(function: Callable[..., Any], parameters: dict[str, Any]) -> Any:
+def _new_cache(function: Callable[..., Any], parameters: dict[str, Any]) -> Any:
     return functools.lru_cache(**parameters)(function)
 
 
@@ -182,7 +182,6 @@ def _set_state(value: Any, state: tuple[dict[str, Any], dict[str, Any]]) -> None
 
 
 _REDUCERS: dict[type, Callable[[Any], Any]] = {
-    _CACHED: _reduced_cache,
     functools.cached_property: _reduced_property,
     functools.partialmethod: _reduced_partial_method,
     types.CodeType: _reduced_code,
@@ -194,7 +193,7 @@ _REDUCERS: dict[type, Callable[[Any], Any]] = {
 
 _CLASS_MAKERS = (base._make_skeleton_class, base._make_skeleton_enum)
 
-RESTORERS = (_cached, _property, _reference, _set_state)
+RESTORERS = (_property, _reference, _set_state)
 """The functions that pickles call. Every release must find them, so pickles name them in `by_value`."""
 
 for _restorer in RESTORERS:

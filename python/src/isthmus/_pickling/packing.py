@@ -76,7 +76,7 @@ class Packed(NamedTuple):
     def is_same(self, client: PickleOwner, value: Any) -> bool:
         """Whether `value` would have the same pickle now. Large buffers are compared without copying them."""
         try:
-            now = pack(client, value, memoryview)
+            now = pack(client, value, memoryview, is_compared=True)
         except Exception:
             return False
         return (
@@ -109,12 +109,18 @@ _dumps = pickle.dumps
 
 
 def pack(
-    client: PickleOwner, value: Any, keep: Callable[[memoryview], Any] = bytes, is_call: bool = True
+    client: PickleOwner,
+    value: Any,
+    keep: Callable[[memoryview], Any] = bytes,
+    is_call: bool = True,
+    *,
+    is_compared: bool = False,
 ) -> Packed:
     """Pickle `value`. Futures of `client` inside it become references to their tasks.
 
     `keep` is applied to each large buffer, which refers to the memory of the value. Unless `is_call` is true,
-    it is pickled like a result: loading it does not change classes that its receiver knows.
+    it is pickled like a result: loading it does not change classes that its receiver knows. For
+    `is_compared`, see `by_value.dumps`.
     """
     current = _current
     outer = current.client, current.buffers, current.dependencies, current.keep
@@ -127,7 +133,7 @@ def pack(
             data = MAIN
         if MAIN in data:
             current.buffers = current.dependencies = None
-            data = by_value.dumps(value, _take_buffer, is_owner=is_call)
+            data = by_value.dumps(value, _take_buffer, is_owner=is_call, is_compared=is_compared)
         if _MANAGERS in sys.modules and _MANAGERS.encode() in data:
             client.share_authkey()
         buffers, dependencies = current.buffers, current.dependencies
