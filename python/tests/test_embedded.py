@@ -282,15 +282,14 @@ def test_a_timeout_ends_the_task(cluster: Client) -> None:
     assert cluster.submit(int, "3").result(WAIT) == 3
 
 
-def test_a_forked_child_cannot_use_the_client_of_its_parent(stand_ins: StandIns) -> None:
-    address = stand_ins.start()
+def test_a_forked_child_cannot_use_the_embedded_cluster_of_its_parent() -> None:
     out, err = finished(
         program(
-            f"""
+            """
             import os, warnings
             warnings.simplefilter("ignore")
             from isthmus import Client, ForkedClientError
-            client = Client({address!r})
+            client = Client(slots=1)
             pending = client.submit(pow, 2, 3)
             child = os.fork()
             if child == 0:
@@ -299,7 +298,7 @@ def test_a_forked_child_cannot_use_the_client_of_its_parent(stand_ins: StandIns)
                         attempt()
                     except ForkedClientError as error:
                         print("child:", "parent process" in str(error), flush=True)
-                with Client({address!r}) as own:
+                with Client(client.address) as own:
                     print("own:", own.submit(pow, 2, 4).result(20), flush=True)
                 os._exit(0)
             os.waitpid(child, 0)

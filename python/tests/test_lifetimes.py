@@ -104,6 +104,7 @@ def test_no_lock_survives_a_fork(stand_ins: StandIns, tmp_path: Path) -> None:
             from isthmus._ledger import outcome_lock
             from isthmus_bridge import classes
             from isthmus import Client, ForkedClientError
+            from isthmus.client import _leaving
             class Box: pass
             client = Client({stand_ins.start()!r})
             done, pending = client.submit(pow, 2, 3), client.submit(tasks.wait_for_file, {gate!r}, 16)
@@ -112,7 +113,7 @@ def test_no_lock_survives_a_fork(stand_ins: StandIns, tmp_path: Path) -> None:
             results = client.map(tasks.wait_for_file, [{gate!r}] * 100, range(100))
             [feed] = engine.feeds
             locks = [ledger.lead_lock, ledger.link_lock, ledger.functions_lock, ledger.outbox_lock]
-            locks += [outcome_lock, classes._making]
+            locks += [outcome_lock, classes._making, _leaving]
             locks += [cloudpickle.cloudpickle._DYNAMIC_CLASS_TRACKER_LOCK]
             locks += [done._condition, pending._condition, feed._lock]
             held, forked = threading.Event(), threading.Event()
@@ -129,10 +130,9 @@ def test_no_lock_survives_a_fork(stand_ins: StandIns, tmp_path: Path) -> None:
             child = os.fork()
             if child == 0:
                 signal.alarm(20)
-                for attempt in (
-                    lambda: client.submit(pow, 2, 2), lambda: client.submit(lambda: Box()),
-                    lambda: pending.result(), lambda: list(results),
-                ):
+                anew = client.submit(pow, 2, 2), client.submit(lambda: [Box(), 9][1])
+                print("anew:", *[future.result(10) for future in anew], flush=True)
+                for attempt in (lambda: pending.result(), lambda: list(results)):
                     try:
                         attempt()
                     except ForkedClientError as error:
@@ -154,7 +154,8 @@ def test_no_lock_survives_a_fork(stand_ins: StandIns, tmp_path: Path) -> None:
         )
     )
     assert out.splitlines() == [
-        *["refused"] * 4,
+        "anew: 4 9",
+        *["refused"] * 2,
         "called 8",
         "called",
         "own: 16",

@@ -22,6 +22,7 @@ from ._put import put
 from ._signatures.calls import Calls
 from ._submitter import Submitter
 from ._task import Node, TaskFunction
+from .errors import ForkedClientError
 from .future import Future, keep, set_limits
 from .options import SwiftFunction, TaskOptions
 
@@ -71,6 +72,10 @@ class View(Calls):
     #: The number of slots of an embedded cluster; None if it is not known.
     _slots: int | None
 
+    def _leave_parent(self) -> None:
+        """In a forked child, replace the parent's session by a new one, if that is possible."""
+        raise NotImplementedError
+
     if not TYPE_CHECKING:  # `Calls` has the signatures
 
         def submit(self, fn: Callable[..., T] | SwiftFunction, /, *args: Any, **kwargs: Any) -> Future[T]:
@@ -89,7 +94,13 @@ class View(Calls):
             """
             number = self._number
             if not self._has_backend and self._time_limits is None and type(fn) is not TaskFunction:
-                return self._submitter.submit(fn, args, kwargs, number)
+                # Unlike a check, this costs the other calls nothing.
+                try:
+                    return self._submitter.submit(fn, args, kwargs, number)
+                except ForkedClientError:
+                    pass
+            if self._engine.is_inherited:
+                self._leave_parent()
             found: list[Reference] = []
             if (self._has_backend or type(fn) is TaskFunction) and are_possible() and self._has_engine(fn):
                 args, kwargs = replaced((args, kwargs), found)
@@ -114,7 +125,8 @@ class View(Calls):
             x)`, then `await future`.
             """
             await _turn.pause()
-            if self._engine.ledger.has_credit(limits.COUNTED_PAYLOAD_BYTES_MAX):
+            engine = self._engine
+            if not engine.is_inherited and engine.ledger.has_credit(limits.COUNTED_PAYLOAD_BYTES_MAX):
                 return self.submit(fn, *args, **kwargs)
             return await asyncio.to_thread(self.submit, fn, *args, **kwargs)
 
@@ -146,6 +158,7 @@ class View(Calls):
 
             A detached client submits all calls at once, each as a task of its own, and cancels none.
             """
+            self._leave_parent()
             if self._engine.ledger.detached:
                 results = map_calls(partial(self.submit, fn), iterables, timeout, buffersize)
             else:
@@ -162,6 +175,7 @@ class View(Calls):
         futures or the option `result` asks for another codec: then a task makes it. The option `replicas`
         says how many copies of a large value are kept. Blocks and fails like `submit`.
         """
+        self._leave_parent()
         return put(self._engine, self._submitter, value, self._number)
 
     def _has_engine(self, function: object) -> bool:
@@ -186,6 +200,7 @@ class View(Calls):
         as `dask_get`. It calls Dask's callbacks, either the given ones or the active ones. Other arguments,
         which Dask passes on from `compute`, are ignored.
         """
+        self._leave_parent()
         return compute(self._engine, self._submitter, self._task_options, graph, keys, callbacks)
 
     dask_get = get
@@ -209,4 +224,5 @@ class View(Calls):
         example `backend="dask"`. They apply to each task and have precedence over those of its function.
         """
         asked = self._task_options.changed(options, "compute")
+        self._leave_parent()
         return start(self._engine, self._submitter, asked, nodes)

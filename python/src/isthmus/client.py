@@ -32,9 +32,11 @@ from ._engine.engine import Engine
 from ._folder import FolderWatch
 from ._interrupts import is_interactive
 from ._ledger import reset_outcome_lock
+from ._link.outage import Timeout
+from ._locks import reentrant_lock
 from ._submitter import Submitter
 from ._transport.addresses import check_address, joined, search_at
-from ._transport.keys import read_keys
+from ._transport.keys import Keys, read_keys
 from ._view import View
 from .future import Future, html_table
 from .options import TaskOptions
@@ -54,6 +56,7 @@ class TaskView(View):
     def __init__(self, client: Client, options: TaskOptions) -> None:
         # Keep a reference to the client, since it is in use.
         self._client = client
+        client._leave_parent()
         self._engine, self._submitter = client._engine, client._submitter
         self._slots = client._slots
         self._task_options = options
@@ -65,11 +68,18 @@ class TaskView(View):
         """A view with additional options. Options of this view stay in effect unless they are given again."""
         return TaskView(self._client, self._task_options.changed({**changes}))
 
+    def _leave_parent(self) -> None:
+        if self._engine.is_inherited:
+            client = self._client
+            client._leave_parent()
+            self._submitter, self._engine = client._submitter, client._engine
+
 
 class Client(View, Executor):  # type: ignore[misc]
     """Runs Python callables and registered Swift functions on a cluster.
 
-    Without an address, it starts a cluster on this machine, which ends together with the client.
+    Without an address, it starts a cluster on this machine, which ends together with the client. With an
+    address, it can be used in a forked child process, where it opens a session of its own on first use.
 
     Args:
         address: `ipc:///path/scheduler.ipc` or `tcp://host:port` of a running scheduler. For a cluster with
@@ -148,16 +158,16 @@ class Client(View, Executor):  # type: ignore[misc]
             durability=durability, forward_output=forward_output, reconnect_timeout=reconnect_timeout,
             lease=lease,
         )  # fmt: skip
+        new_session = partial(
+            _new_session, address, loaded, name=name, lease=lease, durability=durability,
+            is_detached=isinstance(self, _DetachedClient), reconnect_timeout=reconnect_timeout,
+            forward_output=forward_output, initializer=initializer, initargs=initargs,
+        )  # fmt: skip
+        #: For forked children. An embedded cluster would end under them whenever their parent is done.
+        self._new_session = new_session if cluster is None else None
         _send_main_by_value()
         try:
-            check_address(address, loaded)
-            hello = introduction(address, name, lease, durability, isinstance(self, _DetachedClient))
-            engine = Engine(search_at(address, loaded), secrets.randbits(64) | 1, hello, reconnect_timeout)
-            submitter = Submitter(engine)
-            if forward_output:
-                engine.when_closed(engine.forward_output())
-            if initializer is not None:
-                submitter.set_up(initializer, initargs)
+            engine, submitter = new_session()
         except BaseException:
             if cluster is not None:
                 cluster.stop()
@@ -171,9 +181,25 @@ class Client(View, Executor):  # type: ignore[misc]
         self._submitter = submitter
         self._task_options, self._number = TaskOptions(), 0
         self._slots = cluster.slots if cluster is not None else None
+        self._start(engine)
+
+    def _start(self, engine: Engine) -> None:
         _live.add(engine)
         weakref.finalize(self, engine.abandon).atexit = False
         engine.start()
+
+    def _leave_parent(self) -> None:
+        if not self._engine.is_inherited:
+            return
+        with _leaving:
+            inherited = self._engine
+            if not inherited.is_inherited or inherited.is_shut or self._new_session is None:
+                return
+            engine, submitter = self._new_session()
+            engine.outbox.inherit_options(inherited.outbox)
+            self._start(engine)
+            # The engine comes last, because other threads look at it without the lock.
+            self._submitter, self._engine = submitter, engine
 
     #: Dask reads this attribute of a client that is passed as `scheduler=client`.
     asynchronous = False
@@ -215,6 +241,7 @@ class Client(View, Executor):  # type: ignore[misc]
         Waits for the scheduler's answer. Raises `RuntimeError` after `shutdown`, and the reason if the
         session is lost.
         """
+        self._leave_parent()
         return _memory.ask(self._engine, self._submitter)
 
     @property
@@ -229,6 +256,7 @@ class Client(View, Executor):  # type: ignore[misc]
         future; a detached client also raises `TaskRefused` here. A `map` submits its calls bit by bit. Raises
         `TimeoutError` after `timeout` seconds, and the reason if the session is lost.
         """
+        self._leave_parent()
         _questions.flush(self._engine, self._submitter, timeout)
 
     def detached(self, name: str | None = None) -> Client:
@@ -252,10 +280,12 @@ class Client(View, Executor):  # type: ignore[misc]
         They can be arguments of other tasks. `cancel` reaches the task in the batch, but Ctrl-C does not.
         Raises `UnknownBatch`.
         """
+        self._leave_parent()
         return _batches.attach(self._engine, self._submitter, name)
 
     def batches(self) -> list[_batches.Batch]:
         """The batches that the scheduler keeps, oldest first."""
+        self._leave_parent()
         return _batches.listed(self._engine, self._submitter)
 
     def forget(self, name: str) -> None:
@@ -263,6 +293,7 @@ class Client(View, Executor):  # type: ignore[misc]
 
         Raises `UnknownBatch`, and `ClusterError` while a client with this name is connected.
         """
+        self._leave_parent()
         _batches.forget(self._engine, self._submitter, name)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
@@ -326,7 +357,10 @@ class Client(View, Executor):  # type: ignore[misc]
     @property
     def is_open(self) -> bool:
         """Whether the client accepts tasks."""
-        return not self._engine.is_shut and not self._engine.ledger.has_failed
+        engine = self._engine
+        if engine.is_inherited:
+            return not engine.is_shut and self._new_session is not None
+        return not engine.is_shut and not engine.ledger.has_failed
 
     def __repr__(self) -> str:
         return f"<Client {self._engine.session_id:016x} of {self.address}>"
@@ -338,10 +372,37 @@ class _DetachedClient(Client):
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Like `Client.shutdown`, but it only waits for acceptance, and raises the reason if that fails."""
         super().shutdown(wait, cancel_futures=cancel_futures)
+        if self._engine.is_inherited:
+            return
         if wait and self._engine.ledger.has_failed:
             self.flush()
         if wait:
             _questions.raise_if_batch_lacks_task(self._engine)
+
+
+def _new_session(
+    address: str,
+    keys: Keys | None,
+    *,
+    name: str,
+    lease: float | None,
+    durability: Durability | None,
+    is_detached: bool,
+    reconnect_timeout: Timeout,
+    forward_output: bool,
+    initializer: Callable[..., object] | None,
+    initargs: tuple[Any, ...],
+) -> tuple[Engine, Submitter]:
+    """The parts of a client for one session, which is not connected yet."""
+    check_address(address, keys)
+    hello = introduction(address, name, lease, durability, is_detached)
+    engine = Engine(search_at(address, keys), secrets.randbits(64) | 1, hello, reconnect_timeout)
+    submitter = Submitter(engine)
+    if forward_output:
+        engine.when_closed(engine.forward_output())
+    if initializer is not None:
+        submitter.set_up(initializer, initargs)
+    return engine, submitter
 
 
 def _send_main_by_value() -> None:
@@ -356,6 +417,8 @@ def _send_main_by_value() -> None:
 
 
 _live: weakref.WeakSet[Engine] = weakref.WeakSet()
+#: Held while a forked child opens a session of its own, so that its threads open only one.
+_leaving: Final = reentrant_lock()
 
 
 def _has_own_threads() -> bool:
@@ -387,6 +450,7 @@ def _finish_at_exit() -> None:
 def _forked() -> None:
     # Another thread of the parent may have held the lock, even if there is no client left.
     reset_outcome_lock()
+    _leaving._at_fork_reinit()
     for engine in list(_live):
         engine.forked()
 

@@ -62,7 +62,7 @@ class UnknownBatch(IsthmusError, LookupError):
 
 
 class ForkedClientError(ClusterError):
-    """A client was used in a forked child process, which has no connection to the cluster."""
+    """A forked child process has used a future or an embedded cluster of its parent."""
 
 
 class LimitExceeded(IsthmusError, ValueError):

@@ -66,6 +66,8 @@ class Engine(Cancelling):
         self.feeds = set()
         #: After the shutdown, only operations that had already begun may still submit tasks.
         self.is_shut = False
+        #: Whether the session belongs to a process from which this one was forked.
+        self.is_inherited = False
         self._closing = False
         #: Inside a task: tells the scheduler when the task waits for others.
         self.blocked: BlockedTask | None = None
@@ -419,6 +421,7 @@ class Engine(Cancelling):
 
         The connection belongs to the parent; other threads do not exist.
         """
+        self.is_inherited = True
         self.ledger.forked()
         self.lead.forked()
         self._closed = self.lead.closed
@@ -430,8 +433,9 @@ class Engine(Cancelling):
         self.link.search.forsake()
         self.link.fail(
             ForkedClientError(
-                "this client belongs to the parent process: a forked child has no connection to the cluster. "
-                "Make a new Client in the child, or start it with the method 'spawn'"
+                "this belongs to the parent process: a forked child cannot use its unfinished futures, its "
+                "embedded cluster, or a client that was shut down. Make a new Client in the child; "
+                "`Client(client.address)` joins an embedded cluster for as long as the parent keeps it"
             )
         )
 

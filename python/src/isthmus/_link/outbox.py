@@ -196,6 +196,12 @@ class Outbox:
                 self._options[options] = number
         return number
 
+    def inherit_options(self, parent: Outbox) -> None:
+        """Begin with the sets of options of another session, under the numbers that its views have."""
+        with self.lock:
+            for options in parent.option_sets[1:]:
+                self._options[options] = self._define_options(options, options.fields())
+
     def _define_options(self, options: TaskOptions, fields: dict[str, wire.FieldValue]) -> int:
         while True:
             number, known = len(self.option_sets), self.option_sets
