@@ -80,6 +80,9 @@ def test_a_task_runs_again_if_its_process_is_told_to_end(
         except BaseException:
             return "interrupted"
 
+    def has_moved_on(future: Any, folder: Path) -> bool:
+        return future.done() or len(started(folder)) == 2
+
     folders = [tmp_path / "plain", tmp_path / "swallowing"]
     for folder, task in zip(folders, [lambda held: held(), swallow], strict=True):
         folder.mkdir()
@@ -87,7 +90,7 @@ def test_a_task_runs_again_if_its_process_is_told_to_end(
         first = eventually(partial(started, folder), "it has started")[0]
         # A process of a pool has no handler for SIGTERM.
         os.kill(first, signal.SIGINT if engine.name == "futures" else signal.SIGTERM)
-        eventually(lambda: future.done() or len(started(folder)) == 2, "it starts again", SECONDS)  # noqa: B023
+        eventually(partial(has_moved_on, future, folder), "it starts again", SECONDS)
         (folder / "gate").touch()
         assert future.exception(SECONDS) is None
         assert [first, future.result()] == started(folder)
