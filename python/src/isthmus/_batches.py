@@ -13,6 +13,7 @@ from . import _limits as limits
 from . import _questions as questions
 from ._engine.engine import Engine
 from ._protocol import wire
+from ._protocol.wire_fields import check_text
 from ._submitter import Submitter
 from .errors import ClusterError, UnknownBatch
 from .future import Future
@@ -47,6 +48,7 @@ def check_name(name: object) -> None:
         raise TypeError(f"the name of a batch is a string, not {name!r}")
     if not name:
         raise ValueError("the name of a batch cannot be empty")
+    check_text("the name of a batch", name)
 
 
 def listed(engine: Engine, submitter: Submitter) -> list[Batch]:

@@ -86,6 +86,8 @@ UNWATCHED_SUBMITS_MAX: Final = 64
 
 #: Names in listings for functions sent by value. Each needs a set of options; further functions get no name.
 TASK_NAMES_MAX: Final = 1_024
+#: Such a name is cut to this length. Only generated functions have longer ones.
+TASK_NAME_CHARACTERS_MAX: Final = 1_024
 
 #: Decorated functions whose options, merged with those of a view, are cached.
 MERGED_OPTIONS_MAX: Final = 4_096
@@ -159,6 +161,12 @@ SCHEDULERS_MAX: Final = 8
 SEARCH_TIMEOUT_SECONDS_MIN: Final = 0.25
 #: The longest delay before the next address of a durable cluster is tried. It adds to the time of a failover.
 SEARCH_DELAY_SECONDS_MAX: Final = 0.05
+#: A client keeps that pace for this long, which covers a failover. A client inside a task never does, because
+#: a machine may have hundreds of them.
+SEARCH_HASTE_SECONDS: Final = 10.0
+#: The longest delay afterwards, and the longest sum of the delays in one round through the addresses.
+SEARCH_CALM_DELAY_SECONDS_MAX: Final = 1.0
+SEARCH_CALM_ROUND_SECONDS_MAX: Final = 2.0
 #: How often libzmq is asked meanwhile whether the connection has failed.
 SEARCH_LOOK_SECONDS: Final = 0.02
 #: A scheduler whose epoch stays too old for this long is no deposed leader. It has begun with a new state.

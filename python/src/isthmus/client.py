@@ -34,6 +34,7 @@ from ._interrupts import is_interactive
 from ._ledger import reset_outcome_lock
 from ._link.outage import Timeout
 from ._locks import reentrant_lock
+from ._protocol.wire_fields import check_text
 from ._submitter import Submitter
 from ._transport.addresses import check_address, joined, search_at
 from ._transport.keys import Keys, read_keys
@@ -140,6 +141,7 @@ class Client(View, Executor):  # type: ignore[misc]
         check_arguments(address, slots, python, swift, backends, initializer, keys)
         check_times(reconnect_timeout, lease)
         check_durability(durability, address)
+        check_text("the name of a client", str(name))
         cluster: Cluster | None = None
         loaded = read_keys(keys) if keys is not None else None
         if address is None:

@@ -10,6 +10,8 @@ from typing import Any, Final, Literal, TypedDict, get_args
 from . import _limits as limits
 from . import _requirements as requirements
 from ._protocol.wire import FieldValue
+from ._protocol.wire_fields import check_text
+from .errors import LimitExceeded
 
 #: The protocol represents milliseconds in 32 bits.
 _MILLISECONDS_MAX: Final = 2**32 - 1
@@ -133,7 +135,10 @@ class TaskOptions:
         return self.backend is not None and self.fallback is not False
 
     def fields(self) -> dict[str, FieldValue]:
-        """The fields for the protocol. Empty if all options have their defaults."""
+        """The fields for the protocol. Empty if all options have their defaults.
+
+        Raises `LimitExceeded` if the protocol cannot hold them.
+        """
         values = {
             "result": self.result,
             "retries": self.retries,
@@ -161,7 +166,9 @@ class TaskOptions:
         ):
             if seconds is not None:
                 fields[name] = max(least, round(seconds * 1000))
-        return fields | requirements.fields(self.resources, self.affinity, self.anti_affinity, self.retry_on)
+        fields |= requirements.fields(self.resources, self.affinity, self.anti_affinity, self.retry_on)
+        _check_fields(fields)
+        return fields
 
 
 #: The names that users can set.
@@ -172,6 +179,21 @@ def _instead_of(name: str) -> str:
     """Suggest a similar option, or list all of them."""
     near = difflib.get_close_matches(name, _NAMES, 1)
     return f"; did you mean {near[0]!r}?" if near else f"; there are {', '.join(_NAMES)}"
+
+
+def _check_fields(fields: Mapping[str, FieldValue]) -> None:
+    if len(fields) > limits.FIELDS_MAX:
+        raise LimitExceeded(
+            f"{len(fields)} options and resources for one task, more than fields_max ({limits.FIELDS_MAX}). "
+            "Nothing was sent. Ask for fewer kinds of resources"
+        )
+    for name, value in fields.items():
+        if isinstance(value, str):
+            check_text(f"the option {name}", value)
+        elif isinstance(value, int) and value >= 2**64:
+            raise LimitExceeded(
+                f"the option {name} is {value}, more than resource_amount_max ({limits.RESOURCE_AMOUNT_MAX})"
+            )
 
 
 def _check_seconds(name: str, value: float | None) -> None:

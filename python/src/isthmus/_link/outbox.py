@@ -214,7 +214,11 @@ class Outbox:
                     self._ledger.labels_tasks = True
                 self.records += (record,)
                 self.size += size
-                return number
+                break
+        # Many large sets would otherwise make a frame that the scheduler does not accept.
+        if self.size >= limits.FRAME_BYTES:
+            self.close_frame()
+        return number
 
     def named(self, number: int, name: str) -> int:
         """The same options with a name for listings, unless they have a name or there are too many names."""
@@ -222,7 +226,9 @@ class Outbox:
         if found is None:
             found = number
             if self.option_sets[number].name is None and len(self._named) < limits.TASK_NAMES_MAX:
-                found = self.options(replace(self.option_sets[number], name=name))
+                # The user has not chosen it as a name for tasks, so it must not fail the call.
+                shown = name[: limits.TASK_NAME_CHARACTERS_MAX].encode(errors="replace").decode()
+                found = self.options(replace(self.option_sets[number], name=shown))
             self._named[number, name] = found
             if len(self._named) > 2 * limits.TASK_NAMES_MAX:
                 self._named.clear()

@@ -8,6 +8,7 @@ from struct import Struct
 from typing import Any, Final, TypeAlias
 
 from .. import _limits as limits
+from ..errors import LimitExceeded
 
 Bytes: TypeAlias = bytes | bytearray | memoryview
 FieldValue: TypeAlias = bool | int | float | str | bytes
@@ -43,6 +44,19 @@ def text_at(data: Bytes, offset: int, length: int, what: str) -> str:
         return bytes(bytes_at(data, offset, length, what)).decode()
     except UnicodeDecodeError:
         raise WireError(f"{what} is not UTF-8") from None
+
+
+def check_text(what: str, text: str) -> None:
+    """Raise `ValueError` unless a field can hold the text. A peer would end the session as malformed."""
+    try:
+        size = len(text.encode())
+    except UnicodeEncodeError as error:
+        raise ValueError(f"{what} is not valid Unicode: it contains {text[error.start]!r}") from None
+    if size > limits.FIELD_VALUE_BYTES_MAX:
+        raise LimitExceeded(
+            f"{what} takes {size} bytes, more than field_value_bytes_max "
+            f"({limits.FIELD_VALUE_BYTES_MAX} bytes). Nothing was sent. Make it shorter"
+        )
 
 
 def encode_fields(fields: Mapping[str, FieldValue], mattering: Iterable[str] = ()) -> bytes:
