@@ -259,7 +259,8 @@ class Engine(Cancelling):
                 room.tend(may_submit=bool(self.feeds))
             look = math.inf if self.blocked is None else self.blocked.look()
             drives = lead.is_taken or lead.count != seen
-            if drives and not link.outbox and not ledger.release_is_due():
+            # An outbox that cannot be sent, without a connection or credit, is no reason to stay awake.
+            if drives and not link.can_push() and not ledger.release_is_due():
                 # Another thread is waiting, or was a moment ago, and drives the link; two threads would only
                 # compete for it. The longer it waits, the longer this thread sleeps; the other one wakes it
                 # when it stops waiting.

@@ -46,6 +46,7 @@ class Joining(Ending):
         #: The field `begun` of the last welcome, and whether the link that it belongs to has ended.
         self._begun = 0
         self._is_returning = False
+        search.haste = 0.0 if "parent" in hello else limits.SEARCH_HASTE_SECONDS
         if hello.get("detached"):
             ledger.detached = str(hello["batch"])
         self.receiver.when_refused = self._task_refused

@@ -338,6 +338,7 @@ class Link(Joining):
                 channel = self.channel = self.search.connect()
             elif name == "disconnect":
                 channel.close()
+                self.search.disconnected()
             elif name == "established":
                 self.welcomed = True
                 self.outage.over(channel.address)

@@ -6,6 +6,7 @@ session's policy. With one address and a scheduler without a store, it changes n
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -37,12 +38,16 @@ class Search:
         self.policy = SessionPolicy()
         #: Whether the cluster may have another leader soon, so that a lost connection must be noticed early.
         self.is_eager = False
+        #: Seconds of a search during which the next address is tried without much delay.
+        self.haste = math.inf
         self._stays = True
         #: The last refusal of each scheduler that does not lead.
         self._refusals: dict[str, str] = {}
         #: When the search and its last try began, and when an epoch was first found to be too old.
         self._began: int | None = None
         self._tried = 0
+        #: When the last try ended, if the owner has said so.
+        self._left: int | None = None
         self._outdated: int | None = None
         #: What has happened in this round through the addresses.
         self._tries = 0
@@ -63,8 +68,11 @@ class Search:
         if self._began is None:
             self._began = now
         elif len(channels) > 1:
-            self._count_try(now - self._tried, now - self._began)
-        self._tried = now
+            # A long delay after a refusal must not look like a scheduler that does not answer.
+            end = now if self._left is None else self._left + self.policy.reconnect_delay_min
+            self._count_try(end - self._tried, now - self._began)
+        self._tried, self._left = now, None
+        self._set_delay(now - self._began)
         self.channel.close()
         if not self._stays:
             self.channel = channels[(channels.index(self.channel) + 1) % len(channels)]
@@ -83,6 +91,20 @@ class Search:
             policy.handshake_timeout = min(2 * policy.handshake_timeout, _TIMEOUT_MAX)
         self._tries, self._was_answered, self._was_ignored = 0, False, False
 
+    def disconnected(self) -> None:
+        """The session has given up the connection, and waits before the next one."""
+        if self._left is None:
+            self._left = time.monotonic_ns()
+
+    def _set_delay(self, searched: int) -> None:
+        if not self.is_eager:
+            return
+        seconds = limits.SEARCH_DELAY_SECONDS_MAX
+        if searched >= self.haste * _SECOND:
+            share = limits.SEARCH_CALM_ROUND_SECONDS_MAX / len(self._channels)
+            seconds = min(limits.SEARCH_CALM_DELAY_SECONDS_MAX, share)
+        self.policy.reconnect_delay_max = int(seconds * _SECOND)
+
     def stay(self) -> None:
         """The next connection goes to the same scheduler."""
         self._stays = True
@@ -98,6 +120,7 @@ class Search:
             policy.handshake_timeout = _TIMEOUT_MIN
         self._refusals.clear()
         self._began = self._outdated = None
+        self._set_delay(0)
         self._tries, self._was_answered, self._was_ignored = 0, False, False
 
     def turned_away(self, session: Session, code: str, now: int) -> None:
@@ -114,7 +137,7 @@ class Search:
 
     def sleep_limit(self, session: Session) -> float:
         """The longest sleep of an eager peer, in seconds. Nothing wakes it when a TCP connection fails."""
-        if not self.channel.signals_once:
+        if not self.channel.signals_once or session.phase == "waiting":
             return 1.0
         return limits.MONITOR_SECONDS if session.phase == "established" else limits.SEARCH_LOOK_SECONDS
 
@@ -129,8 +152,10 @@ class Search:
             channel.forsake()
 
     def _hurry(self) -> None:
+        if self.is_eager:
+            return
         self.is_eager = True
-        self.policy.reconnect_delay_max = int(limits.SEARCH_DELAY_SECONDS_MAX * _SECOND)
+        self._set_delay(0)
         for channel in self._channels:
             channel.is_patient = False
 
