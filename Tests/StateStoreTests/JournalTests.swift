@@ -52,6 +52,21 @@ import Testing
         #expect(descriptors.allSatisfy { fcntl(Int32($0)!, F_GETFD) & FD_CLOEXEC != 0 })
     }
 
+    @Test func aSnapshotCatchesUpWithCommitsThatAreLargerThanAGroup() throws {
+        var options = JournalOptions()
+        options.groupBytes = 100
+        let disk = FolderDisk(try Folder(path: fixture.directory))
+        let journal = Journal(disk: disk, salt: 1, options: options)
+        defer { journal.close() }
+        while !journal.leads { try #require(journal.step() != .failed) }
+        journal.replace(with: commits(0..<5, bytes: 1_000))
+        for commit in commits(5..<15, bytes: 1_000) {
+            journal.append(commit)
+            _ = journal.step()
+        }
+        #expect(try !fixture.names.contains("draft"))
+    }
+
     @Test func snapshotsBoundTheSize() throws {
         let leader = try Follower.leader(fixture)
         for _ in 0..<100 {

@@ -1,49 +1,49 @@
-internal import Posix
+package import Posix
 
 /// A real directory as the disk of a journal. It keeps the files open that it has used.
-final class FolderDisk: JournalDisk {
+package final class FolderDisk: JournalDisk {
     private let folder: Folder
     private var files: [String: FolderFile] = [:]
 
-    init(_ folder: Folder) { self.folder = folder }
+    package init(_ folder: Folder) { self.folder = folder }
 
-    var path: String { folder.path }
+    package var path: String { folder.path }
 
-    func list() throws(StateError) -> [String] { try reporting { try folder.list() } }
+    package func list() throws(StateError) -> [String] { try reporting { try folder.list() } }
 
-    func size(of name: String) throws(StateError) -> Int { try reporting { try file(name).size() } }
+    package func size(of name: String) throws(StateError) -> Int { try reporting { try file(name).size() } }
 
-    func read(_ name: String, at offset: Int, count: Int) throws(StateError) -> [UInt8] {
+    package func read(_ name: String, at offset: Int, count: Int) throws(StateError) -> [UInt8] {
         try reporting { try file(name).read(count, at: offset) }
     }
 
-    func create(_ name: String) throws(StateError) {
+    package func create(_ name: String) throws(StateError) {
         files[name] = nil
         files[name] = try reporting { try folder.open(name, creates: true) }
     }
 
-    func write(_ name: String, _ bytes: [UInt8], at offset: Int) throws(StateError) {
+    package func write(_ name: String, _ bytes: [UInt8], at offset: Int) throws(StateError) {
         try reporting { try file(name).write(bytes, at: offset) }
     }
 
-    func truncate(_ name: String, to size: Int) throws(StateError) {
+    package func truncate(_ name: String, to size: Int) throws(StateError) {
         try reporting { try file(name).truncate(to: size) }
     }
 
-    func sync(_ name: String) throws(StateError) { try reporting { try file(name).sync() } }
+    package func sync(_ name: String) throws(StateError) { try reporting { try file(name).sync() } }
 
-    func rename(_ name: String, to new: String) throws(StateError) {
+    package func rename(_ name: String, to new: String) throws(StateError) {
         try reporting { try folder.rename(name, to: new) }
         files[name] = nil
         files[new] = nil
     }
 
-    func remove(_ name: String) throws(StateError) {
+    package func remove(_ name: String) throws(StateError) {
         files[name] = nil
         try reporting { try folder.remove(name) }
     }
 
-    func syncFolder() throws(StateError) { try reporting { try folder.sync() } }
+    package func syncFolder() throws(StateError) { try reporting { try folder.sync() } }
 
     private func file(_ name: String) throws(PosixError) -> FolderFile {
         if let file = files[name] { return file }

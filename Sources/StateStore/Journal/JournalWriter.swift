@@ -17,6 +17,8 @@ final class JournalWriter {
     private var naming = Naming.unsynced
     /// Growth is counted from here after a snapshot has failed, so that it is not tried again at once.
     private var endAtFailure = 0
+    /// The size of the last group. It exceeds `groupBytes` if a single commit does.
+    private var lastGroupBytes = 0
 
     private enum Naming { case unsynced, inDoubt, durable }
 
@@ -67,7 +69,9 @@ final class JournalWriter {
     func writeCommits() throws(StateError) {
         guard let current else { return }
         if naming != .durable { try publish(current) }
+        let start = current.header.end
         if current.queued > 0 { try current.flush(budget: options.groupBytes) }
+        lastGroupBytes = current.header.end - start
     }
 
     /// Stores one slice of the snapshot, if there is one. The slice is larger than a group, so that the
@@ -76,7 +80,7 @@ final class JournalWriter {
         guard let draft, current == nil || naming == .durable else { return }
         if !draftExists { try disk.create(draft.name) }
         draftExists = true
-        try draft.flush(budget: 2 * options.groupBytes)
+        try draft.flush(budget: 2 * max(options.groupBytes, lastGroupBytes))
         guard draft.header.end >= draft.header.snapshotEnd, draft.queued <= current?.queued ?? 0 else {
             return
         }
