@@ -119,6 +119,10 @@ enum Persistence {
             warnings.append(
                 "Redis has maxmemory-policy \(policy): if its memory is full, it can delete the whole state; "
                     + "set maxmemory-policy noeviction")
+        } else if let policy = values["maxmemory-policy"], policy.hasPrefix("volatile") {
+            warnings.append(
+                "Redis has maxmemory-policy \(policy): if its memory is full, it evicts the key of the "
+                    + "lease, and no task is accepted; set maxmemory-policy noeviction")
         }
         return warnings
     }

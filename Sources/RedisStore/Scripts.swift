@@ -9,6 +9,9 @@
 // A *term* is an epoch with a random suffix. It stays unique even if Redis loses data and gives out an epoch
 // twice. `term` in the hash is the only one that may write. `last:TERM` says how far the log went in a term.
 // A term and a number of parts therefore identify all that comes before, as in Raft's log matching.
+//
+// A full Redis with a `volatile-*` policy evicts the key of the lease at once, because it expires. So
+// `holder` and `until` in the hash repeat the lease. Schedulers that do not know them use the key alone.
 
 internal import TaskModel
 
@@ -40,6 +43,13 @@ package struct Scripts {
         local meta, lease, log, snapshot, draft = unpack(KEYS)
         local function text(field) return redis.call('HGET', meta, field) or '' end
         local function number(field) return tonumber(text(field)) or 0 end
+        local function now()
+          local time = redis.call('TIME')
+          return time[1] * 1000 + math.floor(time[2] / 1000)
+        end
+        local function hold(holder, milliseconds)
+          redis.call('HSET', meta, 'holder', holder, 'until', string.format('%d', now() + milliseconds))
+        end
         local layout = text('layout')
         if layout ~= '' and layout ~= '\(layout)' then return {'layout', layout} end
         local first, last = number('first'), number('last')
@@ -62,6 +72,7 @@ package struct Scripts {
         local holder, name, index = ARGV[1], ARGV[2], tonumber(ARGV[3])
         local remaining = redis.call('PTTL', lease) + 1
         if remaining < 0 or redis.call('GET', lease) == holder then remaining = 0 end
+        if text('holder') ~= holder then remaining = math.max(remaining, number('until') - now()) end
         local function in_log()
           if name == '' then return text('snapshot') == '' end
           return index >= first and index <= (tonumber(text('last:' .. name)) or -1)
@@ -109,6 +120,7 @@ package struct Scripts {
         redis.call('HSET', meta, 'layout', '\(layout)', 'epoch', epoch, 'term', term, 'last:' .. term, last,
           'drafted', 0, 'switched', 0)
         redis.call('SET', lease, holder, 'PX', ARGV[6])
+        hold(holder, ARGV[6])
         return {'ok', epoch, term, number('base'), number('bytes'), number('baseBytes'), number('size')}
         """
 
@@ -120,13 +132,15 @@ package struct Scripts {
         call(Self.acquire, holder, term, "\(index)", "\(seen)", suffix, "\(lease.wholeMilliseconds)")
     }
 
-    // Unlike SET, PEXPIRE and LTRIM work when Redis is out of memory.
+    // Unlike SET, PEXPIRE and LTRIM work when Redis is out of memory. After its first write, a script may
+    // make any other.
     private static let renew = """
         \(fenced)
         if last < tonumber(ARGV[4]) then return {'lost'} end
         if redis.call('PEXPIRE', lease, ARGV[3]) == 0 then
           redis.call('SET', lease, ARGV[2], 'PX', ARGV[3])
         end
+        hold(ARGV[2], ARGV[3])
         local keep = math.min(tonumber(ARGV[5]), number('base'))
         if keep > first then
           redis.call('LTRIM', log, keep - first, -1)
@@ -206,7 +220,7 @@ package struct Scripts {
     private static let release = """
         \(fenced)
         redis.call('UNLINK', lease, draft)
-        redis.call('HDEL', meta, 'term')
+        redis.call('HDEL', meta, 'term', 'holder', 'until')
         return {'ok'}
         """
 

@@ -40,6 +40,27 @@ import Testing
         #expect(redis.warnings.all.last?.contains("allkeys-lru") == true)
     }
 
+    @Test func aFullRedisThatEvictsTheLeaseCausesNoFailover() throws {
+        let redis = try RedisServer(RedisServer.durable + ["--maxmemory-policy", "volatile-lru"])
+        redis.lease = .seconds(2)
+        let leader = try Follower.leader(redis)
+        let standby = try Follower(redis)
+        try redis.ask("CONFIG", "SET", "maxmemory", "1")
+        let first = try #require(try redis.meta("until").flatMap { Int($0) })
+        // Until the lease from before the eviction has ended, and has been renewed.
+        try eventually(blocking: "renewals for more than a lease") {
+            for follower in [leader, standby] {
+                while let event = follower.store.next(now: MonotonicClock.now) { follower.absorb(event) }
+            }
+            let until = try redis.meta("until").flatMap { Int($0) } ?? 0
+            return until > first + 3_000 || standby.epoch != nil || !leader.dismissals.isEmpty
+        }
+        #expect(try redis.ask("GET", redis.key("lease")).text == nil)
+        #expect(try redis.meta("epoch") == "1")
+        #expect(leader.dismissals == [])
+        #expect(redis.warnings.all.first?.contains("volatile-lru") == true)
+    }
+
     @Test func aPauseEndsTheLeadAndLosesNothing() throws {
         let redis = try RedisServer()
         redis.lease = .seconds(1)

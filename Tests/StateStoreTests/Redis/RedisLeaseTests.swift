@@ -81,6 +81,7 @@ import Testing
         let old = try Follower.leader(redis)
         try old.write(commits(0..<3))
         try redis.ask("DEL", redis.key("lease"))
+        try redis.ask("HDEL", redis.key("meta"), "until")
         let new = try Follower.leader(redis)
         let before = try redis.contents()
         switch action {
