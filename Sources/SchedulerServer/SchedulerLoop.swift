@@ -116,10 +116,16 @@ package struct SchedulerLoop: ~Copyable {
 
     /// Runs until a requested stop is complete, or this scheduler is retired. The caller has let the acceptor
     /// watch the mailbox and the store of the state, which outlive it.
-    mutating func run() throws(PosixError) {
+    /// - Parameter ready: called once, when the state has turned out to be usable.
+    mutating func run(ready: () -> Void) throws(PosixError) {
+        var isReady = false
         if let objects { try acceptor.watch(objects.store.pollDescriptor, bit: Self.storeBit) }
         while !stop.isDone, !isRetired {
             turn(at: MonotonicClock.now)
+            if !isReady, !isRetired, !isReadingJournal {
+                isReady = true
+                ready()
+            }
             now = MonotonicClock.now
             let wakeUp = wakeUp
             if wakeUp > now {

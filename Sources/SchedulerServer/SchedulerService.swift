@@ -41,8 +41,8 @@ package final class SchedulerService: Service {
         control = SchedulerControl(mailbox: mailbox)
     }
 
-    /// Waits until all addresses are bound, and returns them. A tcp port 0 is replaced by the port that the
-    /// system chose. `run()` must be called as well, because it binds the addresses.
+    /// Waits until all addresses are bound and a journal is read, and returns the addresses. A tcp port 0 is
+    /// replaced by the port that the system chose. `run()` must be called as well, because it binds them.
     /// - Throws: `TransportError` if an address, a directory or a key file cannot be used.
     package func listening() async throws -> [String] { try await bound.value() }
 
@@ -120,8 +120,7 @@ package final class SchedulerService: Service {
             loop.use(try LocalStore(configuration.objects, cachesCopies: false))
             // A store tells its trouble only once.
             loop.leadership.trouble = trouble
-            bound.fulfill(.success(addresses))
-            try loop.run()
+            try loop.run { bound.fulfill(.success(addresses)) }
             if let failure = loop.failure {
                 // A standby keeps the requirements of all leaders that it has followed, so its tables may be
                 // full when those of the leader are not. The last snapshot has only those that are in use.
@@ -134,6 +133,8 @@ package final class SchedulerService: Service {
             }
             trouble = loop.failure == nil ? loop.leadership.trouble : nil
         } while !signal.isRaised
+        // For a scheduler that was stopped while it read its journal.
+        bound.fulfill(.failure(CancellationError()))
     }
 
     private func reopen(_ old: any CommitStore, watchedBy acceptor: Acceptor) throws -> any CommitStore {

@@ -130,6 +130,10 @@ def test_a_damaged_segment_is_refused_until_it_is_repaired(cluster: Cluster, sta
     assert named, log
     assert content.index(b"the argument of intact") < int(named[1]) <= place
 
+    cluster.expected_dead.add("alone")
+    alone = cluster.start("alone", "scheduler", "--directory", str(cluster.directory), "--state", str(state))
+    assert (alone.wait(DEADLINE_SECONDS), '"address"' in cluster.log("alone")) == (1, False)
+
     lead(cluster, "repaired", state, "--state-repair")
     assert "the store of the state works" not in cluster.log("repaired")
     assert results(cluster, "intact") == [len("the argument of intact")]

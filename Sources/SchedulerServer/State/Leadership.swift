@@ -43,6 +43,11 @@ extension SchedulerLoop {
     /// Whether this scheduler has to be replaced by a new one.
     package var isRetired: Bool { leadership.role == .retired }
 
+    /// Whether the journal may still turn out to be damaged. A standby reads nothing; its trouble says so.
+    var isReadingJournal: Bool {
+        state.store.durability == .journal && !isLeader && leadership.trouble == nil
+    }
+
     /// Why the store cannot be used. No new scheduler can go on from it.
     package var failure: String? { leadership.failure }
 
