@@ -76,6 +76,25 @@ import Testing
         #expect(words.contains("not 1.5"))
     }
 
+    @Test func `Options that are too large fail only their call`() async throws {
+        let client = try await SharedCluster.client
+        let names = (0..<10_000).map { "name\($0)" }
+        let tooLarge = [
+            TaskOptions(name: String(repeating: "n", count: 70_000)),
+            TaskOptions(retries: .init(1, only: names)),
+            TaskOptions(resources: .init(others: Dictionary(uniqueKeysWithValues: names.map { ($0, 1.0) }))),
+            TaskOptions(
+                placement: .init(affinity: Dictionary(uniqueKeysWithValues: names.map { ($0, "a") }))),
+        ]
+        for options in tooLarge {
+            let error = await #expect(throws: IsthmusError.self) {
+                _ = try await client.submit(.swift("answer"), as: Int.self, options: options)
+            }
+            #expect(error?.description.contains("at most") == true)
+        }
+        #expect(try await client.submit(.swift("answer"), as: Int.self).value == 42)
+    }
+
     @Test(
         arguments: [
             (Duration.zero, nil, "reconnectTimeout must be greater than 0"),

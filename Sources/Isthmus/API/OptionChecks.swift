@@ -1,4 +1,5 @@
 import TaskModel
+import Wire
 
 // Rejects invalid options before anything is submitted. The messages are those of the Python client.
 
@@ -8,6 +9,20 @@ extension TaskOptions {
         Self.problem("timeout", timeout) ?? Self.problem("grace", grace) ?? Self.problem("deadline", deadline)
             ?? retries.problem ?? Self.problem("priority", priority, Self.priorities) ?? resources.problem
             ?? placement.problem ?? replicasProblem
+    }
+
+    /// The scheduler would take a record with such fields for a breach of the protocol, and end the session.
+    /// It encodes the options, so it is checked once for each set of them instead of for each task.
+    var sizeProblem: String? {
+        let fields = fields
+        if fields.count > Limits.fieldsMax {
+            return "a task has at most \(Limits.fieldsMax) options and resources, not \(fields.count)"
+        }
+        for field in fields {
+            guard let bytes = field.string?.utf8.count, bytes > Limits.fieldValueBytesMax else { continue }
+            return "\(field.name) has at most \(Limits.fieldValueBytesMax) bytes, not \(bytes)"
+        }
+        return nil
     }
 
     private var replicasProblem: String? {

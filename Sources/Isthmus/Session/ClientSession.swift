@@ -315,6 +315,7 @@ extension ClientSession.State {
 
     fileprivate mutating func number(of options: TaskOptions) throws(IsthmusError) -> UInt32 {
         if let known = self.options[options] { return known }
+        if let problem = options.sizeProblem { throw .invalidOptions(problem) }
         guard self.options.count < Limits.optionSetsPerSessionMax else {
             throw .limit(
                 "this client has used \(self.options.count) different sets of options, at most "
