@@ -421,6 +421,9 @@ package enum Limits {
     /// `isthmus up` has failed if it is not ready after this time. It usually takes half a second, but
     /// longer with a cold disk cache.
     package static let embeddedStartTimeout = Interval.seconds(60)
+    /// How long a ready line waits for a backend to import its engine, which usually takes a second or two.
+    /// The Python client waits 30 seconds for that line.
+    package static let backendCheckTimeout = Interval.seconds(20)
     /// Shorter outages are not logged.
     package static let outageWarningDelay = Interval.seconds(1)
     /// How long a client that closes waits for its goodbye to be sent.

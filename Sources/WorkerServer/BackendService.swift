@@ -2,6 +2,7 @@ import FoundationEssentials
 package import Logging
 import Posix
 import ServiceLifecycle
+import Synchronization
 import TaskModel
 
 /// Runs an executor that joins the scheduler as a worker and passes its tasks to another engine (Ray, Dask,
@@ -16,6 +17,10 @@ package final class BackendService: Service {
     private let address: String
     private let arguments: [String]
     private let logger: Logger
+    /// Nil until the first process has accepted its address, or has given up.
+    private let start = Mutex<Result<Void, WorkerError>?>(nil)
+    /// Set by a program that shares its standard error with the cluster, and does not want the engine's log.
+    private let isQuiet = environmentVariable("ISTHMUS_QUIET_BACKENDS") == "1"
 
     /// - Parameters:
     ///   - address: the address of the engine, such as `ray://host:10001`.
@@ -45,19 +50,45 @@ package final class BackendService: Service {
         return paths.last(where: isExecutable)
     }
 
+    /// Waits until the process has checked its address and imported its engine, but not for the engine to
+    /// answer. A process that is very slow is taken to be all right.
+    ///
+    /// - Throws: the error of `run`, if the process gives up before that.
+    package func accepted() async throws {
+        let deadline = MonotonicClock.now + Limits.backendCheckTimeout
+        while MonotonicClock.now < deadline {
+            if let result = start.withLock({ $0 }) { return try result.get() }
+            try await Task.sleep(for: .milliseconds(10))
+        }
+    }
+
     /// Runs until a shutdown, a cancellation or a drain. Call it only once.
     ///
     /// - Throws: `WorkerError` if no process can be started at all, or if the first one gives up by itself,
     ///   for example because the address is wrong or a package is missing.
     package func run() async throws {
+        do {
+            try await keepServing()
+        } catch let error as WorkerError {
+            let isKnown = start.withLock { start in
+                defer { start = start ?? .failure(error) }
+                return start != nil
+            }
+            // Nobody waits in `accepted` any more, and a cluster goes on without this backend.
+            if isKnown { logger.error("\(error)") }
+            throw error
+        }
+    }
+
+    private func keepServing() async throws {
         var delay = Limits.executorRestartDelayMin
         var isFirst = true
         while !Task.isCancelled, !Task.isShuttingDownGracefully {
             let started = MonotonicClock.now
-            let status = try await serve()
+            let (status, lastWords) = try await serve()
             if Task.isCancelled || Task.isShuttingDownGracefully || status == Self.dismissed { return }
             if isFirst, case .code(let code) = status, code != 0 {
-                throw WorkerError("The backend \(address) cannot be offered; its own message is above")
+                throw WorkerError("The backend \(address) cannot be offered\(lastWords)")
             }
             isFirst = false
             // A process that ran for a while did not fail to start, so the delay is reset.
@@ -76,16 +107,21 @@ package final class BackendService: Service {
         }
     }
 
-    /// Starts the process and waits for its end. It logs to the standard error of this process.
-    private func serve() async throws -> ExitStatus {
+    /// Starts the process and waits for its end. Unless it is quiet, it logs to the standard error of this
+    /// process.
+    private func serve() async throws -> (ExitStatus, lastWords: String) {
         do throws(PosixError) {
             let nothing = try FileDescriptor.memoryFile("isthmus stdin")
+            var output = try BackendOutput(isQuiet: isQuiet)
             var child = try ChildProcess(
                 arguments, environment: PythonEnvironment.withoutSecrets(),
-                descriptors: [nothing.rawValue, 2, 2])
+                descriptors: [nothing.rawValue, output.file.rawValue, isQuiet ? output.file.rawValue : 2])
             var isAsked = false
             while true {
-                if let status = try child.reap() { return status }
+                let status = try child.reap()
+                try output.collect()
+                if let status { return (status, output.lastWords) }
+                if output.isReady { start.withLock { $0 = $0 ?? .success(()) } }
                 if Task.isCancelled { child.killGroup() }
                 if Task.isShuttingDownGracefully, !isAsked {
                     child.terminate()

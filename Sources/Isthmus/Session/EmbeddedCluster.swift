@@ -58,10 +58,12 @@ final class EmbeddedCluster: Sendable {
 
     private static func start(_ arguments: [String]) throws(PosixError) -> Child {
         var child = Child()
+        // The logs of engines would fill this program's standard error.
+        let quiet = environmentVariable("ISTHMUS_LOG") == nil ? ["ISTHMUS_QUIET_BACKENDS=1"] : []
         try SocketPair().split { ours, theirs throws(PosixError) in
             let descriptor = theirs.rawValue
             let process = try ChildProcess(
-                arguments, environment: inheritedEnvironment(),
+                arguments, environment: inheritedEnvironment() + quiet,
                 descriptors: [descriptor, descriptor, StandardStream.error.rawValue])
             child.endDescriptor = process.rawValue
             child.process = consume process

@@ -52,6 +52,11 @@ struct Up: AsyncParsableCommand {
             configuration: workerConfiguration, context: context, logger: Logger(label: "worker"))
         let backends = try worker.backends(
             scheduler: ClusterPlaces.schedulerAddress(in: directory), name: scheduler.clusterName)
+        // A backend that gives up later must not take the cluster with it.
+        let backendServices = backends.map {
+            ServiceGroupConfiguration.ServiceConfiguration(
+                service: $0, successTerminationBehavior: .ignore, failureTerminationBehavior: .ignore)
+        }
         let slots = workerConfiguration.slots
         defer { if embedded { removeDirectory(directory) } }
         // The services are stopped in reverse order, so the control API still works while the worker drains.
@@ -61,10 +66,15 @@ struct Up: AsyncParsableCommand {
                 .init(service: control),
                 // If the worker was drained by an operator, the scheduler keeps running for other workers.
                 .init(service: workerService, successTerminationBehavior: .ignore),
-            ] + backends.map { .init(service: $0, successTerminationBehavior: .ignore) }
+            ] + backendServices
         ) {
             let addresses = try await schedulerService.listening()
             try await workerService.joined()
+            do {
+                for backend in backends { try await backend.accepted() }
+            } catch let error as WorkerError {
+                throw CommandFailure("\(error)")
+            }
             return try ReadyLine(addresses: addresses, control: try await control.listening(), slots: slots)
                 .text()
         }

@@ -75,7 +75,10 @@ struct Worker: AsyncParsableCommand {
         let line = try WorkerReadyLine(scheduler: connect, name: name, slots: 0).text()
         try await ServiceRunner(logger: Logger(label: "isthmus")).run(
             backends.map { .init(service: $0, successTerminationBehavior: .ignore) }
-        ) { line }
+        ) {
+            for backend in backends { try await backend.accepted() }
+            return line
+        }
     }
 
     /// Waits until the worker has joined. It tries forever, because it may be started before its scheduler,
