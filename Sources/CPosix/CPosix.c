@@ -4,8 +4,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <malloc.h>
+#include <net/if.h>
+#include <netdb.h>
 #include <pthread.h>
+#include <pwd.h>
 #include <sched.h>
+#include <stdio.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
@@ -114,6 +118,29 @@ int cposix_epoll_wait(int descriptor, struct cposix_ready *ready, int capacity, 
         ready[index].readiness = events[index].events;
     }
     return count;
+}
+
+int cposix_is_in_group(gid_t group) { return group == getegid() || group_member(group); }
+
+int cposix_home(const char *user, char *home, size_t capacity) {
+    struct passwd entry, *found = NULL;
+    char texts[16384];
+    if (*user == 0) {
+        getpwuid_r(geteuid(), &entry, texts, sizeof texts, &found);
+    } else {
+        getpwnam_r(user, &entry, texts, sizeof texts, &found);
+    }
+    return found != NULL && (size_t)snprintf(home, capacity, "%s", entry.pw_dir) < capacity ? 0 : -1;
+}
+
+int cposix_resolve(const char *host, char *address, size_t capacity) {
+    struct addrinfo hints = {.ai_family = AF_INET, .ai_socktype = SOCK_STREAM}, *found;
+    if (if_nametoindex(host) != 0 || getaddrinfo(host, NULL, &hints, &found) != 0) {
+        return -1;
+    }
+    int failed = getnameinfo(found->ai_addr, found->ai_addrlen, address, capacity, NULL, 0, NI_NUMERICHOST);
+    freeaddrinfo(found);
+    return failed ? -1 : 0;
 }
 
 int cposix_allowed_cpus(void) {

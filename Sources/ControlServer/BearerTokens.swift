@@ -47,13 +47,15 @@ package struct BearerTokens: Sendable {
         } catch {
             throw .file(error)
         }
-        let lines = bytes.split(whereSeparator: { $0 <= UInt8(ascii: " ") }).map(Array.init)
+        let lines = TypedLine.all(in: bytes).flatMap { line in
+            line.words().map { (token: Array($0.utf8), number: line.number) }
+        }
         if lines.isEmpty { throw .empty(path: path) }
         if lines.count > 2 { throw .tooMany(path: path, count: lines.count) }
-        for (index, line) in lines.enumerated() where line.count < Limits.tokenBytesMin {
-            throw .tooShort(path: path, line: index + 1)
+        for line in lines where line.token.count < Limits.tokenBytesMin {
+            throw .tooShort(path: path, line: line.number)
         }
-        return lines
+        return lines.map(\.token)
     }
 }
 
@@ -66,7 +68,7 @@ extension BearerTokens.Problem: CustomStringConvertible {
         case .tooMany(let path, let count):
             "token file \(path) holds \(count) tokens; at most two, one to a line, are valid at once"
         case .tooShort(let path, let line):
-            "token file \(path): token \(line) is shorter than \(Limits.tokenBytesMin) characters; "
+            "token file \(path), line \(line): the token is shorter than \(Limits.tokenBytesMin) characters; "
                 + "make one: openssl rand -hex 32"
         }
     }

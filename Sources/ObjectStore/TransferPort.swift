@@ -57,7 +57,7 @@ final class TransferPort {
         try line.socket.set(.curveSecretKey, keys.secretKey)
         // A receiver's machine may vanish without closing its connection.
         try line.socket.set(.heartbeatInterval, Int32(Limits.connectionStallMax.nanoseconds / 1_000_000))
-        try line.socket.bind(Address.tcp(host: host, port: port).description)
+        try line.socket.bind(Address.tcp(host: host, port: port).forBinding)
         try poller.watch(line.socket.descriptor, token: 0)
         listener = line
         endpoint = StoreEndpoint(address: line.socket.lastEndpoint, key: keys.publicKey)

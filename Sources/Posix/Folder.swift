@@ -5,8 +5,8 @@ package final class Folder: Sendable {
     package let path: String
     private let descriptor: FileDescriptor
 
-    /// Opens a directory that this user can write to, and nobody else. If it does not exist, it is created
-    /// durably with mode 0700.
+    /// Opens a directory that this user can write to, and nobody outside its groups. If it does not exist,
+    /// it is created durably with mode 0700.
     package init(path: String) throws(PosixError) {
         if unsafe access(path, F_OK) != 0 { try makePrivateDirectory(path) }
         let folder = FileDescriptor(
@@ -14,7 +14,7 @@ package final class Folder: Sendable {
         _ = try checked("write to \(path)", unsafe access(path, W_OK | X_OK))
         var status = stat()
         _ = try checked("stat \(path)", unsafe fstat(folder.rawValue, &status))
-        guard status.st_uid == geteuid() || status.st_uid == 0, status.st_mode & 0o022 == 0 else {
+        guard status.isClosed(for: 0o2) else {
             throw PosixError(
                 "use \(path), which other users can change (chown it, chmod 700 it)", code: EPERM)
         }

@@ -25,7 +25,14 @@ package enum Machine {
     package static func address(towards host: String) -> String? {
         var address = [CChar](repeating: 0, count: Int(NI_MAXHOST))
         guard unsafe cposix_address_towards(host, &address, Int(NI_MAXHOST)) == 0 else { return nil }
-        return String(decoding: address.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        return String(nulTerminated: address)
+    }
+
+    /// The IPv4 address of a host name; nil if it has none, or if it is the name of an interface.
+    package static func address(of host: String) -> String? {
+        var address = [CChar](repeating: 0, count: Int(NI_MAXHOST))
+        guard unsafe cposix_resolve(host, &address, Int(NI_MAXHOST)) == 0 else { return nil }
+        return String(nulTerminated: address)
     }
 
     /// Lets this process have so many descriptors, or as many as it may ask for.
@@ -35,5 +42,12 @@ package enum Machine {
         guard unsafe getrlimit(kind, &limit) == 0, limit.rlim_cur < count else { return }
         limit.rlim_cur = min(rlim_t(count), limit.rlim_max)
         _ = unsafe setrlimit(kind, &limit)
+    }
+}
+
+extension String {
+    /// The text that a C function has written into a buffer.
+    init(nulTerminated buffer: [CChar]) {
+        self.init(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 }

@@ -26,12 +26,23 @@ package func makePrivateDirectory(_ path: String) throws(PosixError) {
     }
 }
 
-/// Reads a file, which must belong to this user and not be readable by anybody else.
+extension stat {
+    /// Whether only this user, root and this process's groups have these permissions (4 to read, 2 to write).
+    /// Kubernetes gives a volume to root and to a group of the process, and adds that group's bits at each
+    /// start. `python/src/isthmus/_transport/keys.py` has the same rule for modes.
+    func isClosed(for permissions: mode_t) -> Bool {
+        guard st_uid == geteuid() || st_uid == 0, st_mode & permissions == 0 else { return false }
+        return st_mode & (permissions << 3) == 0 || CurrentUser.isIn(group: st_gid)
+    }
+}
+
+/// Reads a file, to which nobody outside this process's user and groups may have access.
 package func readPrivateFile(_ path: String, bytesMax: Int) throws(PosixError) -> [UInt8] {
+    let path = CurrentUser.expandingHome(in: path)
     let file = FileDescriptor(owning: try checked("open \(path)", unsafe open(path, O_RDONLY | O_CLOEXEC)))
     var status = stat()
     _ = try checked("stat \(path)", unsafe fstat(file.rawValue, &status))
-    guard status.st_uid == geteuid(), status.st_mode & 0o077 == 0 else {
+    guard status.isClosed(for: 0o7) else {
         throw PosixError("use \(path), which others can read: chmod 600 it", code: EPERM)
     }
     var bytes: [UInt8] = []

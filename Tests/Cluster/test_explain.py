@@ -192,7 +192,7 @@ def counted(number: int, noun: str) -> str:
 
 def test_errors_name_deadlines_and_amounts(cluster: Cluster, tmp_path: Path) -> None:
     cluster.scheduler("--unservable-grace", "1")
-    cluster.worker(slots=1)
+    cluster.worker("--resource", "memory=1MB", slots=1)
     client = cluster.client()
     gate = tmp_path / "gate"
     running = client.submit(tasks.wait_for_file, str(gate), 1)

@@ -46,6 +46,14 @@ struct cposix_ready {
 // for ever. `capacity` is at most 64.
 int cposix_epoll_wait(int descriptor, struct cposix_ready *ready, int capacity, int64_t nanoseconds);
 
+int cposix_is_in_group(gid_t group);
+
+// Copies the home folder of a user, or of this process's user if the name is empty. -1 if there is none.
+int cposix_home(const char *user, char *home, size_t capacity);
+
+// Copies the first IPv4 address of a host name. -1 if there is none, or if an interface has this name.
+int cposix_resolve(const char *host, char *address, size_t capacity);
+
 // On how many cpus this thread may run.
 int cposix_allowed_cpus(void);
 

@@ -18,7 +18,7 @@ enum ClusterPlaces {
 
     /// Converts a path from the command line to an absolute path.
     static func absolute(_ path: String) -> String {
-        var path = path
+        var path = CurrentUser.expandingHome(in: path)
         if !path.hasPrefix("/") { path = FileManager.default.currentDirectoryPath + "/" + path }
         while path.count > 1 && path.hasSuffix("/") { path.removeLast() }
         return path

@@ -104,7 +104,8 @@ struct ControlOptions: ParsableArguments {
         do throws(BearerTokens.Problem) {
             return .https(
                 host: host, port: port,
-                authority: authority ?? ClusterPlaces.environment("ISTHMUS_CONTROL_AUTHORITY"),
+                authority: (authority ?? ClusterPlaces.environment("ISTHMUS_CONTROL_AUTHORITY"))
+                    .map(ClusterPlaces.absolute),
                 token: try BearerTokens.first(in: file))
         } catch {
             throw CommandFailure("\(error)")

@@ -54,17 +54,19 @@ struct ResourceAmount: Hashable {
     }
 }
 
-/// A size such as "500MB", "2 GB" or "2GiB", or a plain number of bytes.
+/// A size such as "500MB", "2 gb", "2G", "2Gi" or "2GiB", or a plain number of bytes.
+/// `python/src/isthmus/_requirements.py` accepts the same.
 struct ByteCount: Hashable {
     let bytes: UInt64
 
     private static let units: [(String, UInt64)] = [
-        ("KIB", 1 << 10), ("MIB", 1 << 20), ("GIB", 1 << 30), ("TIB", 1 << 40),
-        ("KB", 1_000), ("MB", 1_000_000), ("GB", 1_000_000_000), ("TB", 1_000_000_000_000), ("B", 1),
+        ("KI", 1 << 10), ("MI", 1 << 20), ("GI", 1 << 30), ("TI", 1 << 40),
+        ("K", 1_000), ("M", 1_000_000), ("G", 1_000_000_000), ("T", 1_000_000_000_000),
     ]
 
     static func parse(_ text: String) throws -> ByteCount {
-        let words = text.uppercased().filter { $0 != " " }
+        var words = text.uppercased().filter { $0 != " " }
+        if words.hasSuffix("B") { words.removeLast() }
         let unit = units.first { words.hasSuffix($0.0) }
         let number = words.dropLast(unit?.0.count ?? 0)
         let scale = Double(unit?.1 ?? 1)

@@ -193,8 +193,8 @@ struct SchedulerOptions: ParsableArguments {
         else { return .unix(path: ClusterPlaces.controlSocket(in: directory)) }
         do throws(BearerTokens.Problem) {
             return .tcp(
-                host: host, port: port, certificate: certificate, key: key,
-                tokens: try BearerTokens(path: tokens))
+                host: host, port: port, certificate: ClusterPlaces.absolute(certificate),
+                key: ClusterPlaces.absolute(key), tokens: try BearerTokens(path: tokens))
         } catch {
             throw CommandFailure("\(error)")
         }

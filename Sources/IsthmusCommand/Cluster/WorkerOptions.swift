@@ -28,14 +28,15 @@ struct WorkerOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "A word about this worker, which tasks may ask for or avoid; may be repeated.",
+            "A word about this worker, which tasks may ask for or avoid; may be repeated, or "
+                + "joined by commas.",
             valueName: "key=value"))
     var label: [String] = []
 
     @Option(
         help: ArgumentHelp(
             "What running tasks share, for example cpu=8, memory=16GB, gpu=2, licence=1; may be repeated. "
-                + "Default: one cpu per slot.", valueName: "name=amount"),
+                + "Default: one cpu per slot, and the machine's memory.", valueName: "name=amount"),
         transform: ResourceAmount.parse)
     var resource: [ResourceAmount] = []
 
@@ -103,6 +104,23 @@ struct WorkerOptions: ParsableArguments {
         return .at(host: host, port: port)
     }
 
+    /// Each as `KEY=VALUE`. A comma separates two labels only before a `KEY=`, so a value may be a list.
+    private var labels: [String] {
+        label.flatMap { word in
+            word.split(separator: ",", omittingEmptySubsequences: false).reduce(into: [String]()) {
+                labels, part in
+                let next = part.drop { $0 == " " }
+                if labels.isEmpty {
+                    labels.append(String(part))
+                } else if next.contains("="), OptionChecks.isAskable(next.prefix { $0 != "=" }) {
+                    labels.append(String(next))
+                } else {
+                    labels[labels.count - 1] += ",\(part)"
+                }
+            }
+        }
+    }
+
     func validate() throws {
         if let slots, !(1...Limits.slotsPerWorkerMax).contains(slots) {
             throw ValidationError(
@@ -117,16 +135,16 @@ struct WorkerOptions: ParsableArguments {
         try OptionChecks.text(gpus, "--gpus", "a number, names joined by commas, or all")
         for address in backend { try OptionChecks.text(address, "--backend", "the address of an engine") }
         var values: [String: String] = [:]
-        for word in label {
+        for word in labels {
             let (key, value) = try OptionChecks.label(word, "--label")
             if let other = values.updateValue(value, forKey: key) {
                 throw ValidationError(
                     "--label \(key)=\(other) and --label \(key)=\(value): a key is given once")
             }
         }
-        guard label.count <= Limits.labelsPerWorkerMax else {
+        guard labels.count <= Limits.labelsPerWorkerMax else {
             throw ValidationError(
-                "--label is given \(label.count) times: a worker has at most \(Limits.labelsPerWorkerMax)")
+                "--label is given \(labels.count) times: a worker has at most \(Limits.labelsPerWorkerMax)")
         }
         if let name = Self.repeated(resource.map(\.name)) {
             let given = resource.filter { $0.name == name }.map { "--resource \($0.text)" }
@@ -164,10 +182,11 @@ struct WorkerOptions: ParsableArguments {
         if let drainTimeout { configuration.drainTimeout = drainTimeout }
         if let waitingMax { configuration.waitingMax = waitingMax }
         if let giveUpAfter { configuration.giveUpAfter = giveUpAfter.interval }
-        for word in label {
+        for word in labels {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             configuration.labels[String(parts[0])] = String(parts[1])
         }
+        configuration.resources["memory"] = min(UInt64(Machine.memoryBytes), Limits.resourceAmountMax)
         for amount in resource {
             configuration.resources[amount.name] = amount.amount
         }
@@ -195,7 +214,8 @@ struct WorkerOptions: ParsableArguments {
         }
         return try backend.map { address in
             try BackendService(
-                address: address, python: python, scheduler: scheduler, keys: keys, name: name, labels: label,
+                address: address, python: python, scheduler: scheduler, keys: keys, name: name,
+                labels: labels,
                 logger: Logger(label: "backend"))
         }
     }

@@ -52,7 +52,7 @@ final class Listener {
             case .tcp:
                 let made = try SocketChannel(.router, in: context)
                 try Self.configure(made.socket, for: address, configuration)
-                try made.socket.bind(address.description)
+                try made.socket.bind(address.forBinding)
                 channel = made
                 keyed = try KeyedListener(made, context: context)
                 isKeyed = true

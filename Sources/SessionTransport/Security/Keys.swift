@@ -85,32 +85,32 @@ extension Role {
 /// A key file, which consists of lines `name value`.
 private struct KeyFile {
     let path: String
-    private var values: [String: String] = [:]
+    private var values: [String: (text: String, place: String)] = [:]
 
     init(reading path: String) throws(TransportError) {
         self.path = path
         for line in try privateLines(path) {
-            guard let space = line.firstIndex(of: " ") else { continue }
-            values[String(line[..<space])] = String(line[line.index(after: space)...])
+            let words = line.words(atMost: 2)
+            values[words[0]] = (words.count == 2 ? words[1] : "", "\(path), line \(line.number)")
         }
     }
 
-    func value(_ name: String) throws(TransportError) -> String {
+    private func value(_ name: String) throws(TransportError) -> (text: String, place: String) {
         guard let value = values[name] else { throw TransportError("\(path) has no line \"\(name)\"") }
         return value
     }
 
     func key(_ name: String) throws(TransportError) -> String {
-        let key = try value(name)
+        let (key, place) = try value(name)
         guard key.utf8.count == 40 else {
-            throw TransportError("\(path): \"\(name)\" is not a key of 40 characters")
+            throw TransportError("\(place): \"\(name)\" is not a key of 40 characters")
         }
         return key
     }
 
     func role() throws(TransportError) -> Role {
-        let name = try value("role")
-        guard let role = Role(name: name) else { throw TransportError("\(path): \"\(name)\" is not a role") }
+        let (name, place) = try value("role")
+        guard let role = Role(name: name) else { throw TransportError("\(place): \"\(name)\" is not a role") }
         return role
     }
 
@@ -126,20 +126,21 @@ private struct KeyFile {
 private func readAuthorized(_ path: String) throws(TransportError) -> [AuthorizedKey] {
     var keys: [AuthorizedKey] = []
     for line in try privateLines(path) {
-        let words = line.split(separator: " ", maxSplits: 2)
+        let words = line.words(atMost: 3)
         guard words.count == 3, let role = Role(name: words[0]), role != .scheduler, words[1].utf8.count == 40
-        else { throw TransportError("\(path): \"\(words.first ?? "")…\" is not ROLE PUBLIC-KEY NAME") }
-        keys.append(AuthorizedKey(role: role, publicKey: String(words[1]), name: String(words[2])))
+        else {
+            throw TransportError("\(path), line \(line.number): this is not ROLE PUBLIC-KEY NAME")
+        }
+        keys.append(AuthorizedKey(role: role, publicKey: words[1], name: words[2]))
     }
     return keys
 }
 
 /// The lines of a file that only this user can access, without empty lines and comments.
-private func privateLines(_ path: String) throws(TransportError) -> [Substring] {
+private func privateLines(_ path: String) throws(TransportError) -> [TypedLine] {
     do {
         let bytes = try readPrivateFile(path, bytesMax: Limits.keyFileBytesMax)
-        let text = String(decoding: bytes, as: UTF8.self)
-        return text.split(separator: "\n").filter { !$0.hasPrefix("#") }
+        return TypedLine.all(in: bytes).filter { !$0.text.hasPrefix("#") }
     } catch {
         throw TransportError("\(error)")
     }

@@ -13,7 +13,8 @@ from ._protocol.wire import FieldValue
 _NAME: Final = re.compile(r"[A-Za-z0-9_.\-/]+", re.ASCII)
 _PREFIX: Final = "resource."
 _NAME_MAX: Final = limits.FIELD_NAME_BYTES_MAX - len(_PREFIX)
-_SIZE: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?) *([KMGT]i?)?B?", re.ASCII)
+#: `ByteCount` of the command accepts the same.
+_SIZE: Final = re.compile(r"([0-9]+\.?[0-9]*|\.[0-9]+) *([KMGT]i?)?B?", re.ASCII | re.IGNORECASE)
 _UNITS: Final = {"": 1} | {f"{u}i": 1 << (10 * n) for n, u in enumerate("KMGT", 1)} | {
     u: 1000**n for n, u in enumerate("KMGT", 1)
 }  # fmt: skip
@@ -60,7 +61,7 @@ def _bytes(amount: Any) -> int:
     found = _SIZE.fullmatch(amount.strip())
     if found is None:
         raise ValueError(f'the resource memory is a number of bytes or a text like "2GiB", not {amount!r}')
-    return int(float(found[1]) * _UNITS[found[2] or ""])
+    return int(float(found[1]) * _UNITS[(found[2] or "").capitalize()])
 
 
 def offered(amounts: Mapping[str, float]) -> dict[str, FieldValue]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import os
 import stat
 from pathlib import Path
@@ -30,13 +31,17 @@ def read_keys(path: str | os.PathLike[str]) -> Keys:
     if place.is_dir():
         place = place / "client.key"
     try:
-        mode = stat.S_IMODE(place.stat().st_mode)
-        if mode & 0o077:
+        status = place.stat()
+        mode = stat.S_IMODE(status.st_mode)
+        # Kubernetes adds the bits of a group of the process to the files of a volume.
+        if mode & (0o007 if status.st_gid in {os.getegid(), *os.getgroups()} else 0o077):
             raise ClusterError(
                 f"{place} can be read by others (mode {mode:04o}): run `chmod 600 {place}`, and make new "
                 "keys if somebody may have read it"
             )
-        text = place.read_text()
+        content = place.read_bytes()
+        is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        text = content.decode("utf-16" if is_wide else "utf-8-sig")
     except OSError as error:
         raise ClusterError(
             f"the key file {place} cannot be read: {error.strerror}. `isthmus keys` makes key files"
@@ -47,7 +52,7 @@ def read_keys(path: str | os.PathLike[str]) -> Keys:
         ) from None
     found: dict[str, str] = {}
     for number, line in enumerate(text.splitlines(), 1):
-        name, _, value = line.strip().partition(" ")
+        name, _, value = line.expandtabs().strip().partition(" ")
         value = value.strip()
         # Do not show the value, since it may be a secret key.
         if name in ("public", "secret", "scheduler") and not _is_key(value):
