@@ -37,6 +37,7 @@ class WorkerSession:
         self.is_draining = False
         self.has_ended = False
         self._is_drain_confirmed = False
+        self._is_interrupted = False
         self._cancel = cancel
         self._drain = drain
         self._clients = Clients()
@@ -54,7 +55,7 @@ class WorkerSession:
     @property
     def has_waiting(self) -> bool:
         """Whether `take` has a call."""
-        return bool(self._waiting)
+        return bool(self._waiting) and not self._is_interrupted
 
     def turn(self, now: float) -> None:
         """Exchange frames with the scheduler. A draining session ends when it has nothing left to do."""
@@ -145,7 +146,11 @@ class WorkerSession:
             self._take_record(event)
         elif isinstance(event, Welcome):
             self.is_welcomed = True
+            self._is_interrupted = False
         elif isinstance(event, Interrupted):
+            # If the scheduler has died, the next one runs again whatever starts here from now on.
+            self._is_interrupted = True
+            self.retract_all()
             _logger.warning(
                 "the connection to the scheduler was lost; running calls continue (%s)", event.trouble
             )
@@ -236,7 +241,7 @@ class WorkerSession:
 
     def take(self, room: int) -> list[Call]:
         """Remove as many waiting calls as the engine has room for, the most urgent ones first."""
-        if room <= 0 or not self._waiting:
+        if room <= 0 or not self.has_waiting:
             return []
         calls = list(self._waiting.values())
         if len({call.options.priority for call in calls}) > 1:

@@ -164,6 +164,8 @@ class SchedulerChannel:
             session.retract_all()
         elif not self._health.is_ready:
             session.start_draining("the engine is away")
+        elif not self._slots:
+            session.start_draining("the engine has no slots")
         elif session is not self._sessions[-1] and self._sessions[-1].is_welcomed:
             session.start_draining("the slots or resources of the engine have changed")
 
