@@ -4,7 +4,8 @@ Celery messages contain only names. The calls and the replies are stored as valu
 are collected through one list, many at once. A worker claims a group of calls in Redis before it runs the
 group, so each group runs once, even if Celery delivers the message several times. The backend claims a group
 too before it takes it back. Workers are asked regularly which groups they have (`celery_watch`), so a lost
-worker is noticed long before Celery's visibility timeout.
+worker is noticed long before Celery's visibility timeout. The backend subscribes to a channel in Redis,
+and workers start its messages only while it does, because a killed backend cannot take them back.
 
 Registered tasks of the app are sent as themselves; see `celery_registered`.
 """
@@ -28,13 +29,13 @@ from isthmus_bridge.backends import base
 from isthmus_bridge.backends.base import BackendError, Call, Health, Options, Outcome
 from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.celery_registered import RegisteredTasks
-from isthmus_bridge.backends.celery_task import KEPT_SECONDS
+from isthmus_bridge.backends.celery_task import ATTENDED, KEPT_SECONDS
 from isthmus_bridge.backends.celery_watch import Watch
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Collection, Sequence
 
     from isthmus_bridge.backends.loading import Address
 
@@ -60,7 +61,12 @@ class CeleryBackend(GroupingBackend):
 
     def __init__(self, app: Any, queue: str | None = None) -> None:
         super().__init__(f"Celery app {app.main}")
+        if problem := _settings_problem(app):
+            raise BackendError(f"{self._title}: {problem}")
         self.app = app
+        self._prefix += ATTENDED
+        self._presence: Any = None
+        """The subscription by which workers know that this backend is alive."""
         self.send_options: dict[str, Any] = {"retry": False, **({"queue": queue} if queue else {})}
         self._needs_queue = bool(queue)
         self._looked = 0.0
@@ -81,12 +87,8 @@ class CeleryBackend(GroupingBackend):
         return self.app.backend.client
 
     def connect(self) -> None:
-        if not isinstance(self.app.backend, RedisBackend):
-            raise BackendError(
-                f"its result backend is {type(self.app.backend).__name__}, but Isthmus needs Redis: "
-                "set result_backend to redis://..."
-            )
         self.store.ping()
+        self._subscribe()
         with self.app.connection_for_write() as connection:
             connection.ensure_connection(max_retries=1, timeout=3)
         self.store.set(self._release, pickle.dumps((boot_text(), tuple(carried())), 5), ex=30 * KEPT_SECONDS)
@@ -95,16 +97,27 @@ class CeleryBackend(GroupingBackend):
         # The broker may have restarted without its messages.
         self.workers.note_loss()
 
+    def _subscribe(self) -> None:
+        presence = self.store.pubsub()
+        presence.subscribe(self._prefix)
+        if presence.get_message(timeout=SILENCE_SECONDS) is None:
+            raise RuntimeError("Redis does not confirm a subscription")
+        # The old one closes when the collecting thread no longer uses it.
+        self._presence = presence
+
     def check_own_queue(self) -> None:
         """The engine is unusable while nobody reads its queue, unless the app has no use for that queue."""
         problem = self.queue_problem(TASK, self.send_options)
         self._needs_queue |= not problem and self.workers.knows_queues
         self._usable = Health(False, problem) if problem and self._needs_queue else Health(True)
 
-    def queue_problem(self, task: str, how: dict[str, Any], args: Any = (), kwargs: Any = None) -> str:
+    def queue_problem(self, task: str, how: dict[str, Any]) -> str:
+        """The `route_problem` of a message with these options."""
+        return self.route_problem(self.app.amqp.router.route(dict(how), task, ()))
+
+    def route_problem(self, route: dict[str, Any]) -> str:
         """Why a message would wait for ever; empty if a worker reads its queue, or if that is not known."""
-        route = self.app.amqp.router.route(dict(how), task, args, kwargs)
-        if "exchange" in route or "routing_key" in route or self.workers.may_read(route["queue"].name):
+        if route.get("exchange") or route.get("routing_key") or self.workers.may_read(route["queue"].name):
             return ""
         return (
             f"no worker of {self._title} reads the queue {route['queue'].name!r}: start one with -Q, or use "
@@ -112,8 +125,8 @@ class CeleryBackend(GroupingBackend):
         )
 
     def slots(self) -> int:
-        """See `Backend`."""
-        return max(1, self.workers.slots)
+        """See `Backend`. There are none while the last workers finish their tasks before they shut down."""
+        return self.workers.slots
 
     def watch(self) -> None:
         # The threads that ask cannot notice this themselves, because they wait for Redis.
@@ -178,6 +191,8 @@ class CeleryBackend(GroupingBackend):
                 self._closed.wait(0.05)
                 continue
             try:
+                # This renews the subscription if its connection was closed.
+                self._presence.get_message()
                 self.registered.look()
                 self._look_for_failures()
                 self._look_for_claims()
@@ -196,7 +211,10 @@ class CeleryBackend(GroupingBackend):
 
     def _take_reply(self, data: bytes) -> None:
         name, reply = pickle.loads(data)
-        self.ended(name, reply if isinstance(reply, str) else pickle.loads(reply))
+        if reply is None:
+            self.failed(name, base.WORKER_LOST, "the backend had lost Redis", may_have_run=False)
+        else:
+            self.ended(name, reply if isinstance(reply, str) else pickle.loads(reply))
 
     def lost(self, detail: str) -> None:
         """Redis or the workers do not answer. Running calls continue, and their replies arrive later."""
@@ -233,6 +251,11 @@ class CeleryBackend(GroupingBackend):
         groups = [name for name in names if name in self._groups]
         found = self.store.mget([f"{name}:claim" for name in groups]) if groups else ()
         return {name: who.decode() for name, who in zip(groups, found, strict=True) if who and b" " in who}
+
+    def alive(self, names: Sequence[str]) -> set[str]:
+        """Those of these groups and tasks for which a worker has recently told Redis that it runs them."""
+        found = self.store.mget([f"{name}:alive" for name in names]) if names else ()
+        return {name for name, mark in zip(names, found, strict=True) if mark is not None}
 
     def claim(self, name: str) -> bool:
         """Take a group back. Returns false if a worker may have started it."""
@@ -292,6 +315,10 @@ class CeleryBackend(GroupingBackend):
         """Called by `celery_watch` when a worker says that it runs this group or task."""
         self.registered.begun(name)
 
+    def ended_silently(self, name: str, limited: Collection[str]) -> None:
+        """Called by `celery_watch` when this is nowhere in the app, unless its task is one of `limited`."""
+        self.registered.ended_silently(name, limited)
+
     def given_up(self, name: str, detail: str, *, may_have_run: bool) -> None:
         """Called by `celery_watch` when no worker has this group or task any more."""
         if name in self.registered.calls:
@@ -303,8 +330,28 @@ class CeleryBackend(GroupingBackend):
         """See `Backend`."""
         super().close()
         self.request(lambda: self.store.delete(self._replies))
+        self.request(lambda: self._presence and self._presence.close())
         self._requests.put(None)
         self._sender.join(CLOSE_SECONDS)
+
+
+def _settings_problem(app: Any) -> str:
+    """Why this app cannot be used however long one waits; empty if it can. Nothing is connected for this."""
+    try:
+        backend = app.backend
+        with app.connection_for_write() as connection:
+            broker, can_broadcast = connection.transport_cls, connection.supports_exchange_type("fanout")
+    except Exception as error:
+        return f"its broker or result backend cannot be loaded: {type(error).__name__}: {error}"
+    if not isinstance(backend, RedisBackend):
+        kind = type(backend).__name__
+        return f"its result backend is {kind}, but Isthmus needs Redis: set result_backend to redis://..."
+    need = "Isthmus needs remote control to find the workers"
+    if not can_broadcast:
+        return f"{need}, but the broker {broker!r} has none: use a broker such as Redis or RabbitMQ"
+    if not app.conf.worker_enable_remote_control:
+        return f"{need}: set worker_enable_remote_control to True"
+    return ""
 
 
 def make(address: Address) -> CeleryBackend:

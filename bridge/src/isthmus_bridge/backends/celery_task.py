@@ -5,25 +5,37 @@ file next to the app as `isthmus_task.py` and load it with `-I isthmus_task`. It
 everything else through the app's result store.
 """
 
+import contextlib
 import functools
 import os
 import pickle
 import signal
 import threading
 import time
+import uuid
+from collections.abc import Callable
 from typing import Any
 
 from celery import shared_task
-from celery.signals import task_prerun, task_received, task_revoked
+from celery.exceptions import Ignore, Reject
+from celery.signals import task_postrun, task_received, task_revoked, worker_init, worker_ready
 from celery.worker import state
 
 KEPT_SECONDS = 86_400
 """How long unused data stays in Redis."""
 PATIENCE_SECONDS = 120
 """How long a worker tries to deliver its results."""
+BEAT_SECONDS = 1.0
+"""How often a worker tells Redis which tasks it runs."""
+ALIVE_SECONDS = 5
+"""How long this is believed. It delays the next attempt after a worker was killed."""
+ATTENDED = "-attended"
+"""Ends the first part of an id if the backend subscribes to a channel of that name. Older backends do not."""
 
 SENT, TAKEN, REVOKED, DROPPED = b"sent", b"taken", b"revoked", b"dropped"
 """The states of a registered task; see `celery_registered`."""
+LEFT_OUT, IGNORED = b"left out", b"ignored"
+"""How a registered task has ended without a result: before its start, or by `Ignore` or `Reject`."""
 
 spaces: dict[bytes, dict[str, Any]] = {}
 """The loaded code of isthmus, by release."""
@@ -36,6 +48,8 @@ spaces: dict[bytes, dict[str, Any]] = {}
     acks_late=False,
     max_retries=0,
     store_errors_even_if_ignored=True,
+    # Tells the backend that this copy of the file has `admit`.
+    guards_starts=True,
 )
 def run(task: Any, name: str, release: str, replies: str) -> None:
     """Run a group of calls, unless it has already been claimed."""
@@ -46,18 +60,28 @@ def run(task: Any, name: str, release: str, replies: str) -> None:
     data = store.pipeline().get(f"{name}:call").delete(f"{name}:call").execute()[0]
     if data is None:
         return
-    reply = run_here(store, release, data)
+    reply = None if is_orphan(store, name) else run_here(store, release, data)
+    patiently(store.rpush, replies, pickle.dumps((name, reply), 5))
+    patiently(store.expire, replies, KEPT_SECONDS)
+
+
+def patiently(action: Callable[..., Any], *args: Any) -> Any:
+    """Repeat requests to Redis until it is reachable."""
     until = time.monotonic() + PATIENCE_SECONDS
     while True:
         try:
-            store.rpush(replies, pickle.dumps((name, reply), 5))
-            store.expire(replies, KEPT_SECONDS)
-            return
+            return action(*args)
         except Exception:
-            # Redis is not reachable. Keep the results and try again.
             if time.monotonic() > until:
                 raise
             time.sleep(0.5)
+
+
+def is_orphan(store: Any, name: str) -> bool:
+    """Whether the backend that sent this is gone. Its scheduler has given the calls to another one."""
+    owner, mark, _ = name.partition(ATTENDED)
+    # Unlike a key that expires, a subscription ends at once when its process is killed.
+    return bool(mark) and not patiently(store.pubsub_numsub, owner + mark)[0][1]
 
 
 def run_here(store: Any, release: str, data: bytes) -> Any:
@@ -116,8 +140,77 @@ def report_drop(sender: Any, request: Any, **_: Any) -> None:
         exchange_state(sender.app.backend.client, request.id, DROPPED)
 
 
-@task_prerun.connect  # type: ignore[untyped-decorator]
-def report_start(task: Any, task_id: str, **_: Any) -> None:
-    """Tell the backend that a registered task runs."""
-    if is_registered(task, task_id):
-        task.app.backend.client.set(f"{task_id}:begun", "", ex=KEPT_SECONDS)
+def admit(store: Any, task_id: str, turn: str, token: bytes) -> bool:
+    """Decide whether a message of a registered task runs, and tell the backend. This can be repeated."""
+    starts, begun = f"{task_id}:starts", f"{task_id}:begun"
+    if ATTENDED not in task_id:
+        return bool(store.set(begun, "", ex=KEPT_SECONDS))
+    claim = store.pipeline().hsetnx(starts, turn, token).hget(starts, turn).expire(starts, KEPT_SECONDS)
+    if claim.execute()[1] != token:
+        return False
+    if not is_orphan(store, task_id):
+        # In one transaction, so a backend that revokes the task sees that it has begun, or is obeyed.
+        found = store.pipeline().get(f"{task_id}:state").set(begun, "", ex=KEPT_SECONDS).execute()[0]
+        if found not in (REVOKED, DROPPED):
+            return True
+    store.set(f"{task_id}:end", LEFT_OUT, ex=KEPT_SECONDS)
+    return False
+
+
+def turn_of(task: Any) -> str:
+    """Tells apart the messages with one id that a task sends on purpose, with `retry` and `replace`."""
+    return f"{task.name} {task.request.retries} {task.request.get('replaced_task_nesting') or 0}"
+
+
+def guard(kind: Any) -> None:
+    """Make the tasks of this class call `admit`. A signal would not do, because it cannot stop a task."""
+    original = kind.before_start
+
+    def before_start(task: Any, task_id: str, args: Any, kwargs: Any) -> Any:
+        # The class may inherit from another guarded one.
+        if is_registered(task, task_id) and not task.request.get("isthmus_admitted"):
+            if not patiently(admit, task.app.backend.client, task_id, turn_of(task), uuid.uuid4().bytes):
+                raise Ignore("Isthmus has taken it back, or it was delivered twice")
+            task.request.isthmus_admitted = True
+        return original(task, task_id, args, kwargs)
+
+    kind.before_start = before_start
+
+
+@worker_init.connect  # type: ignore[untyped-decorator]
+def guard_tasks(sender: Any, **_: Any) -> None:
+    """Guard all tasks of the app. Celery looks for `before_start` later, and only in their classes."""
+    for kind in {type(task) for task in sender.app.tasks.values()}:
+        guard(kind)
+
+
+@task_postrun.connect  # type: ignore[untyped-decorator]
+def report_end(task: Any, task_id: str, retval: Any = None, **_: Any) -> None:
+    """Tell the backend about the ends for which Celery stores no result."""
+    if not task.request.get("isthmus_admitted") or not isinstance(retval, (Ignore, Reject)):
+        return
+    store = task.app.backend.client
+    if isinstance(retval, Reject) and retval.requeue:
+        patiently(store.hdel, f"{task_id}:starts", turn_of(task))
+    elif retval.args != ("Replaced by new task",):
+        patiently(lambda: store.set(f"{task_id}:end", IGNORED, ex=KEPT_SECONDS))
+
+
+@worker_ready.connect  # type: ignore[untyped-decorator]
+def start_beating(sender: Any, **_: Any) -> None:
+    """A worker does not answer remote control during a warm shutdown, although its tasks go on."""
+    threading.Thread(target=beat, args=(sender.app,), name="isthmus-beat", daemon=True).start()
+
+
+def beat(app: Any) -> None:
+    """Tell Redis which tasks of Isthmus run here, until the process ends."""
+    while True:
+        time.sleep(BEAT_SECONDS)
+        # If Redis is not reachable, or another thread changes the set, the next beat makes up for it.
+        with contextlib.suppress(Exception):
+            names = [one.id for one in tuple(state.active_requests) if ATTENDED in one.id]
+            if names:
+                pipe = app.backend.client.pipeline()
+                for name in names:
+                    pipe.set(f"{name}:alive", "", ex=ALIVE_SECONDS)
+                pipe.execute()

@@ -2,14 +2,17 @@
 
 Celery delivers the message of a killed worker again only after the visibility timeout, an hour by default, or
 never if the message was acknowledged. This module therefore asks the workers every `LOOK_SECONDS` which tasks
-they have.
+they have. A worker that is shutting down does not answer, but `celery_task` tells Redis what it still runs.
 """
 
 from __future__ import annotations
 
+import contextlib
 import threading
 import time
 from typing import TYPE_CHECKING, Any, Protocol
+
+from kombu.exceptions import ChannelError
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -43,6 +46,8 @@ class _Backend(Protocol):
     def has(self, name: str) -> bool: ...
     def state(self, name: str) -> tuple[bool, str]: ...
     def claims(self, names: Sequence[str]) -> dict[str, str]: ...
+    def alive(self, names: Sequence[str]) -> set[str]: ...
+    def ended_silently(self, name: str, limited: Collection[str]) -> None: ...
     def claim(self, name: str) -> bool: ...
     def check_own_queue(self) -> None: ...
     def seen_active(self, name: str) -> None: ...
@@ -70,6 +75,11 @@ class Watch:
         self._has_task: dict[str, bool] = {}
         """Whether each worker has loaded `celery_task`, if it has answered that."""
         self.all_have_task = self.lack_task = self.knows_queues = self._had_plain_worker = False
+        self._unguarded: dict[str, set[str]] = {}
+        """The workers without `celery_task.admit`, each with its tasks that have `acks_late`."""
+        self.all_guard = self._had_unguarded = False
+        self._unseen: set[str] = set()
+        """What was nowhere in an idle app in the last round."""
         self.queues: list[str] = []
         """The queues that the workers read."""
         self._readers: dict[str, Any] = {}
@@ -91,6 +101,10 @@ class Watch:
         self._readers = {}
         return False
 
+    def may_repeat(self, task: str) -> bool:
+        """Whether a worker would start this registered task again if its broker delivers it again."""
+        return any(task in late for late in list(self._unguarded.values()))
+
     def look(self) -> bool:
         """Ask the workers for their state. Returns false if none answers."""
         inspect = self._backend.app.control.inspect(timeout=ANSWER_SECONDS)
@@ -103,11 +117,14 @@ class Watch:
                 self._last_loss = now
             self._processes[worker] = told.get("pid")
             self._heard[worker] = now
-            self._slots[worker] = int(told.get("pool", {}).get("max-concurrency", 1))
+            # The pool of an autoscaler reports its least size, and grows only when it gets more tasks.
+            most = told.get("autoscaler", {}).get("max") or told.get("pool", {}).get("max-concurrency", 1)
+            self._slots[worker] = int(most)
             self._children[worker] = frozenset(told.get("pool", {}).get("processes", ()))
         for worker in [worker for worker, heard in self._heard.items() if now > heard + SILENT_SECONDS]:
             del self._heard[worker], self._processes[worker], self._children[worker], self._slots[worker]
             self._has_task.pop(worker, None)
+            self._unguarded.pop(worker, None)
             self._last_loss = now
         self._look_for_task(inspect)
         if stats and self._readers != self._processes:
@@ -125,13 +142,19 @@ class Watch:
 
     def _look_for_task(self, inspect: Any) -> None:
         if self._processes.keys() - self._has_task.keys():
-            self.all_have_task = False
-            for worker, names in (inspect.registered() or {}).items():
+            self.all_have_task = self.all_guard = False
+            for worker, names in (inspect.registered("guards_starts", "acks_late") or {}).items():
                 self._has_task[worker] = any("isthmus.run" in name for name in names)
+                if any("guards_starts=True" in name for name in names):
+                    self._unguarded.pop(worker, None)
+                else:
+                    self._unguarded[worker] = _tasks_with("acks_late=True", names)
+                    self._had_unguarded = True
         if answers := {self._has_task.get(worker) for worker in self._processes}:
             # A worker that was lost may have taken tasks without telling.
             self._had_plain_worker |= False in answers
             self.all_have_task = answers == {True} and not self._had_plain_worker
+            self.all_guard = self.all_have_task and not self._had_unguarded
             self.lack_task = answers == {False}
 
     def _serve(self) -> None:
@@ -153,9 +176,12 @@ class Watch:
         # Read the claims first, so that the list of processes includes all that have claimed something.
         claims = backend.claims(list(self._sent))
         self.look()
+        alive = backend.alive(list(self._sent))
         if not self._heard:
-            # Before their calls are given up, which would come back at once.
-            backend.lost("none of its workers answers")
+            self.note_loss()
+            if not alive:
+                # Before their calls are given up, which would come back at once.
+                backend.lost("none of its workers answers")
         self._give_up_dead(claims)
         now = time.monotonic()
         old = [
@@ -166,6 +192,7 @@ class Watch:
         inspect = backend.app.control.inspect(timeout=ANSWER_SECONDS)
         answers: dict[str, Any] = (inspect.query_task(*old) or {}) if self._heard else {}
         known = {name: state for answer in answers.values() for name, (state, _) in answer.items()}
+        known |= dict.fromkeys(alive, "active")
         for name in old:
             if known.get(name) == "active":
                 backend.seen_active(name)
@@ -173,6 +200,46 @@ class Watch:
                 self._missing.pop(name, None)
             else:
                 self._judge(name, answers.keys())
+        if self._had_unguarded:
+            self._look_for_silent_ends(
+                {name for name in old if name not in known and name not in self._missing}
+            )
+
+    def _look_for_silent_ends(self, unseen: set[str]) -> None:
+        """Find tasks that raised `Ignore` on a worker that does not report this.
+
+        Such a task looks like one that waits, unless there is nothing left in the app that it could wait for.
+        """
+        before, self._unseen = self._unseen, set()
+        if not unseen or not self._heard or not self._are_queues_empty():
+            return
+        inspect = self._backend.app.control.inspect(timeout=ANSWER_SECONDS, limit=len(self._heard))
+        for ask in (inspect.scheduled, inspect.reserved, inspect.active):
+            answers = ask() or {}
+            # A task that Isthmus has not sent may be a step of a chain that replaces one of ours.
+            held = [one.get("request", one)["id"] for own in answers.values() for one in own]
+            if answers.keys() != self._heard.keys() or unseen.intersection(held):
+                return
+            if not all(name.startswith("isthmus-") for name in held):
+                return
+        # Workers do not list what waits for a rate limit.
+        answers = inspect.registered("rate_limit") or {}
+        # Of workers with equal names, only one was heard above.
+        replies = self._backend.app.control.ping(timeout=ANSWER_SECONDS)
+        if answers.keys() == self._heard.keys() and len(replies) == len(answers):
+            self._unseen = unseen
+            limited = _tasks_with("rate_limit=", [name for names in answers.values() for name in names])
+            for name in unseen & before:
+                self._backend.ended_silently(name, limited)
+
+    def _are_queues_empty(self) -> bool:
+        with self._backend.app.connection_for_read() as connection:
+            for queue in self.queues:
+                # An empty queue does not exist in Redis.
+                with contextlib.suppress(ChannelError), connection.channel() as channel:
+                    if channel.queue_declare(queue, passive=True).message_count:
+                        return False
+        return True
 
     def _give_up_dead(self, claims: dict[str, str]) -> None:
         """Give up groups that were claimed by a process that no longer exists."""
@@ -211,3 +278,8 @@ class Watch:
         self._missing[name] = self._missing.get(name, 0) + 1
         if self._missing[name] >= ROUNDS or not may_have_run or not self._heard:
             backend.given_up(name, words, may_have_run=may_have_run)
+
+
+def _tasks_with(setting: str, entries: Sequence[str]) -> set[str]:
+    """The names in those entries of `inspect.registered` that have a setting: `name [setting ...]`."""
+    return {entry.rpartition(" [")[0] for entry in entries if setting in entry.rpartition(" [")[2]}
