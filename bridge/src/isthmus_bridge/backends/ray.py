@@ -14,50 +14,42 @@ from __future__ import annotations
 
 import atexit
 import contextlib
-import json
 import logging
 import os
 import pickle
 import signal
 import socket
-import subprocess
 import sys
-import tempfile
 import threading
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.backends import base, demands, following, ray_local
+from isthmus_bridge.backends import base, demands, ray_environments, ray_local, ray_probe
 from isthmus_bridge.backends.base import BackendError, Options
 from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
+from isthmus_bridge.backends.ray_head import HEAD_ENVIRONMENT, UV_RUN, Head
 from isthmus_bridge.backends.ray_local import MODE
+from isthmus_bridge.backends.ray_probe import CLIENT_PORT
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from isthmus_bridge.backends.loading import Address
 
-__all__ = ["RayBackend", "make"]
+__all__ = ["CLIENT_PORT", "HEAD_ENVIRONMENT", "RayBackend", "make"]
 
-CLIENT_PORT = 10001
-"""The port on which `ray start --head` listens for clients."""
 LOOK_SECONDS = 2.0
 """How often the cluster's resources are checked."""
 GROUPS_PER_PREFIX = 256
 """So many groups have their keys under one prefix, which a single request deletes."""
-START_SECONDS = 60.0
+STARTS_MAX = 2
+"""How often a first `ray start` may end by itself. Another process may have taken one of its ports."""
 RECONNECT_SECONDS = "10"
 """How long Ray's client tries to reconnect to its session."""
-HEAD_ENVIRONMENT = {"GRPC_ENABLE_FORK_SUPPORT": "0"}
-"""For `ray start`. Ray forks a server for each client, which gRPC's fork handlers sometimes crash.
-
-The client then waits 40 s before it can try again (https://github.com/ray-project/ray/issues/63202).
-"""
 
 _NAMES = {"CPU": "cpu", "GPU": "gpu"}
 """Our names for Ray's resources."""
@@ -69,8 +61,12 @@ def _imported() -> Any:
     """Import Ray, and undo its changes to this process."""
     hook = sys.excepthook
     import ray
-    from ray._private import worker
+    from ray._private import auto_init_hook, ray_constants, worker
 
+    # Otherwise any call of Ray between two connections starts a cluster, open to the network.
+    auto_init_hook.enable_auto_connect = False
+    if UV_RUN not in os.environ:
+        setattr(ray_constants, UV_RUN, False)
     sys.excepthook = hook
     atexit.unregister(worker.shutdown)
     logging.getLogger("ray").setLevel(logging.ERROR)
@@ -163,15 +159,17 @@ class RayBackend(GroupingBackend):
     # A task that passes Ray's client server costs several times as much as one of a driver.
     group_seconds = 0.2
 
-    def __init__(self, address: str | None, slots: int = 0, **how: Any) -> None:
+    def __init__(self, address: str | None, slots: int = 0, *, is_auto: bool = False, **how: Any) -> None:
         super().__init__(f"Ray at {address}" if address else "Ray")
         self._address = address
         self._own_slots = slots
+        self._is_auto = is_auto
         if address is None:
             # Ray reads it when it is imported, both here and in the cluster.
             ray_local.require_token()
         self._ray: Any = _imported()
-        self._process: subprocess.Popen[bytes] | None = None
+        self._head: Head | None = None
+        self._failed_starts = 0
         self._needs_cluster = True
         """Whether the next connection needs a new cluster.
 
@@ -183,8 +181,12 @@ class RayBackend(GroupingBackend):
         self._machines: list[dict[str, float]] = []
         self._package: Any = None
         self._how: dict[str, Any] = {"num_cpus": 1.0, **how, "max_retries": 0, "name": "isthmus"}
+        self._environment: dict[str, Any] = how.get("runtime_env", {})
+        """As the address gives it. The one in `_how` has URIs in the place of local paths."""
+        self._check_settings()
         self._cpus = 1
         self._looked = self._counted = 0.0
+        self._pin_at = float("inf")
         self._is_looking = False
         self._key_prefixes: dict[str, None] = {}
         """The prefixes under which Ray may have keys of this backend, the newest last."""
@@ -192,16 +194,29 @@ class RayBackend(GroupingBackend):
         self._control = ThreadPoolExecutor(1, "isthmus-ray")
         self.start()
 
+    def _check_settings(self) -> None:
+        """Raise `BackendError` for what is wrong whether or not the cluster answers."""
+        try:
+            # Only the extra `client` of Ray has it.
+            import grpc  # noqa: F401
+
+            if self._address is None:
+                ray_local.check_release(self._ray.__version__)
+            self._ray.remote(**self._how | {"runtime_env": None})(_function())
+        except (RuntimeError, TypeError, ValueError) as error:
+            raise BackendError(str(error)) from error
+        if self._is_auto:
+            with socket.socket() as one:
+                is_listening = one.connect_ex(("127.0.0.1", CLIENT_PORT)) == 0
+            if not is_listening:
+                ray_probe.check_local_clusters()
+
     def connect(self) -> None:
         ray = self._ray
         with contextlib.suppress(Exception):
             ray.shutdown()
-        if self._address is None and (self._needs_cluster or self._has_ended()):
-            self._start_cluster()
-        address = self._address or self._own_address
-        host, _, port = address.rpartition(":")
-        # Check the port first, because Ray's client takes half a minute to report this.
-        socket.create_connection((host.strip("[]"), int(port)), 3).close()
+        address = self._address or self._own_address()
+        self._probe(address)
         os.environ.setdefault("RAY_CLIENT_RECONNECT_GRACE_PERIOD", RECONNECT_SECONDS)
         try:
             ray.init(f"ray://{address}", namespace="isthmus")
@@ -218,6 +233,7 @@ class RayBackend(GroupingBackend):
                 f"{error}; for a cluster with tokens, set {MODE}=token and its token here"
             ) from error
         self._client.log_client.disable_logs()
+        self._upload()
         self._function = ray.remote(_function())
         self._run = self._function.options(**self._how)
         self._package = ray.put(tuple(carried()))
@@ -231,46 +247,51 @@ class RayBackend(GroupingBackend):
 
         return client.worker
 
-    def _start_cluster(self) -> None:
-        self._end_cluster()
-        ports = []
-        for _ in range(2):
-            with socket.socket() as one:
-                one.bind(("127.0.0.1", 0))
-                ports.append(one.getsockname()[1])
-        self._own_address = f"127.0.0.1:{ports[1]}"
-        # Ray creates its sockets in this folder, so its path has to be short.
-        self._folder = tempfile.TemporaryDirectory(prefix="ir", ignore_cleanup_errors=True)
-        command = ray_local.head_command(
-            f"--port={ports[0]}",
-            f"--ray-client-server-port={ports[1]}",
-            f"--num-cpus={self._own_slots}",
-            f"--temp-dir={self._folder.name}",
-        )
-        environment = {**HEAD_ENVIRONMENT, **os.environ}
-        errors = Path(self._folder.name, "start.err")
-        with errors.open("wb") as file:
-            self._process = following.start(command, env=environment, stdout=subprocess.DEVNULL, stderr=file)
-        until = time.monotonic() + START_SECONDS
-        while time.monotonic() < until and self._process.poll() is None and not self._closed.is_set():
-            with contextlib.suppress(OSError):
-                socket.create_connection(("127.0.0.1", ports[1]), 1).close()
-                self._needs_cluster = False
-                return
-            self._closed.wait(0.1)
-        last = errors.read_text(encoding="utf-8", errors="replace").strip().rpartition("\n")[2]
-        cause = f" ({last})" if last else ""
-        raise RuntimeError(f"`ray start` did not succeed{cause}; its logs are in {self._folder.name}")
+    def _probe(self, address: str) -> None:
+        host, _, port = address.rpartition(":")
+        # After a first connection, the address is known to be right.
+        is_doubtful = self._address is not None and not self._connection
+        try:
+            # Check the port first, because Ray's client takes half a minute to report this.
+            socket.create_connection((host.strip("[]"), int(port)), 3).close()
+        except OSError:
+            if is_doubtful and self._is_auto:
+                ray_probe.check_local_clusters()
+            raise
+        if is_doubtful:
+            ray_probe.check_server(address)
 
-    def _has_ended(self) -> bool:
-        return self._process is None or self._process.poll() is not None
+    def _upload(self) -> None:
+        if not ray_environments.local_paths(self._environment):
+            return
+        try:
+            self._how["runtime_env"] = ray_environments.uploaded(self._environment)
+        except Exception as error:
+            # This raises if the cluster is the cause.
+            self._ray.nodes()
+            if self._connection:
+                raise
+            raise BackendError(f"the runtime_env cannot be uploaded: {error}") from error
+        self._pin_at = 0.0
+
+    def _own_address(self) -> str:
+        """The address of the cluster of this backend, which is started if necessary."""
+        if self._head is not None and not self._needs_cluster and not self._head.has_ended():
+            return self._head.address
+        self._end_cluster()
+        head = self._head = Head(self._own_slots)
+        if problem := head.wait(self.wait_closed):
+            # Ray also gives up if the machine is busy, which may pass.
+            self._failed_starts += head.has_ended() and "timed out" not in problem
+            is_final = not self._connection and self._failed_starts >= STARTS_MAX
+            raise BackendError(problem) if is_final else RuntimeError(problem)
+        self._needs_cluster = False
+        return head.address
 
     def _end_cluster(self) -> None:
-        process, self._process = self._process, None
-        if process is None:
-            return
-        following.end(process)
-        self._folder.cleanup()
+        head, self._head = self._head, None
+        if head is not None:
+            head.end()
 
     def slots(self) -> int:
         """See `Backend`."""
@@ -292,14 +313,17 @@ class RayBackend(GroupingBackend):
 
     def check_options(self, options: Options) -> None:
         """See `Backend`."""
+        environment = ray_environments.checked(options.engine().get("runtime_env", {}))
+        # The client may be on another machine, where the same path has other files.
+        if paths := ray_environments.local_paths(environment):
+            raise BackendError(
+                f"Ray refuses its options: the runtime_env of a task cannot have the local path {paths[0]}. "
+                "Use a URI, or the address of the backend, which uploads it: ray?runtime_env=FILE.json"
+            )
         try:
             self._with(options)
-            environment = self._ray.runtime_env.RuntimeEnv(**options.engine().get("runtime_env", {}))
         except Exception as error:
             raise BackendError(f"Ray refuses its options: {_summary(error)}") from error
-        # Ray would ignore them.
-        if unknown := environment.keys() - environment.known_fields:
-            raise BackendError(f"a runtime_env of Ray has no {', '.join(sorted(unknown))}")
 
     def _with(self, options: Options) -> Any:
         """The remote function for calls with these options, which replace those of the address."""
@@ -329,6 +353,9 @@ class RayBackend(GroupingBackend):
                 self._count_resources()
                 # The newest prefix may get another group at any moment.
                 self._delete_unused(list(self._key_prefixes)[:-1])
+            if time.monotonic() >= self._pin_at:
+                self._pin_at = time.monotonic() + ray_environments.PIN_SECONDS / 3
+                ray_environments.pin(self._how["runtime_env"])
             if self.doubtful():
                 for key in _internal_kv_list(f"isthmus-begun:{self._prefix}".encode()):
                     self.begun(key.decode().partition(":")[2])
@@ -431,27 +458,30 @@ def make(address: Address) -> RayBackend:
     address.check(*(() if address.place else ("slots",)), "cpus", "gpus", "resources", "runtime_env")
     how: dict[str, Any] = {"num_cpus": address.amount("cpus", 1), "num_gpus": address.amount("gpus", 0)}
     how["resources"] = address.amounts("resources")
-    if "runtime_env" in address.options:
-        how["runtime_env"] = _runtime_env(address)
+    place = _place(address)
+    slots = 0 if place else address.slots()
+    try:
+        if place is None:
+            # Before Ray is imported to check the environment.
+            ray_local.require_token()
+        if "runtime_env" in address.options:
+            _imported()
+            how["runtime_env"] = ray_environments.read(address.options["runtime_env"])
+        return RayBackend(place, slots, is_auto=address.place == "auto", **how)
+    except BackendError as error:
+        raise BackendError(f"{address.text}: {error}") from error
+
+
+def _place(address: Address) -> str | None:
     if not address.place:
-        return RayBackend(None, address.slots(), **how)
+        return None
     if address.place == "auto":
-        return RayBackend(f"127.0.0.1:{CLIENT_PORT}", **how)
+        return f"127.0.0.1:{CLIENT_PORT}"
     host, colon, port = address.place.rpartition(":")
     if not colon:
-        return RayBackend(f"{address.place}:{CLIENT_PORT}", **how)
-    if not host or not port.isdecimal():
+        return f"{address.place}:{CLIENT_PORT}"
+    if not host or "/" in host or not port.isdecimal() or not 0 < int(port) < 1 << 16:
         raise BackendError(
             f"{address.text}: write ray://HOST:PORT with the port of Ray's client server, usually 10001"
         )
-    return RayBackend(address.place, **how)
-
-
-def _runtime_env(address: Address) -> Any:
-    path = address.options["runtime_env"]
-    try:
-        return json.loads(Path(path).read_text(encoding="utf-8"))
-    except (OSError, ValueError) as error:
-        raise BackendError(
-            f"{address.text}: {path} is not a JSON file with a runtime_env: {error}"
-        ) from error
+    return address.place

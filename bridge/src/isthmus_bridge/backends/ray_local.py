@@ -11,10 +11,11 @@ the package.
 from __future__ import annotations
 
 import os
+import re
 import secrets
 import sys
 
-__all__ = ["ENVIRONMENT", "MODE", "confine", "head_command", "require_token"]
+__all__ = ["ENVIRONMENT", "MODE", "check_release", "confine", "head_command", "require_token"]
 
 MODE = "RAY_AUTH_MODE"
 """The environment variable that determines whether a cluster requires a token from its clients."""
@@ -23,14 +24,26 @@ ENVIRONMENT = {"RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0", "RAY_USAGE_STATS_ENABLE
 
 In spite of its name, the first variable also applies to Linux: it makes loopback the address of the node.
 """
+TOKENS_SINCE = (2, 52)
+"""Earlier releases ignore `MODE`, and run code for whoever connects."""
+
+
+def check_release(release: str) -> None:
+    """Raise `RuntimeError` if a cluster of this release of Ray cannot require a token."""
+    if tuple(map(int, re.findall(r"\d+", release)[:2])) < TOKENS_SINCE:
+        raise RuntimeError(
+            f"Ray {release} has no tokens, so its cluster would run code for every user of this machine: "
+            f"pip install 'ray[client]>={'.'.join(map(str, TOKENS_SINCE))}', or start Ray yourself and use "
+            "ray://HOST:PORT"
+        )
 
 
 def require_token() -> None:
-    """Let new clusters require a token, unless the user has chosen a mode. Call it before Ray is imported.
+    """Let new clusters require a token: the user's, if that mode is on. Call it before Ray is imported.
 
     The token is in the environment, because `ray.init` would write one into the user's home.
     """
-    if MODE not in os.environ:
+    if os.environ.get(MODE, "").lower() != "token":
         os.environ |= {MODE: "token", "RAY_AUTH_TOKEN": secrets.token_hex(32)}
 
 
