@@ -18,7 +18,14 @@ from typing import Any
 
 from celery import shared_task
 from celery.exceptions import Ignore, Reject
-from celery.signals import task_postrun, task_received, task_revoked, worker_init, worker_ready
+from celery.signals import (
+    before_task_publish,
+    task_postrun,
+    task_received,
+    task_revoked,
+    worker_init,
+    worker_ready,
+)
 from celery.worker import state
 
 KEPT_SECONDS = 86_400
@@ -157,9 +164,16 @@ def admit(store: Any, task_id: str, turn: str, token: bytes) -> bool:
     return False
 
 
+@before_task_publish.connect  # type: ignore[untyped-decorator]
+def stamp(headers: Any, **_: Any) -> None:
+    """Tell apart the messages with one id that a task sends on purpose, with `retry` and `replace`."""
+    if ATTENDED in str(headers.get("id")):
+        headers["isthmus_turn"] = uuid.uuid4().hex
+
+
 def turn_of(task: Any) -> str:
-    """Tells apart the messages with one id that a task sends on purpose, with `retry` and `replace`."""
-    return f"{task.name} {task.request.retries} {task.request.get('replaced_task_nesting') or 0}"
+    """What only the copies of this message share. Messages of Celery's protocol 1 have no stamp."""
+    return f"{task.name} {task.request.retries} {task.request.get('isthmus_turn')}"
 
 
 def guard(kind: Any) -> None:
