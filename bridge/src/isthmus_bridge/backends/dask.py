@@ -28,6 +28,7 @@ from isthmus_bridge import references
 from isthmus_bridge.backends import base, dask_local, dask_tls, demands
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.carrying import boot_text, carried
+from isthmus_bridge.backends.dask_local import CLUSTER_DEFAULTS
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
 
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
 
     from isthmus_bridge.backends.loading import Address
 
-__all__ = ["DaskBackend", "make"]
+__all__ = ["CLUSTER_DEFAULTS", "DaskBackend", "make"]
 
 CONNECT_SECONDS = 5.0
 LOOK_SECONDS = 2.0

@@ -11,9 +11,9 @@ from distributed.system import MEMORY_LIMIT
 
 from isthmus_bridge.backends import dask_sockets, folders
 
-__all__ = ["Cluster"]
+__all__ = ["CLUSTER_DEFAULTS", "Cluster"]
 
-DEFAULTS = {
+CLUSTER_DEFAULTS = {
     "distributed": {
         "admin": {"tick": {"interval": "500ms"}, "system-monitor": {"disk": False}},
         "worker": {"profile": {"enabled": False}},
@@ -48,7 +48,7 @@ class Cluster(distributed.SpecCluster):  # type: ignore[misc]
             stderr=subprocess.DEVNULL,
             start_new_session=True,
         )
-        dask.config.update_defaults(DEFAULTS)
+        dask.config.update_defaults(CLUSTER_DEFAULTS)
         dask.config.set({dask_sockets.FOLDER: self._sockets.name})
         place = {"protocol": dask_sockets.SCHEME, "host": dask_sockets.HOST, "dashboard": False}
         scheduler = {**place, "port": 0, "allowed_failures": 0}

@@ -11,7 +11,8 @@ __all__ = ["for_sockets"]
 
 PATH_BYTES_MAX = 107
 """The longest path of a Unix socket on Linux."""
-_NAME = "/isXXXXXXXX"
+_NAME = "/is12345678"
+"""As long as the name that `tempfile` chooses."""
 
 
 def for_sockets(bytes_inside: int) -> tempfile.TemporaryDirectory[str]:
