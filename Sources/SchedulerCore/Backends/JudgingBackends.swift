@@ -89,7 +89,6 @@ extension Scheduler {
     /// arguments cannot be loaded there, or the engine refuses them.
     @inline(never) func isUnfit(_ task: TaskRow, _ report: AttemptReport) -> Bool {
         let backend = workers[report.worker.row].backend
-        if backends.placement(of: task).choice.reason == .requested { return false }
         switch (report.status, report.reason) {
         case (.exception, .functionNotLoadable):
             break
@@ -97,6 +96,12 @@ extension Scheduler {
             if backend == Backends.native { return false }
         case _: return false
         }
+        return hasAlternative(task, to: backend)
+    }
+
+    /// Whether the task did not request this backend, and another one may be able to run it.
+    func hasAlternative(_ task: TaskRow, to backend: UInt8) -> Bool {
+        if backends.placement(of: task).choice.reason == .requested { return false }
         var others = placement.backends(serving: tasks[task].requirement)
         others.remove(backend)
         while let other = others.popFirst() {

@@ -58,6 +58,12 @@ extension Scheduler {
         return (placement.choice, placement.estimate)
     }
 
+    /// Whether the task runs elsewhere if the backend of its latest attempt refuses it.
+    package func canMove(_ task: TaskHandle) -> Bool {
+        guard backends.isInUse, isLive(task) else { return false }
+        return hasAlternative(task.row, to: backends.placement(of: task.row).choice.backend)
+    }
+
     /// The cluster's own workers, and all engines that have joined. O(workers).
     package func backendSnapshots() -> [BackendSnapshot] {
         var snapshots: [BackendSnapshot] = []

@@ -41,10 +41,18 @@ extension SchedulerLoop {
             devices: core.devices(of: task), isCounted: isCounted, predecessor: predecessor)
         let isWhole = client.isLasting && worker.store != nil && needsWholeValue(task, of: client)
         let wholeFlag = isWhole ? Record.needsWholeValue : 0
-        worker.link.beginRecord(.assign, flags: assignment.flags | flags | wholeFlag)
+        let engineFlags = worker.about.backend.isEmpty ? 0 : flagsForEngine(task)
+        worker.link.beginRecord(.assign, flags: assignment.flags | flags | wholeFlag | engineFlags)
         write(assignment, of: task, plan, over: worker.link, at: worker)
         if !worker.about.backend.isEmpty { append(options.placement.engineFields, over: worker.link) }
         worker.link.endRecord()
+    }
+
+    /// Tells an engine what to do with a call that turns out to need the cluster's own workers.
+    private func flagsForEngine(_ task: TaskHandle) -> UInt8 {
+        let stays: UInt8 = core.canMove(task) ? 0 : Record.stays
+        let once: UInt8 = core.isIdempotent(task) ? 0 : Record.isNotIdempotent
+        return stays | once
     }
 
     private func append(_ fields: [Field], over link: OutgoingLink) {

@@ -74,6 +74,10 @@ package struct Record: Hashable, Sendable, BitwiseCopyable {
     package static let needsObjects: UInt8 = 8
     /// Flag of `assign`: the outcome has to contain the value, however large it is.
     package static let needsWholeValue: UInt8 = 16
+    /// Flag of `assign` to an engine: if it refuses the attempt, the task does not run on another backend.
+    package static let stays: UInt8 = 32
+    /// Flag of `assign` to an engine: it must not refuse the attempt once that has started.
+    package static let isNotIdempotent: UInt8 = 64
     /// Flag of `returned`: the worker's store has no room for the attempts.
     package static let lacksRoom: UInt8 = 1
     /// Flag of `drain`: it is no request, but answers the worker's report that it drains.

@@ -98,7 +98,7 @@ def test_a_task_runs_again_if_its_process_is_told_to_end(
 
 @pytest.mark.engines("futures", *KINDS)
 def test_the_error_on_a_named_engine_names_the_limit(client: TaskView) -> None:
-    with pytest.raises(isthmus.IsthmusError, match=r'isthmus\.current.*backend="native"'):
+    with pytest.raises(isthmus.ClusterError, match=r'isthmus\.current.*backend="native"'):
         client.submit(function("isthmus.current()")).result(SECONDS)
 
 
@@ -161,3 +161,12 @@ def test_tasks_run_natively_if_their_initializer_needs_it(cluster: Cluster) -> N
         future = other.options(kind="io").submit(abs, -1)
         assert future.result(SECONDS) == 1
         assert (future.outcome.backend, future.outcome.attempt) == ("native", 2)
+
+
+@pytest.mark.engines("dask")
+def test_a_task_that_is_not_idempotent_is_only_moved_before_it_starts(chosen: TaskView) -> None:
+    once = chosen.options(kind="io", idempotent=False)
+    started_there = once.submit(function("return getattr(isthmus, 'current')()"))
+    assert isinstance(started_there.exception(SECONDS), isthmus.ClusterError)
+    assert (started_there.outcome.backend, started_there.outcome.attempt) == ("dask", 1)
+    assert once.submit(function(NESTED)).result(SECONDS) == 7
