@@ -44,11 +44,13 @@ func inlined(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target
 }
 
 /// Tests read their scenarios and vectors from the source tree; `exclude` names what is not Swift there.
-/// Optimising the tests' own code would take longer than it saves.
-func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
+/// Optimising the tests' own code takes longer than it saves, unless that code `computes` much.
+func tests(
+    _ name: String, _ dependencies: [Target.Dependency], exclude: [String] = [], computes: Bool = false
+) -> Target {
     .testTarget(
         name: name, dependencies: dependencies, exclude: exclude,
-        swiftSettings: settings + [.unsafeFlags(["-Onone"])])
+        swiftSettings: settings + (computes ? [] : [.unsafeFlags(["-Onone"])]))
 }
 
 let package = Package(
@@ -213,8 +215,10 @@ let package = Package(
             path: "Tests/VirtualCluster", swiftSettings: settings),
         tests("PosixTests", ["Posix"]),
         tests("ZeroMQTests", ["ZeroMQ", "Posix", "TaskModel", "TestSupport"]),
-        tests("SessionTransportTests", ["SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
-        tests("SessionCoreTests", ["SessionCore", "TaskModel"], exclude: ["Scenarios"]),
+        tests(
+            "SessionTransportTests", ["SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"],
+            computes: true),
+        tests("SessionCoreTests", ["SessionCore", "TaskModel"], exclude: ["Scenarios"], computes: true),
         tests("ObjectStoreTests", ["ObjectCore", "ObjectStore", "TaskModel"]),
         tests("WorkerCoreTests", ["WorkerCore", "TaskModel"], exclude: ["Scenarios"]),
         tests(

@@ -18,7 +18,7 @@ swift_version=$(swift --version 2>/dev/null | sed -nE 's/.*Swift version ([0-9]+
 # executors for /usr/bin/python3 need. iproute2 connects the two simulated hosts of a test, and nftables drops
 # their packets. Redis is Celery's broker.
 packages=(libzmq3-dev zlib1g-dev python3-dev python3-venv)
-[ "${1:-}" != --tests ] || packages+=(iproute2 nftables redis-tools shellcheck)
+[ "${1:-}" != --tests ] || packages+=(iproute2 nftables redis-tools openssl shellcheck)
 missing=()
 for package in "${packages[@]}"; do
     status=$(dpkg-query -W -f='${Status}' "$package" 2>/dev/null || true)

@@ -38,16 +38,19 @@ import Testing
     @Test func `There is one warning for each backend and outage`() {
         var fallbacks = Fallbacks()
         var submitted: UInt64 = 0
-        func end(_ task: UInt64, _ requested: String, _ choice: TaskOutcome.Choice) -> String? {
+        func end(_ task: UInt64, _ requested: String, _ choice: TaskOutcome.Choice, hasValue: Bool = true)
+            -> String?
+        {
             submitted = max(submitted, task)
             return fallbacks.ended(
                 task, requested: requested, ranOn: choice == .fallback ? "native" : requested, choice: choice,
-                lastSubmitted: submitted)
+                hasValue: hasValue, lastSubmitted: submitted)
         }
         #expect(end(1, "ray", .requested) == nil)
         #expect(end(3, "ray", .fallback)?.contains("the backend ray is unavailable") == true)
         #expect(end(4, "ray", .fallback) == nil)
         #expect(end(5, "dask", .fallback)?.contains("the backend dask is unavailable") == true)
+        #expect(end(1, "ray", .requested, hasValue: false) == nil)
         #expect(end(6, "ray", .requested) == "the backend ray runs tasks again")
         // It was submitted during the outage that has ended.
         #expect(end(2, "ray", .fallback) == nil)

@@ -46,8 +46,7 @@ import Wire
             content.commits.append(writer.take())
         }
 
-        let refusing = try await TestCluster(state: state)
-        let error = await #expect(throws: TransportError.self) { try await refusing.ended() }
+        let error = await #expect(throws: TransportError.self) { try await TestCluster(state: state) }
         #expect("\(try #require(error))".contains("--state-repair"))
         // One start with the flag is enough.
         for repairs in [true, false] {
@@ -98,9 +97,7 @@ import Wire
         state.change {
             $0.commits = $0.commits.map { $0.replacing("idempotent".utf8, with: "unheard_of".utf8) }
         }
-        let second = try await TestCluster(state: state)
-        try await eventually("the scheduler ends") { (try? await second.control.status()) == nil }
-        let error = await #expect(throws: TransportError.self) { try await second.ended() }
+        let error = await #expect(throws: TransportError.self) { try await TestCluster(state: state) }
         #expect("\(try #require(error))".contains("unheard_of"))
     }
 

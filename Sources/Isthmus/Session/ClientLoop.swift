@@ -350,7 +350,7 @@ extension ClientLoop {
             }
             let warning = fallbacks.ended(
                 task.id.sequence, requested: requested, ranOn: outcome.backend, choice: outcome.choice,
-                lastSubmitted: session.lastSubmitted)
+                hasValue: outcome.head.status == .value, lastSubmitted: session.lastSubmitted)
             if let warning { logger.warning("\(warning)", metadata: ["task": "\(task.id)"]) }
         }
     }

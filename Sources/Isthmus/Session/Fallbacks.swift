@@ -12,7 +12,7 @@ package struct Fallbacks {
     /// the text of a warning if there is something new.
     package mutating func ended(
         _ task: UInt64, requested: String, ranOn backend: String, choice: TaskOutcome.Choice?,
-        lastSubmitted: @autoclosure () -> UInt64
+        hasValue: Bool, lastSubmitted: @autoclosure () -> UInt64
     ) -> String? {
         switch choice {
         case .fallback:
@@ -20,7 +20,8 @@ package struct Fallbacks {
             return "the backend \(requested) is unavailable, so tasks that request it run elsewhere, now on "
                 + "\(backend); with the option fallback: false they fail instead"
         case .requested:
-            guard unavailable.remove(requested) != nil else { return nil }
+            // Other outcomes may be those of tasks that the outage has ended.
+            guard hasValue, unavailable.remove(requested) != nil else { return nil }
             returned[requested] = lastSubmitted()
             return "the backend \(requested) runs tasks again"
         case .onlyOption, .byKind, .fastest, .exploration, .nextBest, nil: return nil
