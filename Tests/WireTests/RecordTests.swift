@@ -404,6 +404,9 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
     case .store: _ = try StoreMessage(decoding: &body)
     case .transfer: _ = try ClientTransfer(decoding: &body)
     case .batches: _ = try BatchRequest(decoding: &body)
+    case .call: _ = try ServiceCall(decoding: &body, flags: record.flags)
+    case .reply: _ = try ServiceReply(decoding: &body, flags: record.flags)
+    case .demand: _ = try ServiceDemand(decoding: &body)
     case .holding: _ = try HeldWork(decoding: &body)
     case .memoryReport, .batchReport:
         _ = try body.uint64("request")

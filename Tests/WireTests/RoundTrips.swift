@@ -94,6 +94,7 @@ extension RoundTrip {
     private static func rewrite(_ record: Record, of frame: RawSpan, into writer: inout ByteWriter) throws {
         let start = writer.beginRecord(record.type, flags: record.flags, attachments: record.attachments)
         var body = ByteReader(body: record, of: frame)
+        var again = ByteReader(body: record, of: frame)
         switch record.type {
         case .defineFunction: try definition(&body, frame, &writer)
         case .submit: try submission(&body, record.flags, frame, &writer)
@@ -130,6 +131,10 @@ extension RoundTrip {
         case .store: try storeMessage(&body, &writer)
         case .transfer: try ClientTransfer(decoding: &body).encode(into: &writer)
         case .batches: try BatchRequest(decoding: &body).encode(into: &writer)
+        // A neutral value has several encodings, so these are only read, and copied below.
+        case .call: _ = try ServiceCall(decoding: &again, flags: record.flags)
+        case .reply: _ = try ServiceReply(decoding: &again, flags: record.flags)
+        case .demand: try ServiceDemand(decoding: &body).encode(into: &writer)
         case .holding: try HeldWork(decoding: &body).encode(into: &writer)
         case .memoryReport, .batchReport:
             writer.uint64(try body.uint64("request"))

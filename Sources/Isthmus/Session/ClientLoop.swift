@@ -391,7 +391,7 @@ extension ClientLoop {
                 : bytes.copied(payload.inline)
             session.answered(number, with: report)
         // This client never offers to run tasks itself.
-        case .function, .runInside: return
+        case .function, .runInside, .reply: return
         case .outcome: preconditionFailure("outcomes are handled by the caller")
         }
     }

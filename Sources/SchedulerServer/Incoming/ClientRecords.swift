@@ -53,6 +53,7 @@ extension SchedulerLoop {
             try Self.expectEnd(body, record)
             reportMemory(request, to: client)
         case .batches: answer(try BatchRequest(decoding: &body), of: client)
+        case .call, .demand: throw WireError("this scheduler has no services")
         case .transfer: try takeTransfer(record, &body, of: frame, from: client)
         case .blocked:
             let attempts = try body.attempts()
@@ -136,7 +137,7 @@ extension SchedulerLoop {
             try Self.expectEnd(body, record, attachments: arguments.attachments)
             try setUp(number, StoredRecord(record, of: frame), of: client)
         case .defineFunction, .submit, .cancel, .release, .want, .blocked, .expect, .skip, .memory,
-            .transfer, .batches, .workerFinished, nil:
+            .transfer, .batches, .call, .demand, .workerFinished, nil:
             throw WireError("a record of type \(record.type) is no definition")
         }
     }

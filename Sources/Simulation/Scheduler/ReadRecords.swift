@@ -52,7 +52,8 @@ struct ReadRecords {
         case .runInside:
             let worker = SessionID(try body.uint64("worker"))
             records.append(.runInside(try assignment(&body, record, bytes), on: worker))
-        case .transfer, .memoryReport, .batchReport: throw WireError("no client here asks for \(type)")
+        case .transfer, .memoryReport, .batchReport, .reply:
+            throw WireError("no client here asks for \(type)")
         }
     }
 

@@ -15,6 +15,8 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case memory = 12
     case transfer = 13
     case batches = 14
+    case call = 15
+    case demand = 16
     case accepted = 17
     case outcome = 18
     case started = 20
@@ -22,6 +24,7 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case runInside = 22
     case memoryReport = 23
     case batchReport = 24
+    case reply = 25
     case workerFinished = 33
     case workerStarted = 34
     case returned = 35

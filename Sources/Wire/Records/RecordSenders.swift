@@ -26,6 +26,8 @@ extension RecordType {
         case memory = 12
         case transfer = 13
         case batches = 14
+        case call = 15
+        case demand = 16
         /// The outcome of a task that it ran itself.
         case workerFinished = 33
     }
@@ -49,6 +51,7 @@ extension RecordType {
         case runInside = 22
         case memoryReport = 23
         case batchReport = 24
+        case reply = 25
         /// The definition for a `runInside` that follows.
         case function = 49
     }
