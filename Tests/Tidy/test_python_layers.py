@@ -30,6 +30,7 @@ LAYERS = {
     "submitter": "_current _signatures.argument_types _task _submitter _put _questions _memory _batches",
     "many calls": "_map.element_errors _map.pace _map.source _map.room _map.sender _map.feed "
     "_graph.dask_graph _graph.dask_callbacks _graph.dask_shuffle _graph.nodes _graph.run",
+    "messages": "_services.confirmation _services.codec _services.message",
     "client": "_running_task _completion _signatures.async_calls _signatures.calls _progress _view "
     "_embedded _client_arguments client _current_client __main__",
     "backend workers": "_backend_worker.clients _backend_worker.link _backend_worker.attempts "

@@ -148,6 +148,12 @@ KEY_ADVICE: Final = (
     "Is the key on the scheduler's list (`authorized` in the folder of its --keys, read when it starts)?"
 )
 
+# Queues, topics and the other services.
+#: The scheduler has the same limit. Messages are kept in its memory and written to its store.
+MESSAGE_BYTES_MAX: Final = 8 << 20
+#: Lists and dicts that are nested deeper than this are pickled, unless the neutral form is asked for.
+PLAIN_MESSAGE_DEPTH_MAX: Final = 32
+
 # Timeouts and intervals.
 CONNECT_SECONDS: Final = 10.0
 #: The client fails its tasks after this time without a connection; an option of the client. The scheduler

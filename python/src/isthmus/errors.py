@@ -65,6 +65,38 @@ class ForkedClientError(ClusterError):
     """A forked child process has used a future or an embedded cluster of its parent."""
 
 
+class ServiceError(ClusterError):
+    """A queue, a topic, a lock or another service has refused a request.
+
+    `code` is the protocol's name for the reason: "invalid", "tooLarge", "full", "limit", "lost", ...
+    """
+
+    def __init__(self, message: str, code: str = "") -> None:
+        super().__init__(message)
+        self.code = code
+
+
+class QueueFull(ServiceError):
+    """The queue is at its bound, and `put` was asked not to wait. Nothing of this request was put."""
+
+    def __init__(self, message: str, code: str = "full") -> None:
+        super().__init__(message, code)
+
+
+class MessageTooLarge(ServiceError):
+    """A message exceeds the limit for all messages, or is larger than its queue may ever be."""
+
+    def __init__(self, message: str, code: str = "tooLarge") -> None:
+        super().__init__(message, code)
+
+
+class NotHeld(ServiceError):
+    """The caller does not hold this message, lock or subscription, or not any more."""
+
+    def __init__(self, message: str, code: str = "lost") -> None:
+        super().__init__(message, code)
+
+
 class LimitExceeded(IsthmusError, ValueError):
     """Arguments or a result exceed a limit, which the message names.
 

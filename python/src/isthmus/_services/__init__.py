@@ -1,0 +1,1 @@
+"""Queues, topics, locks, counters and schedules: the client's side of docs/internals/services.md."""

@@ -1,0 +1,102 @@
+"""A message of a queue, whatever its transport is."""
+
+from __future__ import annotations
+
+from typing import Any, Generic, Protocol, TypeVar
+
+from ..errors import NotHeld
+from .confirmation import Confirmation, refused
+
+T = TypeVar("T")
+
+
+class Settler(Protocol):
+    """What a transport does for the messages that it has handed out."""
+
+    def ack(self, message_id: Any) -> Confirmation[None]:
+        """Acknowledge a message."""
+
+    def nack(self, message_id: Any, delay: float, reason: str, dead: bool) -> Confirmation[None]:
+        """Give a message back."""
+
+    def abandon(self, message_id: Any) -> None:
+        """Give back a message that the program has dropped.
+
+        The garbage collector calls this in any thread, under any lock, so it must only note and signal.
+        """
+
+
+class Message(Generic[T]):
+    """A message that a consumer holds until it calls `ack` or `nack`.
+
+    Without either, it is delivered again when this object is garbage collected, or when its client or its
+    task ends.
+    """
+
+    __slots__ = ("deliveries", "id", "priority", "reason", "settler", "time", "value")
+
+    def __init__(
+        self,
+        value: T,
+        id: int | str,
+        deliveries: int,
+        priority: int,
+        time: float,
+        reason: str | None,
+        settler: Settler | None,
+    ) -> None:
+        self.value = value
+        #: Identifies the message within its queue.
+        self.id = id
+        #: The number of this delivery, starting at 1.
+        self.deliveries = deliveries
+        self.priority = priority
+        #: When it was put, in seconds since 1970.
+        self.time = time
+        #: Why it is a dead letter; None for other messages.
+        self.reason = reason
+        #: Internal. None once it is settled, and for a message that was only peeked at.
+        self.settler = settler
+
+    def ack(self) -> Confirmation[None]:
+        """Remove the message from its queue. Returns at once, with a future of the confirmation.
+
+        The future fails with `NotHeld` if the message is no longer held by this consumer.
+        """
+        settler = self.settler
+        if settler is None:
+            return refused(self._not_held())
+        confirmation = settler.ack(self.id)
+        self.settler = None
+        return confirmation
+
+    def nack(self, delay: float = 0, reason: str = "", dead: bool = False) -> Confirmation[None]:
+        """Give the message back, to be delivered again after `delay` seconds. Returns like `ack`.
+
+        After its last delivery, or at once with `dead`, it becomes a dead letter with this `reason`.
+        """
+        settler = self.settler
+        if settler is None:
+            return refused(self._not_held())
+        confirmation = settler.nack(self.id, delay, reason, dead)
+        self.settler = None
+        return confirmation
+
+    def _not_held(self) -> NotHeld:
+        return NotHeld(f"message {self.id} is not held: it has had its ack or nack, or comes from peek")
+
+    def __reduce__(self) -> Any:
+        """Raise `TypeError`, because only its consumer can acknowledge a message."""
+        raise TypeError(f"{self!r} cannot be pickled, because it stays with its consumer: pass its value")
+
+    def __repr__(self) -> str:
+        return f"<Message {self.id}, delivery {self.deliveries}>"
+
+    def __del__(self) -> None:
+        try:
+            settler = self.settler
+        except AttributeError:
+            # The object is incomplete, because its creation was interrupted.
+            return
+        if settler is not None:
+            settler.abandon(self.id)
