@@ -63,6 +63,7 @@ let package = Package(
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.8.2"),
+        .package(url: "https://github.com/apple/swift-collections.git", from: "1.6.0"),
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-metrics.git", from: "2.13.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle.git", from: "2.13.0"),
@@ -84,6 +85,16 @@ let package = Package(
         ours("SchedulerCore", ["TaskModel"]),
         ours("WorkerCore", ["TaskModel"]),
         ours("ObjectCore", ["TaskModel"]),
+
+        // MARK: Serving beside the scheduler
+        ours("Services", ["Wire", "TaskModel", .product(name: "DequeModule", package: "swift-collections")]),
+        ours(
+            "Broker",
+            [
+                "Services", "Wire", "TaskModel",
+                .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "HeapModule", package: "swift-collections"),
+            ]),
 
         // MARK: Proving
         ours(
@@ -116,7 +127,7 @@ let package = Package(
             "SchedulerServer",
             [
                 "SchedulerCore", "ObjectCore", "StateStore", "ObjectStore", "SessionTransport", "Wire",
-                "TaskModel", "ZeroMQ", "Posix",
+                "Services", "TaskModel", "ZeroMQ", "Posix",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "Metrics", package: "swift-metrics"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
@@ -173,6 +184,7 @@ let package = Package(
             [
                 "SchedulerServer", "WorkerServer", "ControlServer", "ControlAPI", "SessionTransport",
                 "ObjectStore", "StateStore", "RedisStore", "TaskModel", "ZeroMQ", "Posix", "Isthmus", "Wire",
+                "Services", "Broker",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "CoreMetrics", package: "swift-metrics"),

@@ -88,6 +88,8 @@ final class ClientPeer {
 
     /// Whether the store keeps its session.
     let isDurable: Bool
+    /// Whether a service submits its tasks; see `JobSessions.swift`.
+    let isJob: Bool
     var batch: Batch?
     /// Whether it has left its session to the batch.
     var hasLeft = false
@@ -113,6 +115,7 @@ final class ClientPeer {
         isDurable: Bool, now: Instant
     ) {
         self.isDurable = isDurable
+        isJob = hello.keyName == Self.keyNameOfJobs
         batch = Batch(hello, isDurable: isDurable)
         self.hello = hello
         self.handle = handle

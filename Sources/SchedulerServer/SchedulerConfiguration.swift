@@ -1,6 +1,8 @@
 package import ObjectStore
 package import SchedulerCore
+package import Services
 package import TaskModel
+import Wire
 
 /// The settings of a scheduler.
 package struct SchedulerConfiguration: Sendable {
@@ -38,11 +40,16 @@ package struct SchedulerConfiguration: Sendable {
     package var resultsRetention = Limits.resultsRetention
     /// The size of the results of all batches, from which on fetched ones are dropped early.
     package var resultsBytesMax = Limits.resultsBytesMax
+    /// Makes the services that stand beside the scheduler, and bounds what they keep together.
+    package var services: @Sendable () -> [any HostedService] = { [] }
+    package var serviceBytesMax = Limits.serviceBytesMax
     /// Whether entries of the state that cannot be read are skipped.
     package var repairsState = false
     package var commitBytes = Limits.commitBytes
     /// The time since 1970 at which the monotonic clock was 0. It is set by the service.
     package var clockOrigin = Interval.zero
+    /// The time since 1970, for schedules and delays. Without it, the time follows from `clockOrigin`.
+    package var wallClock: (@Sendable () -> Interval)?
 
     package init(
         name: String, addresses: [String], keysDirectory: String? = nil,

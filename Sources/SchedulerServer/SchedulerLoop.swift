@@ -8,6 +8,7 @@
 //     Objects/   large values, which stay in the stores of workers
 //     State/     what the store keeps, and how a standby takes over with it
 //     Batches/   sessions that are kept without their clients
+//     Hosting/   the hook for the services, which stand beside the scheduler
 //     Control/   answers the requests of operators
 
 import Logging
@@ -44,6 +45,7 @@ package struct SchedulerLoop: ~Copyable {
     var closedPeers: [Peer] = []
     var returning = ReturningPeers()
     var batches = BatchTable()
+    let hosting: ServiceHosting
     var tasks = TaskSlab()
     var functions: FunctionTable
     var requirements = RequirementTable()
@@ -91,6 +93,7 @@ package struct SchedulerLoop: ~Copyable {
         signal: StopSignal, logger: Logger, store: any CommitStore, now: Instant
     ) {
         state = StateLog(store, CommitWriter(configuration))
+        hosting = ServiceHosting(configuration, state)
         var settings = configuration.core
         settings.keepsFacts = state.isDurable
         settings.lineageBytesMax = min(
@@ -138,6 +141,7 @@ package struct SchedulerLoop: ~Copyable {
             }
         }
         watchers.finish()
+        for guest in hosting.guests.values { guest.finish() }
     }
 
     /// Closes the mailbox, and lets all unanswered requests fail.
@@ -163,6 +167,7 @@ package struct SchedulerLoop: ~Copyable {
         if batches.isInUse { tendBatches() }
         returning.hasNews = false
         settle()
+        if hosting.isInUse, !isRetired { tendServices() }
         if hasObjects { tendObjects() }
         guard !isRetired else { return }
         removeClosedPeers()
@@ -197,6 +202,7 @@ package struct SchedulerLoop: ~Copyable {
         guard isLeader else { return min(acceptor.wakeUp, stop.wakeUp) }
         var wakeUp = min(acceptor.wakeUp, core.wakeUp ?? .distantFuture)
         wakeUp = min(wakeUp, stop.wakeUp, meters.wakeUp, min(acceptDue, returning.wakeUp))
+        if hosting.isInUse { wakeUp = min(wakeUp, servicesDue) }
         if batches.isInUse { wakeUp = min(wakeUp, batchesDue) }
         return min(wakeUp, objectsInUse?.wakeUp ?? .distantFuture)
     }

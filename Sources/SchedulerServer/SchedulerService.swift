@@ -114,6 +114,7 @@ package final class SchedulerService: Service {
             let now = MonotonicClock.now
             configuration.clockOrigin = Interval(
                 nanoseconds: WallClock.sinceUnixEpoch.nanoseconds - now.nanoseconds)
+            configuration.wallClock = { WallClock.sinceUnixEpoch }
             var loop = SchedulerLoop(
                 configuration: configuration, acceptor: acceptor, mailbox: mailbox, signal: signal,
                 logger: logger, store: store, now: now)

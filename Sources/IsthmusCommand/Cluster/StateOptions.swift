@@ -1,10 +1,12 @@
 internal import ArgumentParser
+internal import Broker
 internal import Logging
 internal import Posix
 internal import RedisStore
 internal import SchedulerServer
 internal import StateStore
 internal import TaskModel
+internal import Wire
 
 /// Options for the state that survives a scheduler, shared by `up` and `scheduler`.
 struct StateOptions: ParsableArguments {
@@ -43,6 +45,14 @@ struct StateOptions: ParsableArguments {
         transform: ByteCount.parse)
     var resultsMax: ByteCount?
 
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
+            "Memory for the messages of all queues and topics. Beyond it, producers wait or fail. "
+                + "Default: \(Limits.serviceBytesMax >> 30)GiB.", valueName: "size"),
+        transform: ByteCount.parse)
+    var brokerMemory: ByteCount?
+
     static let passwordVariable = "ISTHMUS_REDIS_PASSWORD"
 
     private var isURL: Bool { state?.split(separator: "/").first?.hasSuffix(":") == true }
@@ -60,6 +70,8 @@ struct StateOptions: ParsableArguments {
 
     func apply(to configuration: inout SchedulerConfiguration) {
         configuration.repairsState = stateRepair
+        configuration.services = { brokerServices() }
+        if let brokerMemory { configuration.serviceBytesMax = Int(clamping: brokerMemory.bytes) }
         if let resultsRetention { configuration.resultsRetention = resultsRetention }
         if let resultsMax { configuration.resultsBytesMax = Int(clamping: resultsMax.bytes) }
     }

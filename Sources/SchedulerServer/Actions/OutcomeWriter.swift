@@ -10,6 +10,7 @@ import Wire
 extension SchedulerLoop {
     mutating func deliver(_ task: TaskHandle) {
         guard tasks.holds(task), let client = peers.client(tasks[task].client) else { return }
+        if client.isJob { return reportEnd(of: task) }
         if client.batch != nil || batches.isInUse { keepResult(of: task, client) }
         guard tasks[task].isAwaited else { return }
         if objectsInUse?.unsettledPuts.contains(task) == true { return }

@@ -14,6 +14,7 @@
 import Logging
 import ObjectStore
 import SchedulerCore
+import Services
 import SessionTransport
 import TaskModel
 import Wire
@@ -84,6 +85,7 @@ extension SchedulerLoop {
 
     /// The link of a client has ended, and nobody waits for its return. Its session is kept or closed.
     mutating func dismiss(_ client: ClientPeer, _ departure: Departure) {
+        if hosting.isInUse { services.left(client.about.session) }
         // The task that owns a nested client runs again, and submits everything anew.
         let isAbandoned =
             client.isDurable && departure != .closed && client.hello.fields["parent"] == nil

@@ -62,7 +62,7 @@ package struct SchedulerControl: Sendable {
     }
 
     /// Only the leader knows what tasks and workers do, and only it may change them.
-    private func ask<Answer: Sendable>(
+    func ask<Answer: Sendable>(
         _ question: @escaping @Sendable (inout SchedulerLoop) -> Result<Answer, ControlError>
     ) async throws(ControlError) -> Answer {
         try await askAnyRole { loop in loop.isLeader ? question(&loop) : .failure(.standby)

@@ -2,6 +2,7 @@
 
 import ObjectStore
 import SchedulerCore
+import Services
 import SessionTransport
 import TaskModel
 import Wire
@@ -53,7 +54,14 @@ extension SchedulerLoop {
             try Self.expectEnd(body, record)
             reportMemory(request, to: client)
         case .batches: answer(try BatchRequest(decoding: &body), of: client)
-        case .call, .demand: throw WireError("this scheduler has no services")
+        case .call:
+            let call = try ServiceCall(decoding: &body, flags: record.flags)
+            try Self.expectEnd(body, record)
+            try take(call, from: client)
+        case .demand:
+            let demand = try ServiceDemand(decoding: &body)
+            try Self.expectEnd(body, record)
+            services.take(demand, from: client.about.session)
         case .transfer: try takeTransfer(record, &body, of: frame, from: client)
         case .blocked:
             let attempts = try body.attempts()

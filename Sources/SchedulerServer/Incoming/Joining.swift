@@ -97,7 +97,7 @@ extension SchedulerLoop {
                 Field("bytes", .unsigned(UInt64(configuration.sessionBytes))),
                 Field("incarnation", .unsigned(core.incarnation(of: client.handle))),
             ] + (uploads ? [Field("upload_bytes", .unsigned(UInt64(objectBytesMin)))] : [])
-                + stateFields(isDurable: client.isDurable),
+                + stateFields(isDurable: client.isDurable) + serviceFields,
             now: now)
     }
 

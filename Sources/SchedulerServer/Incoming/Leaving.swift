@@ -3,6 +3,7 @@
 import Logging
 import ObjectCore
 import SchedulerCore
+import Services
 import SessionTransport
 import TaskModel
 import Wire
@@ -106,6 +107,7 @@ extension SchedulerLoop {
 
     mutating func remove(_ client: ClientPeer) {
         peers.remove(client)
+        if hosting.isInUse { hosting.host.forget(client.about.session) }
         for key in client.functions.values.sorted(by: { $0.rawValue < $1.rawValue }) {
             dropFunctionOfClosed(key)
         }

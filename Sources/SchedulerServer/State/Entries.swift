@@ -47,6 +47,8 @@ enum EntryKind: UInt8 {
     case workerLeft = 17
     /// Like `ended`, but the outcome refers to an object. An older release would take that for the value.
     case endedWithObject = 18
+    /// A `ServiceEntry`, with the session 0. An older release stops here, and so cannot drop messages.
+    case service = 19
 
     /// A reader may skip kinds from this number on if it does not know them.
     static let firstOptional: UInt8 = 128

@@ -9,6 +9,7 @@
 
 import Logging
 import SchedulerCore
+import Services
 import SessionTransport
 import StateStore
 import TaskModel
@@ -104,6 +105,8 @@ extension SchedulerLoop {
     private mutating func lead(_ epoch: Epoch) {
         (leadership.role, leadership.epoch) = (.leader, epoch)
         acceptor.lead(epoch)
+        // Without stored entries, the services only note that they lead.
+        if !hosting.isInUse { hosting.host.leads(isOpen: { _ in true }, isAwaited: { _ in true }) }
         guard state.isDurable else { return }
         leadership.settlesAt = now + (state.store.lease ?? .zero)
         awaitWorkers()
@@ -115,6 +118,7 @@ extension SchedulerLoop {
             if let objects = objectsInUse { storeRestoredPuts(of: client, objects) }
             attachRestored(of: client)
         }
+        if hosting.isInUse { leadServices() }
         if returning.awaitedWorkers.isEmpty { dismissClientsOfLostAttempts() }
         let status = core.status()
         logger.notice(

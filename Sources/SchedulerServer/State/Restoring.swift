@@ -4,6 +4,7 @@
 
 import Logging
 import SchedulerCore
+import Services
 import SessionTransport
 import TaskModel
 import Wire
@@ -89,6 +90,7 @@ extension SchedulerLoop {
         case .snapshot: leadership.previousEpoch = Epoch(try entry.number())
         case .workerJoined: returning.recordedWorkers.insert(try entry.number())
         case .workerLeft: returning.recordedWorkers.remove(try entry.number())
+        case .service: try services.restore(try ServiceEntry(decoding: &entry.content))
         }
     }
 

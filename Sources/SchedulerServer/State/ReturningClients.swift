@@ -3,6 +3,7 @@
 
 import Logging
 import SchedulerCore
+import Services
 import SessionTransport
 import StateStore
 import TaskModel
@@ -25,6 +26,8 @@ extension SchedulerLoop {
 
     /// The client is away. Unless it has left its session to a batch, it has some time to return.
     mutating func awaitReturn(of client: ClientPeer) {
+        if client.isJob { return }
+        if hosting.isInUse { services.linkReplaced(of: client.about.session) }
         peers.detach(client)
         for task in core.tasks(of: client.handle) { tasks[task].isAwaited = false }
         if let objects = objectsInUse { dropDeliveries(to: client, objects) }

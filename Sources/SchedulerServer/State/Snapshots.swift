@@ -5,6 +5,7 @@
 
 import Logging
 import SchedulerCore
+import Services
 import SessionTransport
 import StateStore
 import TaskModel
@@ -40,6 +41,7 @@ extension SchedulerLoop {
         for result in batches.retained where isRetained(result) {
             if state.sessions.contains(tasks[result.task].id.session) { writeFetch(result, writer) }
         }
+        hosting.host.snapshot { writer.write($0) }
         return writer.takeCommits()
     }
 

@@ -18,7 +18,9 @@ final class StateLog {
     var lastEnd: UInt64 = 0
 
     private var committedUpTo: UInt64 = 0
-    private var commits: UInt64 = 0
+    /// How many commits were appended, and how many of them are stored.
+    private(set) var commits: UInt64 = 0
+    private(set) var confirmedCommits: UInt64 = 0
     /// For the commits that are not confirmed: their count since the start, and their last fact.
     private var unconfirmed: [(commits: UInt64, upTo: UInt64)] = []
 
@@ -52,6 +54,7 @@ final class StateLog {
     }
 
     func confirm(commits count: UInt64) {
+        confirmedCommits = count
         let done = unconfirmed.prefix { $0.commits <= count }.count
         if done == 0 { return }
         recordedUpTo = unconfirmed[done - 1].upTo

@@ -1,0 +1,135 @@
+// The tasks of a job belong to a session without a link, for which the scheduler writes the records that a
+// client would send. So they are admitted, stored, restored and listed like all other tasks.
+
+import SchedulerCore
+import Services
+import SessionTransport
+import TaskModel
+import Wire
+
+extension ClientPeer {
+    /// No key has such a name, so no client can pass for a job or take over its session.
+    static let keyNameOfJobs = "\njob"
+}
+
+extension Job {
+    /// Why its options are refused; nil if they are not.
+    var problem: String? {
+        do throws(WireError) {
+            let fields = try NeutralBuffer.array(options).withBytes { (bytes: RawSpan) throws(WireError) in
+                var reader = ByteReader(bytes)
+                let count = try reader.uint32("number of fields")
+                return try reader.fields(count: count)
+            }
+            if case .failure(let refusal) = OptionTable.read(fields) { return refusal.message }
+            return nil
+        } catch {
+            return "the options are malformed: \(error)"
+        }
+    }
+}
+
+extension SchedulerLoop {
+    /// The number of a job's function, and of its options.
+    private static var definitionNumber: UInt32 { 1 }
+
+    mutating func run(_ job: Job, sequence: UInt64, arguments: EncodedValue) {
+        let (id, client) = (TaskID(session: job.session, sequence: sequence), session(of: job))
+        if let task = core.task(id) {
+            if core.snapshot(of: task)?.phase == .settled { reportEnd(of: task) }
+            return
+        }
+        let watermark = core.snapshot(of: client.handle)?.watermark ?? 0
+        guard sequence > watermark else {
+            return services.taskEnded(id, .notRun("the scheduler before this one has refused a task"))
+        }
+        // Refused submissions are not stored.
+        if sequence > watermark + 1 { absorb(.sequencesSkipped(client.handle, upTo: sequence - 1)) }
+        do throws(WireError) {
+            try define(job, client)
+            try take(.submit, from: client) {
+                $0.submissionHead(
+                    sequence: sequence, function: Self.definitionNumber, options: Self.definitionNumber,
+                    kind: job.kind, parent: nil, dependencies: [])
+                $0.inlinePayload(arguments.codec, arguments.bytes)
+            }
+        } catch {
+            return services.taskEnded(id, .failed("it cannot be submitted: \(error)"))
+        }
+        guard core.task(id) == nil else { return }
+        // The reasons are those of the moment, such as a lack of workers or memory.
+        services.taskEnded(id, .notRun(client.refused[sequence]?.message ?? "a task was refused"))
+    }
+
+    /// The outcome of a job's task has been recorded.
+    func reportEnd(of task: TaskHandle) {
+        guard let ended = core.snapshot(of: task) else { return }
+        guard ended.status != .value else { return services.taskEnded(ended.id, .succeeded) }
+        let message = firstCause(of: task).message
+        services.taskEnded(ended.id, ended.reason == .unservable ? .notRun(message) : .failed(message))
+    }
+
+    mutating func closeJob(_ session: SessionID) {
+        hosting.definedJobs.remove(session)
+        if let client = client(session), client.isJob { close(client, .closed) }
+    }
+
+    /// The last leader may have stored the end of a run or a job, and not what follows from it.
+    mutating func dropLeftovers(besides jobs: [Job]) {
+        let known = Dictionary(jobs.map { ($0.session, $0) }) { first, _ in first }
+        for client in peers.allClients() where client.isJob {
+            guard let job = known[client.about.session] else {
+                closeJob(client.about.session)
+                continue
+            }
+            for sequence in core.tasks(of: client.handle).map({ tasks[$0].id.sequence })
+            where job.runs[sequence] == nil {
+                absorb(.released(client.handle, first: sequence, count: 1))
+            }
+        }
+    }
+
+    private mutating func session(of job: Job) -> ClientPeer {
+        if let client = client(job.session) { return client }
+        let versions = [("python", job.python), ("cloudpickle", job.cloudpickle)].filter { !$0.1.isEmpty }
+        let hello = Hello(
+            role: .client, session: job.session,
+            fields: ([("name", job.title)] + versions).map { Field($0, .string($1)) },
+            keyName: ClientPeer.keyNameOfJobs)
+        let handle = core.openSession(
+            job.session, tasksMax: UInt32(configuration.sessionTasks),
+            incarnation: UInt64(bitPattern: (now + configuration.clockOrigin).nanoseconds), into: &actions)
+        let client = ClientPeer(hello, handle, nil, OutgoingLink(), isDurable: state.isDurable, now: now)
+        observer?.accepted(job.session, client.link)
+        peers.insert(client)
+        return client
+    }
+
+    /// A restored session may have the definitions or not, and repeating them has no effect.
+    private mutating func define(_ job: Job, _ client: ClientPeer) throws(WireError) {
+        if hosting.definedJobs.contains(job.session) { return }
+        try take(.defineFunction, from: client) {
+            $0.functionHead(function: Self.definitionNumber, kind: job.kind, digest: job.digest)
+            $0.inlinePayload(job.definition.codec, job.definition.bytes)
+        }
+        try take(.defineOptions, from: client) {
+            $0.uint32(Self.definitionNumber)
+            $0.raw(job.options)
+        }
+        hosting.definedJobs.insert(job.session)
+    }
+
+    private mutating func take(
+        _ type: RecordType, from client: ClientPeer, body: (inout ByteWriter) -> Void
+    ) throws(WireError) {
+        var writer = ByteWriter()
+        let start = writer.beginRecord(type)
+        body(&writer)
+        writer.endRecord(start)
+        let frame = StoredRecord((writer.take(), []), .ofNoPeer).frame
+        try frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
+            var reader = ByteReader(bytes)
+            try take(try reader.record(attachmentsBefore: 0), bytes, of: frame, from: client)
+        }
+    }
+}

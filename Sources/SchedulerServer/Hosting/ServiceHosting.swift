@@ -1,0 +1,160 @@
+// The hook through which the scheduler hosts the services; see docs/internals/services.md. Until a service is
+// called or restored, each turn only looks at `isInUse`.
+//
+//     ServiceHosting.swift   calls, replies, entries and turns
+//     JobSessions.swift      the tasks that services run
+//     ServiceGuest.swift     callers from the control API
+
+import Logging
+import SchedulerCore
+import Services
+import SessionTransport
+import StateStore
+import TaskModel
+import Wire
+
+final class ServiceHosting {
+    let host: ServiceHost
+    var isInUse = false
+    var guests: [SessionID: AsyncStream<ServiceReply>.Continuation] = [:]
+    /// The jobs whose function and options this leader has defined in their sessions.
+    var definedJobs: Set<SessionID> = []
+
+    /// For the commits that are not confirmed: their count, and that of the host's entries up to them.
+    private var unconfirmed: ArraySlice<(commits: UInt64, entries: UInt64)> = []
+    private var committed: UInt64 = 0
+    /// The turn in which the host was told the time, and how many workers it had then.
+    fileprivate var toldAt: Instant?
+    fileprivate var workers = 0
+    fileprivate var attemptsCheckedAt = Instant.origin
+    fileprivate var attemptsDue = Instant.distantFuture
+
+    init(_ configuration: SchedulerConfiguration, _ state: StateLog) {
+        let writer = state.writer
+        host = ServiceHost(
+            configuration.services(), bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
+            write: state.isDurable ? { writer.write($0) } : nil)
+    }
+
+    /// Tells the host which entries are stored. Call it when all that were written are in commits.
+    func follow(_ state: StateLog) {
+        if host.written > committed {
+            committed = host.written
+            unconfirmed.append((state.commits, committed))
+        }
+        while let first = unconfirmed.first, first.commits <= state.confirmedCommits {
+            host.stored = first.entries
+            unconfirmed.removeFirst()
+        }
+    }
+
+    /// Whether `follow` would change something.
+    fileprivate func isBehind(_ state: StateLog) -> Bool {
+        host.written > committed || unconfirmed.first?.commits ?? .max <= state.confirmedCommits
+    }
+}
+
+extension CommitWriter {
+    func write(_ entry: ServiceEntry) { write(.service) { entry.encode(into: &bytes) } }
+}
+
+extension SchedulerLoop {
+    /// The host, ready for the input of this turn.
+    var services: ServiceHost {
+        guard hosting.toldAt != now else { return hosting.host }
+        (hosting.toldAt, hosting.isInUse) = (now, true)
+        let time = configuration.wallClock?().nanoseconds ?? (now + configuration.clockOrigin).nanoseconds
+        hosting.host.now = time / 1_000
+        return hosting.host
+    }
+
+    /// What all services keep.
+    package var serviceBytes: Int { hosting.host.bytes }
+
+    var serviceFields: [Field] {
+        let names = hosting.host.names
+        return names.isEmpty ? [] : [Field("services", .string(names.joined(separator: "\n")))]
+    }
+
+    func take(_ call: ServiceCall, from client: ClientPeer) throws(WireError) {
+        let about = client.about
+        try services.take(call, from: about.session) {
+            Caller(
+                about.session, client.isDurable ? .durableClient : .client, python: about.python,
+                cloudpickle: about.cloudpickle)
+        }
+    }
+
+    /// Call it when the store has been read, and the sessions wait for their clients.
+    mutating func leadServices() {
+        let host = services
+        host.leads(isOpen: { client($0) != nil }, isAwaited: { client($0)?.hasLeft == false })
+        dropLeftovers(besides: host.jobs)
+    }
+
+    /// Call it after the input of a turn, when no actions are pending.
+    mutating func tendServices() {
+        let host = services
+        if hosting.workers != peers.workerCount {
+            (hosting.workers, host.slots) = (peers.workerCount, core.status().slots)
+        }
+        checkAttempts(host)
+        host.decide()
+        settle()
+        guard !isRetired else { return }
+        hosting.follow(state)
+        while let effect = host.nextEffect() { perform(effect) }
+        settle()
+    }
+
+    var servicesDue: Instant {
+        let host = hosting.host
+        if host.hasEffects || hosting.isBehind(state) { return .origin }
+        let wakeUp = host.wakeUp
+        guard wakeUp < .max, let toldAt = hosting.toldAt else { return hosting.attemptsDue }
+        // The time of day may jump, so it is read again every second.
+        return min(hosting.attemptsDue, toldAt + .microseconds(min(max(wakeUp - host.now, 0), 1_000_000)))
+    }
+
+    /// An attempt only ends in a turn, so an idle scheduler need not look.
+    private func checkAttempts(_ host: ServiceHost) {
+        hosting.attemptsDue = .distantFuture
+        // A worker that has not returned yet may still run the attempts of the last leader.
+        guard host.watchesAttempts, returning.awaitedWorkers.isEmpty else { return }
+        let due = hosting.attemptsCheckedAt + Limits.ownerCheckInterval
+        guard now >= due else { return hosting.attemptsDue = due }
+        hosting.attemptsCheckedAt = now
+        host.checkAttempts { attempt in
+            guard let task = core.task(attempt.task).flatMap({ core.snapshot(of: $0) }) else { return false }
+            return task.attempt == attempt.number && [.assigned, .following, .inside].contains(task.phase)
+        }
+    }
+
+    private mutating func perform(_ effect: ServiceEffect) {
+        switch effect {
+        case .reply(let reply, let caller):
+            if caller.kind == .guest {
+                hosting.guests[caller.session]?.yield(reply)
+            } else if let client = client(caller.session), client.transport != nil {
+                Self.write(reply, over: client.link)
+            }
+        case .run(let job, let sequence, let arguments): run(job, sequence: sequence, arguments: arguments)
+        case .release(let task):
+            if let session = core.session(task.session) {
+                absorb(.released(session, first: task.sequence, count: 1))
+            }
+        case .closeJob(let session): closeJob(session)
+        case .warn(let text): logger.warning("\(text)")
+        }
+    }
+
+    private static func write(_ reply: ServiceReply, over link: OutgoingLink) {
+        link.beginRecord(.reply, flags: reply.flags)
+        do throws(NeutralError) {
+            try reply.encode(into: &link.writer)
+        } catch {
+            preconditionFailure("the reply of a service cannot be written: \(error)")
+        }
+        link.endRecord()
+    }
+}

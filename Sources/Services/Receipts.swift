@@ -1,0 +1,59 @@
+// A client repeats its open calls after a failover, and some of them have had their effect. Their receipts
+// have the replies.
+//
+// Replies leave in order. So a client that has the reply to a request which arrived after a receipt was made
+// has also had the reply of that receipt. Unlike "the oldest open request", this lets receipts go while an
+// older call waits for hours.
+
+import DequeModule
+import TaskModel
+import Wire
+
+struct Receipt {
+    let call: CallID
+    /// The highest request that had arrived from the session, and the highest one that it had a reply to.
+    let latest: UInt64
+    var answered: UInt64
+    let reply: NeutralValue
+}
+
+struct Receipts {
+    private struct OfSession {
+        var order: Deque<(request: UInt64, latest: UInt64)> = []
+        var replies: [UInt64: NeutralValue] = [:]
+
+        mutating func add(_ receipt: Receipt) {
+            while let first = order.first, first.latest < receipt.answered {
+                replies[first.request] = nil
+                order.removeFirst()
+            }
+            order.append((receipt.call.request, receipt.latest))
+            replies[receipt.call.request] = receipt.reply
+        }
+    }
+
+    private var bySession: [SessionID: OfSession] = [:]
+
+    var sessions: [SessionID] { bySession.keys.sorted { $0.rawValue < $1.rawValue } }
+
+    mutating func add(_ receipt: Receipt) {
+        bySession[receipt.call.session, default: OfSession()].add(receipt)
+    }
+
+    func reply(to request: UInt64, of session: SessionID) -> NeutralValue? {
+        bySession[session]?.replies[request]
+    }
+
+    mutating func forget(_ session: SessionID) { bySession[session] = nil }
+
+    func snapshot(_ write: (Receipt) -> Void) {
+        for session in sessions {
+            for (request, latest) in bySession[session]?.order ?? [] {
+                let (call, reply) = (
+                    CallID(session: session, request: request), reply(to: request, of: session)
+                )
+                write(Receipt(call: call, latest: latest, answered: 0, reply: reply ?? .null))
+            }
+        }
+    }
+}

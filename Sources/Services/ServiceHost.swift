@@ -1,0 +1,200 @@
+// The host does what each service would otherwise get wrong by itself. This file has its state, and what
+// services ask of it. `ServiceHost+Input.swift` has what the scheduler tells it.
+//
+// All effects wait in one line, each until the entries that were written before it are stored. So a caller
+// gets its replies in order, and never sees a state that the next leader lacks.
+
+import DequeModule
+package import TaskModel
+package import Wire
+
+/// What the scheduler has to do for the services, in order.
+package enum ServiceEffect {
+    case reply(ServiceReply, to: Caller)
+    /// Submit this task, unless it exists. In any case, `taskEnded` must follow.
+    case run(Job, sequence: UInt64, arguments: EncodedValue)
+    /// Drop the outcome of a task of a job.
+    case release(TaskID)
+    case closeJob(SessionID)
+    case warn(String)
+}
+
+package final class ServiceHost {
+    /// The scheduler keeps these up to date: the time, and the slots of all workers.
+    package var now: Microseconds = 0
+    package var slots = 0
+
+    let services: [any HostedService]
+    /// Why the scheduler would refuse every task of a job; nil if it would not.
+    let problem: (Job) -> String?
+    private let bytesMax: Int
+    /// Nil if nothing is stored.
+    private let write: ((ServiceEntry) -> Void)?
+
+    var callers: [SessionID: Caller] = [:]
+    var receipts = Receipts()
+    /// The owners that may hold something, by their sessions, and the attempts among them.
+    var owners: [SessionID: Set<Owner>] = [:]
+    var attempts: Set<Owner> = []
+
+    /// The number of entries that were written, and of those that are stored.
+    package private(set) var written: UInt64 = 0
+    package var stored: UInt64 = 0
+    private var effects: Deque<(after: UInt64, effect: ServiceEffect)> = []
+    private var warnings: [String: Microseconds] = [:]
+
+    package init(
+        _ services: [any HostedService], bytesMax: Int, problem: @escaping (Job) -> String?,
+        write: ((ServiceEntry) -> Void)?
+    ) {
+        self.services = services
+        self.bytesMax = bytesMax
+        self.problem = problem
+        self.write = write
+    }
+
+    // MARK: Changes
+
+    /// Applies a change and stores it.
+    package func record(_ change: Change, of service: any HostedService) {
+        apply(change, to: service)
+        store(ServiceEntry(service: service.name, change: change))
+    }
+
+    /// Ends a call that changes something. If it is repeated, it gets the same reply and has no effect.
+    /// - Parameter change: nil if nothing has changed this time, but a repetition might.
+    package func finish(_ call: Call, _ value: NeutralValue = .null, recording change: Change?) {
+        if let change { apply(change, to: call.service) }
+        var entry = ServiceEntry(service: call.service.name, change: change)
+        if call.caller.kind == .durableClient {
+            let caller = call.caller
+            let receipt = Receipt(
+                call: call.id, latest: caller.latest, answered: caller.answered, reply: value)
+            receipts.add(receipt)
+            entry.receipt = receipt
+        }
+        if entry.change != nil || entry.receipt != nil { store(entry) }
+        answer(call, value)
+    }
+
+    private func apply(_ change: Change, to service: any HostedService) {
+        do throws(WireError) {
+            try service.apply(change)
+        } catch {
+            preconditionFailure("\(service.name) cannot apply its own change: \(error)")
+        }
+    }
+
+    private func store(_ entry: ServiceEntry) {
+        guard let write else { return }
+        write(entry)
+        written += 1
+    }
+
+    // MARK: Replies
+
+    /// Ends a call that only reads.
+    package func answer(_ call: Call, _ value: NeutralValue, values: [EncodedValue] = []) {
+        close(call, as: .answered)
+        hold(.reply(ServiceReply(request: call.id.request, value: value, values: values), to: call.caller))
+    }
+
+    /// Answers the verb `list`, for the name of the call or for all names.
+    package func list(
+        _ call: Call, names: @autoclosure () -> some Sequence<String>, describe: (String) -> NeutralValue?
+    ) throws(ServiceFailure) {
+        _ = try call.arguments()
+        let listed = call.name.isEmpty ? Set(names()).sorted().prefix(Limits.listedNamesMax) : [call.name]
+        let value = NeutralValue.array(listed.compactMap(describe))
+        guard ((try? NeutralEncoding(value))?.count ?? .max) <= Limits.serviceValueBytesMax else {
+            throw ServiceFailure(.limit, "the list is too long for one reply; ask for one name")
+        }
+        answer(call, value)
+    }
+
+    /// Sends items of a stream.
+    package func send(
+        _ items: Int, _ value: NeutralValue, values: [EncodedValue], to call: Call, isLast: Bool = false
+    ) {
+        var reply = ServiceReply(request: call.id.request, value: value, values: values)
+        (reply.items, reply.hasMore) = (UInt64(items), !isLast)
+        call.sent += UInt64(items)
+        if isLast { close(call, as: .answered) }
+        hold(.reply(reply, to: call.caller))
+    }
+
+    package func fail(_ call: Call, _ failure: ServiceFailure) {
+        close(call, as: .answered)
+        refuse(call.id.request, of: call.caller, failure)
+    }
+
+    func refuse(_ request: UInt64, of caller: Caller, _ failure: ServiceFailure) {
+        let value = NeutralValue(pairs: [
+            "code": .string(failure.code.rawValue), "message": .string(failure.message),
+        ])
+        var reply = ServiceReply(request: request, value: value)
+        reply.isError = true
+        hold(.reply(reply, to: caller))
+    }
+
+    func close(_ call: Call, as state: Call.State) {
+        call.state = state
+        guard call.caller.open.removeValue(forKey: call.id.request) != nil else { return }
+        call.caller.openBytes -= call.valueBytes
+    }
+
+    // MARK: Owners, tasks and memory
+
+    /// The services will be told when this owner ends. The owners of calls are watched without this.
+    package func watch(_ owner: Owner) {
+        guard owners[owner.session, default: []].insert(owner).inserted else { return }
+        if owner.attempt != nil { attempts.insert(owner) }
+    }
+
+    /// Runs the task of a run that has been recorded.
+    package func run(_ job: Job, sequence: UInt64, arguments: EncodedValue) {
+        hold(.run(job, sequence: sequence, arguments: arguments))
+    }
+
+    /// Logs a warning, at most once a minute for each subject. There must be few subjects.
+    package func warn(_ subject: String, _ text: @autoclosure () -> String) {
+        if let last = warnings[subject], (last..<last + 60_000_000).contains(now) { return }
+        warnings[subject] = now
+        hold(.warn(text()))
+    }
+
+    /// What all services keep.
+    package var bytes: Int { services.reduce(0) { $0 + $1.bytes } }
+
+    package func hasRoom(for count: Int) -> Bool { bytes + count <= bytesMax }
+
+    /// Whether so much would fit if the services kept nothing else.
+    package func canEverKeep(_ count: Int) -> Bool { count <= bytesMax }
+
+    package func checkRoom(for count: Int) throws(ServiceFailure) {
+        if !hasRoom(for: count) { throw lackOfRoom }
+    }
+
+    package var lackOfRoom: ServiceFailure {
+        ServiceFailure(
+            .limit,
+            "queues, topics and the other services keep \(bytes) of at most \(bytesMax) bytes; consume or "
+                + "purge messages and dead letters (`isthmus queues`), or raise --broker-memory")
+    }
+
+    // MARK: Effects
+
+    func hold(_ effect: ServiceEffect) { effects.append((written, effect)) }
+
+    package var hasEffects: Bool { effects.first.map { $0.after <= stored } ?? false }
+
+    /// The next effect that need not wait any longer.
+    package func nextEffect() -> ServiceEffect? {
+        while hasEffects {
+            let effect = effects.removeFirst().effect
+            if case .reply(_, let caller) = effect, !caller.isConnected { continue }
+            return effect
+        }
+        return nil
+    }
+}
