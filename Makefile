@@ -28,10 +28,11 @@ check: setup-tests ## check formatting, lint and types
 	@dev/check.sh
 
 test: check docs ## check, then run every kind of test
-	@dev/build-products.sh --all
+	@dev/build-products.sh --programs
 	@dev/test.sh
 
-test-long: fuzz soak mutants simulate ## run the four long campaigns below (about three hours)
+test-long: fuzz soak mutants simulate ## run the four long campaigns below, and Dask's tests in full (three hours)
+	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 python/tests/test_dask.py
 
 fuzz: setup-tests ## fuzz each decoder for one minute
 	@dev/fuzz.sh

@@ -2,7 +2,8 @@
 # Builds executables into .build/release, and only what they need. It needs Swift, libzmq and zlib.
 #
 #   dev/build-products.sh [PRODUCT...]   default: the three executables of an installation
-#   dev/build-products.sh --all          also the tests, the benchmarks and the examples' functions
+#   dev/build-products.sh --programs     also the benchmarks, and the programs that tests and examples start
+#   dev/build-products.sh --all          also the Swift tests
 #
 # DEBUG_INFO=dwarf adds debug information, and ISTHMUS_BUILD_FLAGS other flags. After a change of either,
 # everything is compiled again.
@@ -17,9 +18,10 @@ if [ ! -e .build/release/isthmus ]; then
 fi
 installed=(isthmus isthmus-executor isthmus-simulator)
 [ $# -gt 0 ] || set -- "${installed[@]}"
-if [ "$1" = --all ]; then
+if [ "$1" = --all ] || [ "$1" = --programs ]; then
     mapfile -d '' others < <(grep -Pzo '\.executableTarget\(\s*name: "\K\w+' Package.swift)
-    set -- "${installed[@]}" isthmusPackageTests "${others[@]}"
+    [ "$1" = --programs ] || others+=(isthmusPackageTests)
+    set -- "${installed[@]}" "${others[@]}"
 fi
 # Without --product, Swift also builds the tools of all plugins of the dependencies, among them protoc.
 for product in "$@"; do build --product "$product"; done

@@ -79,6 +79,9 @@ def test_modules_of_dasks_own_tests(cluster: Client, module: str, tmp_path: Path
     left_out = [
         argument for name in sorted(MODULES[module]) for argument in ("--deselect", f"{path.name}::{name}")
     ]
+    # All cases of the bags take five minutes.
+    if not os.environ.get("ISTHMUS_ALL_DASK_TESTS"):
+        left_out.append("--first-cases")
     done = subprocess.run(
         [
             *(sys.executable, "-m", "pytest", "-q", "-p", "dask_on_a_cluster", "-p", "no:cacheprovider"),
