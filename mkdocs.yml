@@ -71,6 +71,7 @@ nav:
       - internals/code-tour.md
       - internals/architecture.md
       - internals/wire-protocol.md
+      - internals/services.md
       - internals/state-formats.md
       - internals/hosting-python.md
       - internals/testing.md

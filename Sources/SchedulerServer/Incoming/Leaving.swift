@@ -66,6 +66,7 @@ extension SchedulerLoop {
     mutating func close(_ client: ClientPeer, _ departure: Departure) {
         observer?.closes(client.about.session, departure)
         client.isClosed = true
+        if hosting.isInUse { services.left(client.about.session) }
         if client.transport == nil { returning.absentClients.removeAll { $0.client === client } }
         absorb(.sessionClosed(client.handle))
         if !client.deliveries.sequences.isEmpty { reviewDeliveries() }
