@@ -16,7 +16,7 @@ BRIDGE = Path(__file__).resolve().parents[2] / "bridge" / "src" / "isthmus_bridg
 LAYERS = {
     "basics": "errors _limits _locks _interrupts _import_guard _source_lines _folder",
     "protocol": "_protocol.wire_fields _protocol.wire _protocol.small_submit _protocol.attempt_records "
-    "_protocol.transfer_records _protocol.session _wire_fields",
+    "_protocol.transfer_records _protocol.service_records _protocol.session _wire_fields",
     "values": "_segments _pickling.packing _pickling.conditions _pickling.captured _pickling.diagnosis "
     "_pickling.function_cache _outcomes _requirements options",
     "transport": "_transport.keys _transport.channel _transport.memory _transport.zmtp _transport.unix "
@@ -31,6 +31,9 @@ LAYERS = {
     "many calls": "_map.element_errors _map.pace _map.source _map.room _map.sender _map.feed "
     "_graph.dask_graph _graph.dask_callbacks _graph.dask_shuffle _graph.nodes _graph.run",
     "messages": "_services.confirmation _services.codec _services.message",
+    "services": "_services.call _services.calls _services.steps _services.handle _services.sending "
+    "_services.deliveries _services.consumer _services.jobs _services.queues _services.topics "
+    "_services.locks _services.counters _services.schedules _service_methods",
     "client": "_running_task _completion _signatures.async_calls _signatures.calls _progress _view "
     "_embedded _client_arguments client _current_client __main__",
     "backend workers": "_backend_worker.clients _backend_worker.link _backend_worker.attempts "

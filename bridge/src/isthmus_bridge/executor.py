@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 from weakref import ProxyTypes
 
 import _isthmus
-from isthmus_bridge import calls, cancellation, devices, output, results, state
+from isthmus_bridge import calls, cancellation, devices, output, results, state, task_end
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.builtin_names import watch
 from isthmus_bridge.namespaces import loading
@@ -116,7 +116,7 @@ class Executor:
         traced, profiled, names = sys.gettrace, sys.getprofile, watch
         loads, load_linked, dumps = pickle.loads, calls.load_linked, pickle.dumps
         loaded, broken, lines = self._functions.loaded, self._setups.broken, self._log.lines
-        keeper, has_changed = self._state, self._state.has_changed
+        keeper, has_changed, unfinished = self._state, self._state.has_changed, task_end.actions
         args: Any
         kwargs: Any
         value: Any
@@ -152,7 +152,7 @@ class Executor:
                 value = call(*args, **kwargs)
                 if traced() is not None or profiled() is not None or names.changed:
                     keeper.restore_hooks()
-                if type(value) in _SMALL:
+                if type(value) in _SMALL and not unfinished:
                     data = dumps(value, 5)
                     work = payload = rest = args = kwargs = value = None
                     try:
@@ -249,6 +249,8 @@ class Executor:
             from isthmus_bridge import coroutines
 
             value = coroutines.run(value)
+        if task_end.actions:
+            task_end.run("returned")
         try:
             parts = results.value_parts(value, codec, call)
         except results.NotSerializableError as error:
@@ -315,6 +317,8 @@ class Executor:
                 _isthmus.again()
             self._state.restore(_isthmus.changed())
             return
+        if task_end.actions:
+            task_end.run("stopped" if isinstance(error, cancellation.TaskCancelled) else "raised")
         self._flush()
         status, reason, detail = EXCEPTION, NO_REASON, ""
         if isinstance(error, cancellation.TaskCancelled):

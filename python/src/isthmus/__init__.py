@@ -14,6 +14,8 @@ from concurrent.futures import (
     FIRST_EXCEPTION,
     CancelledError,
 )
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 from ._batches import Batch
 from ._current_client import current, dask_get, get_client
@@ -55,6 +57,16 @@ from .errors import (
 from .future import Future
 from .options import SwiftFunction, swift
 
+if TYPE_CHECKING:
+    from ._services.confirmation import Confirmation
+    from ._services.consumer import Consumer
+    from ._services.counters import Counter, Event
+    from ._services.locks import Held, Lock
+    from ._services.message import Message
+    from ._services.queues import Queue, QueueStatus
+    from ._services.schedules import Schedule, ScheduleStatus
+    from ._services.topics import Subscription, Topic
+
 __version__ = "0.1.0"
 
 __all__ = [
@@ -65,28 +77,40 @@ __all__ = [
     "CancelledError",
     "Client",
     "ClusterError",
+    "Confirmation",
+    "Consumer",
+    "Counter",
     "DeadlineExceeded",
     "DependencyFailed",
+    "Event",
     "ExecutorCrashed",
     "ForkedClientError",
     "Future",
+    "Held",
     "InitializerFailed",
     "IsthmusError",
     "LimitExceeded",
+    "Lock",
+    "Message",
     "MessageTooLarge",
     "Node",
     "NotHeld",
     "NotSerializable",
     "Outcome",
     "Output",
+    "Queue",
     "QueueFull",
+    "QueueStatus",
     "RemoteError",
     "ResultNotLoadable",
     "RunningTask",
+    "Schedule",
+    "ScheduleStatus",
     "ServiceError",
     "SessionLost",
     "SessionRefused",
     "StoreMemory",
+    "Subscription",
     "SwiftFunction",
     "TaskFunction",
     "TaskLost",
@@ -95,6 +119,7 @@ __all__ = [
     "TaskRefused",
     "TaskTimeout",
     "TaskView",
+    "Topic",
     "UnknownBatch",
     "ValueLost",
     "VersionMismatch",
@@ -116,3 +141,31 @@ __all__ = [
 def output(future: Future[object]) -> Output:
     """The output of a task on stdout, on stderr and through `logging`. Waits until the task has ended."""
     return future.output
+
+
+#: The types of services with their modules, which are imported on first use.
+_OF_SERVICES = {
+    "Confirmation": "confirmation",
+    "Consumer": "consumer",
+    "Counter": "counters",
+    "Event": "counters",
+    "Held": "locks",
+    "Lock": "locks",
+    "Message": "message",
+    "Queue": "queues",
+    "QueueStatus": "queues",
+    "Schedule": "schedules",
+    "ScheduleStatus": "schedules",
+    "Subscription": "topics",
+    "Topic": "topics",
+}
+
+if not TYPE_CHECKING:  # type checkers would accept any name
+
+    def __getattr__(name: str) -> object:
+        if name not in _OF_SERVICES:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module(f"._services.{_OF_SERVICES[name]}", __name__), name)
+
+    def __dir__() -> list[str]:
+        return [*globals(), *_OF_SERVICES]

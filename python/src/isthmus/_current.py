@@ -14,6 +14,9 @@ _entered: ContextVar[tuple[Any, ...]] = ContextVar("isthmus_clients", default=()
 #: The same for the whole process, because a thread that is started inside a `with` has an empty context.
 _anywhere: list[weakref.ref[Any]] = []
 
+#: The client used by the tasks of this process, created when a task first asks for it.
+task_clients: list[Any] = []
+
 #: Functions that return the client of the running task, or None outside a task. Higher layers add them here.
 client_of_task: list[Callable[[], Any]] = []
 

@@ -15,8 +15,7 @@ from .errors import ClusterError
 _ADDRESS: Final = "ISTHMUS_SCHEDULER"
 _KEYS: Final = "ISTHMUS_CLIENT_KEY"
 
-#: The client used by the tasks of this process, created when a task first asks for it.
-_task_clients: list[Client] = []
+_task_clients: Final[list[Client]] = _current.task_clients
 
 
 def get_client() -> Client:

@@ -14,11 +14,11 @@ import itertools
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import CancelledError
 from concurrent.futures import Future as _BaseFuture
 from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED, RUNNING
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, Protocol, TypeAlias, TypeVar
 
 from . import _limits as limits
 from ._interrupts import TasksByCell
@@ -196,17 +196,39 @@ def label_of(entry: Entry[Any]) -> tuple[int, int]:
 Received: TypeAlias = tuple[bytes, wire.Record, Sequence[wire.Bytes]]
 
 
+class OpenCalls(Protocol):
+    """The calls of services that have not ended; see `_services.calls`."""
+
+    def take_replies(self, frame: bytes, offset: int, count: int) -> tuple[int, int]:
+        """Process replies up to the first record of another kind, like `Ledger.take_values`."""
+
+    def repetition(self) -> Iterator[bytes]:
+        """The records that repeat the open calls on a new link, except those that are still in the outbox."""
+
+    def end(self, error: BaseException) -> None:
+        """The session has ended."""
+
+    def forked(self) -> None:
+        """Called in a forked child, before `end`."""
+
+    def look(self) -> float:
+        """Called by the background thread. Returns the number of seconds until the next look."""
+
+    def may_close(self, patience: float) -> bool:
+        """End the streams. True if all changes are confirmed, or none was for `patience` seconds."""
+
+
 class Ledger:
     """The tasks of one session. Unless stated otherwise, `link_lock` must be held to change it."""
 
     # CPython reads the attributes of an object more slowly if it has over 30 of them and no slots.
     __slots__ = (
         "_released_at", "accepted", "attached", "backends", "bytes_finished", "bytes_submitted", "call_back",
-        "cells", "credit_bytes", "credit_tasks", "detached", "failures", "functions_lock", "given_up",
-        "granted_bytes", "granted_tasks", "has_failed", "has_unfetched", "inner", "labels_tasks",
-        "lacking_task", "lead_lock", "leaves_tasks", "link_lock", "noted_choices", "outbox_lock", "questions",
-        "refusal", "released", "releases_large", "reports", "requests", "returns", "sequence", "session",
-        "table", "upload_bytes", "uploads",
+        "calls", "cells", "credit_bytes", "credit_tasks", "detached", "failures", "functions_lock",
+        "given_up", "granted_bytes", "granted_tasks", "has_failed", "has_unfetched", "inner", "labels_tasks",
+        "lacking_task", "last_call", "lead_lock", "leaves_tasks", "link_lock", "noted_choices", "outbox_lock",
+        "questions", "refusal", "released", "releases_large", "reports", "requests", "returns", "sequence",
+        "services", "session", "table", "upload_bytes", "uploads",
     )  # fmt: skip
 
     def __init__(self, call_back: Callable[[Any, Callbacks], None], session: int = 0) -> None:
@@ -258,6 +280,10 @@ class Ledger:
         #: The record of each, and its answer; None until it arrives. A call adds and removes its own entries.
         self.questions: dict[int, bytes] = {}
         self.reports: dict[int, bytes | None] = {}
+        #: The services of the scheduler, the calls once there are any, and the number of the last call.
+        self.services: Sequence[str] = ()
+        self.calls: OpenCalls | None = None
+        self.last_call = 0
         #: How often the client has returned to a scheduler that has restored its session.
         self.returns = 0
         #: The name of the batch if the client is detached.
@@ -298,6 +324,8 @@ class Ledger:
         self.outbox_lock._at_fork_reinit()
         for entry in self.table.values():
             entry._watchers = None
+        if self.calls is not None:
+            self.calls.forked()
         self.refusal = None
         self.reset()
 

@@ -153,6 +153,42 @@ KEY_ADVICE: Final = (
 MESSAGE_BYTES_MAX: Final = 8 << 20
 #: Lists and dicts that are nested deeper than this are pickled, unless the neutral form is asked for.
 PLAIN_MESSAGE_DEPTH_MAX: Final = 32
+#: The scheduler has the same limits for names, for the reason of a `nack`, and for delays and intervals.
+SERVICE_NAME_BYTES_MAX: Final = 255
+REASON_BYTES_MAX: Final = 1_024
+DELAY_SECONDS_MAX: Final = 10 * 366 * 86_400
+#: The settings of a queue that nobody has configured.
+QUEUE_DELIVERIES_DEFAULT: Final = 5
+QUEUE_MESSAGES_DEFAULT: Final = 10_000_000
+QUEUE_BYTES_DEFAULT: Final = 256 << 20
+#: Unconfirmed puts to one queue or topic, at which the next one waits. They cover the time of a write to a
+#: slow disk, and several full queues stay below what the scheduler allows a session.
+WINDOW_CALLS_MAX: Final = 4_096
+WINDOW_BYTES_MAX: Final = 32 << 20
+#: Messages in one call of `put_many`, and ids in one `ack`. With more, the scheduler would pause noticeably.
+CHUNK_MESSAGES_MAX: Final = 1_000
+IDS_PER_CALL_MAX: Final = 10_000
+#: So many puts and acks in a row are sent at once. Faster series than one per interval are then gathered,
+#: because a system call takes several times as long as everything else.
+PROMPT_CALLS_MAX: Final = 32
+GATHER_CALLS_SECONDS: Final = 500e-6
+#: A consumer prefetches the work of about this time, which hides a round trip, within these bounds.
+PREFETCH_SECONDS: Final = 10e-3
+PREFETCH_MAX: Final = 1_024
+PREFETCH_BYTES_MAX: Final = 32 << 20
+#: The largest `prefetch` that a program may ask for.
+PREFETCH_ASKED_MAX: Final = 1 << 20
+#: The credit of a subscriber that does not know yet how large the messages are.
+SUBSCRIBER_CREDIT_FIRST: Final = 64
+#: How often the client looks for prefetched messages behind a busy consumer, and reports for subscribers.
+STREAM_LOOK_SECONDS: Final = 0.25
+#: A task that waits longer than this for a confirmation lends its slot: the queue is probably full.
+CONFIRM_SECONDS: Final = 0.05
+#: After its timeout, a call waits so long for the scheduler to say whether it has succeeded after all.
+CANCEL_SECONDS: Final = 5.0
+CANCEL_UNCONNECTED_SECONDS: Final = 0.5
+#: A closing client waits for its puts and acks until none has been confirmed for this long.
+CLOSE_CALLS_SECONDS: Final = 10.0
 
 # Timeouts and intervals.
 CONNECT_SECONDS: Final = 10.0

@@ -35,6 +35,7 @@ from ._ledger import reset_outcome_lock
 from ._link.outage import Timeout
 from ._locks import reentrant_lock
 from ._protocol.wire_fields import check_text
+from ._service_methods import ServiceMethods
 from ._submitter import Submitter
 from ._transport.addresses import check_address, joined, search_at
 from ._transport.keys import Keys, read_keys
@@ -76,7 +77,7 @@ class TaskView(View):
             self._submitter, self._engine = client._submitter, client._engine
 
 
-class Client(View, Executor):  # type: ignore[misc]
+class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
     """Runs Python callables and registered Swift functions on a cluster.
 
     Without an address, it starts a cluster on this machine, which ends together with the client. With an

@@ -69,6 +69,8 @@ class Engine(Cancelling):
         #: Whether the session belongs to a process from which this one was forked.
         self.is_inherited = False
         self._closing = False
+        #: How long the end of the session waits for the confirmation of a put or an ack.
+        self._patience = limits.CLOSE_CALLS_SECONDS
         #: Inside a task: tells the scheduler when the task waits for others.
         self.blocked: BlockedTask | None = None
         self._interrupted = set()
@@ -253,11 +255,14 @@ class Engine(Cancelling):
         while True:
             self._run_callbacks()
             is_done = self._closing and self._has_no_tasks() and (not self.feeds or ledger.has_failed)
-            if is_done and not link.unfetched.fetch_all():
+            calls = ledger.calls
+            if is_done and not link.unfetched.fetch_all() and (not calls or calls.may_close(self._patience)):
                 break
             if self._closing and self.table:
                 room.tend(may_submit=bool(self.feeds))
             look = math.inf if self.blocked is None else self.blocked.look()
+            if calls is not None:
+                look = min(look, calls.look())
             drives = lead.is_taken or lead.count != seen
             # An outbox that cannot be sent, without a connection or credit, is no reason to stay awake.
             if drives and not link.can_push() and not ledger.release_is_due():
@@ -272,12 +277,12 @@ class Engine(Cancelling):
                 self._napping = False
                 continue
             seen, nap = lead.count, limits.TICK_SECONDS / 2
-            if self.ledger.sequence - submitted > limits.BURST_TASKS and not self._callbacks:
+            if ledger.sequence + ledger.last_call - submitted > limits.BURST_TASKS and not self._callbacks:
                 # Another thread is submitting many tasks and sends each frame when it is full. If this thread
                 # woke up for every outcome and every first record, it would only take the GIL from the other
                 # one.
                 time.sleep(limits.BURST_SECONDS)
-            submitted = self.ledger.sequence
+            submitted = ledger.sequence + ledger.last_call
             self._thread_sleeps = True
             with self.ledger.link_lock:
                 before = link.messages
@@ -392,6 +397,7 @@ class Engine(Cancelling):
         self.cancel_own(list(self.table))
         self.let_go()
         self.link.unfetched.wanted = "none"
+        self._patience = limits.CANCEL_UNCONNECTED_SECONDS
         # An embedded cluster has to end together with its client.
         self.close(wait=wait or self._say_why is not None)
 

@@ -46,6 +46,7 @@ class Ending(LinkState):
             ledger.has_failed = True
             self.outbox.clear()
         self.end_tasks(lambda future: error if of is None else of(future))
+        self.end_calls(error)
         self.lose_unfetched(error)
         self.drop_transfers()
         ledger.given_up.clear()
@@ -59,6 +60,11 @@ class Ending(LinkState):
             callbacks = fail(future, of(future))
             if callbacks:
                 ledger.call_back(future, callbacks)
+
+    def end_calls(self, error: BaseException) -> None:
+        """End every open call of a service."""
+        if self.ledger.calls is not None:
+            self.ledger.calls.end(error)
 
     def lose_unfetched(self, error: BaseException) -> None:
         """Values that stayed in the cluster can no longer be fetched."""

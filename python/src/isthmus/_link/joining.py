@@ -104,6 +104,7 @@ class Joining(Ending):
             number(fields, "bytes", limits.CREDIT_BYTES_DEFAULT),
         )
         ledger.upload_bytes = number(fields, "upload_bytes", limits.PAYLOAD_BYTES_MAX)
+        ledger.services = str(fields.get("services", "")).split()
         if "durability" in fields and not self.welcomed:
             self.durability = str(fields["durability"])
             self.history = History(ledger, number(fields, "incarnation", 0))
@@ -161,6 +162,8 @@ class Joining(Ending):
                 yield wire.want(sequence)
             yield wire.expect(sequence)
         yield from ledger.questions.copy().values()
+        if ledger.calls is not None:
+            yield from ledger.calls.repetition()
 
     def _task_refused(self, head: wire.OutcomeHead) -> None:
         if self.history is not None:

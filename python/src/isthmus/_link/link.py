@@ -138,6 +138,7 @@ class Link(Joining):
             self.push()
         with self.outbox.lock:
             ledger.has_failed = True
+        self.end_calls(error)
         self.lose_unfetched(error)
         self.drop_transfers()
         self.history = None

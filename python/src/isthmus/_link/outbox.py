@@ -107,6 +107,11 @@ class Outbox:
                 self.close_frame()
         return self._frames[0] if self._frames else None
 
+    def queued(self) -> list[Frame]:
+        """All frames that have not been sent. The caller holds the lock."""
+        self.close_frame()
+        return list(self._frames)
+
     def is_one_frame(self) -> bool:
         """Whether the gathered records can be sent as one frame: no attachments and no earlier frames."""
         return not self._frames and not self.attachments

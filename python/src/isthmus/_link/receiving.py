@@ -104,6 +104,9 @@ class Receiver:
             if not records:
                 return
             record = wire.decode_record(frame, offset, used)
+            if record.type == wire.REPLY and ledger.calls is not None:
+                offset, records = ledger.calls.take_replies(frame, offset, records)
+                continue
             used += record.attachments
             if used > len(attachments):
                 raise wire.WireError(f"{used} attachments announced, {len(attachments)} came")

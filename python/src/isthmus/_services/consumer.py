@@ -1,0 +1,170 @@
+"""The iterator over the messages of a queue, which asks for them ahead of time."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from .. import _limits as limits
+from .call import Items
+from .deliveries import Deliveries, Holder
+from .message import Message
+from .steps import Steps, catch_up, deadline_of, finish, is_cancellation, left_until, run, run_async
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+T = TypeVar("T")
+
+
+class Consumer(Generic[T]):
+    """The messages of a queue, for `for` and `async for`; see `Queue.consume`."""
+
+    _stream: Deliveries | None = None
+
+    def __init__(
+        self, prepare: Callable[[int], tuple[Deliveries, Holder]], prefetch: int | None, timeout: float | None
+    ) -> None:
+        #: Makes a stream with this limit, which is not sent yet.
+        self._prepare = prepare
+        self._is_adaptive = prefetch is None
+        self._prefetch = prefetch or 1
+        self._timeout = timeout
+        self._is_closed = False
+        self._holder: Any = None
+        #: How many messages may be taken before the credit needs another look.
+        self._easy = 0
+        #: The messages taken since the pace was last measured, and when that was, without the waits.
+        self._taken = 0
+        self._since = 0.0
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Message[T]:
+        message = self._at_hand() or run(self._next())
+        if message is None:
+            raise StopIteration
+        return message
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Message[T]:
+        message = self._at_hand()
+        if message is None:
+            # Messages may always be there, and other coroutines must run too.
+            await asyncio.sleep(0)
+            message = await run_async(self._next())
+        if message is None:
+            raise StopAsyncIteration
+        return message
+
+    def close(self) -> None:
+        """End the iteration, and give back the messages that it has not shown. Any thread may call this."""
+        run(self._close())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await run_async(self._close())
+
+    def __del__(self) -> None:
+        if self._stream is not None:
+            self._stream.calls.give_up(self._stream)
+
+    def _close(self) -> Steps[None]:
+        self._is_closed, self._easy, stream = True, 0, self._stream
+        if stream is not None:
+            stream.calls.give_up(stream)
+            yield from catch_up(stream.calls)
+
+    def _at_hand(self) -> Message[T] | None:
+        stream = self._stream
+        if self._easy <= 0 or stream is None or stream.is_unwanted or stream.calls.error is not None:
+            return None
+        self._easy -= 1
+        self._taken += 1
+        return stream.next_message(self._holder)
+
+    def _next(self) -> Steps[Message[T] | None]:
+        """The next message, or None at the end."""
+        self._adapt()
+        deadline = deadline_of(self._timeout)
+        is_new = False
+        while not self._is_closed:
+            stream = self._stream
+            if stream is None or self._is_spent(stream):
+                yield from self._open(stream)
+                is_new = True
+                continue
+            received = stream.received
+            self._give_credit(stream)
+            self._taken, self._since = 1, time.monotonic()
+            message = stream.next_message(self._holder)
+            if message is not None:
+                return message
+            if stream.received > received or received >= stream.limit or stream.done():
+                continue
+            if (yield Items(stream, received), left_until(deadline), True):
+                continue
+            # A new stream that is cancelled at once gets what is there, however short the timeout is.
+            if not (yield from finish(stream.calls, stream)) or (is_new and not stream.items):
+                self._is_spent(stream)
+                yield from self._close()
+        return None
+
+    def _is_spent(self, stream: Deliveries) -> bool:
+        """Whether another stream is needed. Raises the reason if there can be none."""
+        if stream.calls.error is not None:
+            raise stream.calls.refusal()
+        if stream.is_unwanted:
+            if self._is_adaptive:
+                self._prefetch = 1
+            return True
+        if stream.error is not None and not is_cancellation(stream):
+            stream.calls.give_up(stream)
+            stream.result()
+        return stream.done() and not stream.items
+
+    def _open(self, old: Deliveries | None) -> Steps[None]:
+        stream, holder = self._prepare(self._prefetch)
+        calls = stream.calls
+        if calls.is_behind:
+            yield from catch_up(calls)
+        # Otherwise another thread has been faster.
+        if self._stream is old and not self._is_closed:
+            try:
+                self._stream, self._holder = stream, holder
+                calls.add(stream)
+            finally:
+                if not stream.request:
+                    self._stream = old
+            if self._is_adaptive:
+                calls.watch(stream)
+            calls.push()
+
+    def _give_credit(self, stream: Deliveries) -> None:
+        """Let the scheduler send the message that is wanted now, and the rest of the prefetch behind it."""
+        ahead = stream.room(self._prefetch) if self._is_adaptive else self._prefetch
+        taken = stream.received - len(stream.items)
+        if stream.limit - taken <= ahead // 2:
+            stream.calls.demand(stream, taken + ahead)
+        self._easy = stream.limit - taken - ahead // 2 - 1
+
+    def _adapt(self) -> None:
+        """Prefetch as much as the program handles in a short time."""
+        if self._is_adaptive and self._taken:
+            each = (time.monotonic() - self._since) / self._taken
+            fitting = int(limits.PREFETCH_SECONDS / max(each, 1e-9))
+            self._prefetch = max(1, min(fitting, self._prefetch + self._taken, limits.PREFETCH_MAX))
+        self._taken = 0

@@ -1,0 +1,76 @@
+"""Counters and events of the scheduler."""
+
+from __future__ import annotations
+
+from .handle import Handle, check_integer
+from .steps import Steps, check_timeout, run, run_async
+
+
+class Counter(Handle):
+    """An integer of 64 bits, from `Client.counter`. It starts at 0.
+
+    It can be passed to a task, or captured by its function.
+    """
+
+    _service = "counters"
+
+    def add(self, amount: int = 1) -> int:
+        """Add an amount, which may be negative. Returns the new value."""
+        check_integer("amount", amount)
+        return int(self._ask("add", amount=amount))
+
+    def get(self) -> int:
+        """The present value."""
+        return int(self._ask("get"))
+
+    def set(self, value: int) -> int:
+        """Replace the value. Returns the one before."""
+        check_integer("value", value)
+        return int(self._ask("set", value=value))
+
+    def wait(self, at_least: int, timeout: float | None = None) -> int:
+        """Wait until the value is at least this large, and return it. Raises `TimeoutError`."""
+        return run(self._reach(at_least, timeout))
+
+    async def wait_async(self, at_least: int, timeout: float | None = None) -> int:
+        """Like `wait`, without blocking the event loop."""
+        return await run_async(self._reach(at_least, timeout))
+
+    def _reach(self, at_least: int, timeout: float | None) -> Steps[int]:
+        check_integer("at_least", at_least)
+        check_timeout(timeout)
+        call = yield from self._wait("wait", timeout, at_least=at_least)
+        if call is None:
+            raise TimeoutError(f"the counter {self.name!r} did not reach {at_least} within {timeout} seconds")
+        return int(call.result())
+
+
+class Event(Handle):
+    """A flag like `threading.Event`, from `Client.event`.
+
+    It can be passed to a task, or captured by its function.
+    """
+
+    _service = "events"
+
+    def set(self) -> None:
+        """Set the flag, and wake all who wait."""
+        self._ask("set", value=1)
+
+    def clear(self) -> None:
+        """Reset the flag."""
+        self._ask("set", value=0)
+
+    def is_set(self) -> bool:
+        """Whether the flag is set."""
+        return bool(self._ask("get"))
+
+    def wait(self, timeout: float | None = None) -> bool:
+        """Wait until the flag is set. Returns false after `timeout` seconds."""
+        check_timeout(timeout)
+        return run(self._wait("wait", timeout)) is not None
+
+    async def wait_async(self, timeout: float | None = None) -> bool:
+        """Like `wait`, without blocking the event loop."""
+        check_timeout(timeout)
+        return await run_async(self._wait("wait", timeout)) is not None

@@ -1,0 +1,132 @@
+"""What queues, topics, locks and the like have in common: a name, and a client through which they are used."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, ClassVar, Protocol, TypeVar
+
+from isthmus_bridge import neutral
+
+from .. import _current
+from .. import _limits as limits
+from .._engine.engine import Engine
+from .._protocol import service_records as records
+from .call import Call
+from .calls import Calls
+from .steps import Steps, ask, run
+
+C = TypeVar("C", bound=Call[Any])
+
+
+class Owner(Protocol):
+    """A client."""
+
+    _engine: Engine
+
+    def _leave_parent(self) -> None:
+        """In a forked child, replace the parent's session by a new one, if that is possible."""
+
+
+def calls_of(client: Owner, service: str) -> Calls:
+    """The table of a client's calls. Raises the reason if it cannot call this service."""
+    client._leave_parent()
+    engine = client._engine
+    ledger = engine.ledger
+    if ledger.calls is None:
+        with ledger.outbox_lock:
+            if ledger.calls is None:
+                ledger.calls = Calls(engine, is_of_task=client in _current.task_clients)
+    calls = ledger.calls
+    assert isinstance(calls, Calls)
+    calls.check(service)
+    return calls
+
+
+def packed(arguments: Mapping[str, object]) -> bytes:
+    """Encode the arguments of a call, except those that are None."""
+    given = {name: value for name, value in arguments.items() if value is not None}
+    return neutral.pack(given) if given else b""
+
+
+def check_name(what: str, name: object) -> None:
+    """Raise `TypeError` or `ValueError` unless the scheduler accepts this name."""
+    if not isinstance(name, str):
+        raise TypeError(f"the name of {what} is a string, not {name!r}")
+    try:
+        size = len(name.encode())
+    except UnicodeEncodeError:
+        raise ValueError(f"the name of {what} is not valid Unicode: {name!r}") from None
+    if not 0 < size <= limits.SERVICE_NAME_BYTES_MAX:
+        raise ValueError(f"the name of {what} has 1 to {limits.SERVICE_NAME_BYTES_MAX} bytes, not {size}")
+
+
+def check_integer(name: str, value: object, lowest: int = -(2**63), highest: int = 2**63 - 1) -> None:
+    """Raise `TypeError` or `ValueError` unless this is an integer within the bounds."""
+    if isinstance(value, bool) or not isinstance(value, int):
+        raise TypeError(f"{name} is an integer, not {value!r}")
+    if not lowest <= value <= highest:
+        raise ValueError(f"{name} is between {lowest} and {highest}, not {value}")
+
+
+def microseconds(name: str, seconds: object) -> int:
+    """A duration for the protocol. Raises `TypeError` and `ValueError`."""
+    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
+        raise TypeError(f"{name} is a number of seconds, not {seconds!r}")
+    if not 0 <= seconds <= limits.DELAY_SECONDS_MAX:
+        raise ValueError(f"{name} is between 0 and {limits.DELAY_SECONDS_MAX} seconds, not {seconds!r}")
+    return round(seconds * 1e6)
+
+
+class Handle:
+    """A named object of a service. A pickled one uses the current client of the process that loads it."""
+
+    _service: ClassVar[str]
+
+    def __init__(self, client: Owner | None, name: str) -> None:
+        check_name(f"a {type(self).__name__.lower()}", name)
+        self._client = client
+        self.name: str = name
+
+    def _settings(self) -> tuple[Any, ...]:
+        """The arguments of the constructor after the name."""
+        return ()
+
+    def _calls(self) -> Calls:
+        return calls_of(self._owner(), self._service)
+
+    def _owner(self) -> Owner:
+        return self._client or _current.current()
+
+    def _ask(self, verb: str, payloads: bytes = b"", /, **arguments: object) -> Any:
+        """Make a call that the scheduler answers at once, and return its value."""
+        return self._answer(verb, payloads, arguments).result()
+
+    def _answer(self, verb: str, payloads: bytes, arguments: Mapping[str, object]) -> Call[Any]:
+        calls = self._calls()
+        body = records.call_body(self._service, verb, self.name, packed(arguments))
+        call: Call[Any] = Call(calls, body + payloads)
+        run(ask(calls, call))
+        return call
+
+    def _own(self, calls: Calls, call: C, verb: str, arguments: bytes) -> C:
+        """Complete a call that acquires something, or waits. In a task, it belongs to the attempt."""
+        scope = call.scope = calls.scope()
+        call.flags = 0 if scope is None else records.NAMES_ATTEMPT
+        call.body = records.call_body(self._service, verb, self.name, arguments, scope and scope.attempt)
+        return call
+
+    def _wait(self, verb: str, timeout: float | None, **arguments: object) -> Steps[Call[Any] | None]:
+        """Make a call that waits, and acquires nothing. None means that the time was up."""
+        calls = self._calls()
+        call: Call[Any] = self._own(calls, Call(calls, b""), verb, packed(arguments))
+        try:
+            return call if (yield from ask(calls, call, timeout, lends=True)) else None
+        except BaseException:
+            calls.give_up(call)
+            raise
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (None, self.name, *self._settings())
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.name!r}>"

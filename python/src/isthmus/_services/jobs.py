@@ -1,0 +1,99 @@
+"""Describes a job: a function with options, whose tasks a queue or a schedule submits."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from hashlib import blake2b
+from typing import Any
+
+from isthmus_bridge import by_value, neutral
+
+from .. import _limits as limits
+from .._engine.engine import Engine
+from .._interrupts import raise_if_from_handler
+from .._pickling.diagnosis import not_serializable, wrapped
+from .._pickling.packing import Packed, definition_by_name, neutral_arguments, pack
+from .._protocol import service_records as records
+from .._protocol import wire
+from .._task import TaskFunction
+from ..errors import LimitExceeded
+from ..options import SwiftFunction, TaskOptions
+
+
+def describe(
+    engine: Engine,
+    asked: str,
+    function: Callable[..., Any],
+    task_options: dict[str, Any],
+    call: tuple[tuple[Any, ...], dict[str, Any]] | None = None,
+) -> tuple[dict[str, object], bytes]:
+    """The arguments and the payloads of a call that defines a job. `asked` is the user's method."""
+    if not callable(function):
+        raise TypeError(f"{asked}() needs a function or swift(name), not {function!r}")
+    options = TaskOptions().changed(task_options, asked)
+    if isinstance(function, SwiftFunction):
+        kind, codec, name = wire.KIND_SWIFT, wire.NEUTRAL, function.name
+        parts = [neutral.pack(name)]
+        if call is not None:
+            parts.append(_for_swift(engine, function, *call))
+    else:
+        kind, codec, name = wire.KIND_PYTHON, wire.PICKLE, _name_of(function)
+        if isinstance(function, TaskFunction):
+            options, function = function.merged_options(options), function.importable()
+        options = replace(options, name=options.name or name)
+        parts = _for_python(engine, function, call)
+    size = sum(map(len, parts))
+    if size > limits.MESSAGE_BYTES_MAX:
+        raise LimitExceeded(
+            f"the function and its arguments take {size} bytes, more than message_bytes_max "
+            f"({limits.MESSAGE_BYTES_MAX} bytes). Nothing was sent. Let the function read the data from a file",
+            size,
+        )
+    fields = options.fields()
+    arguments = {
+        "kind": kind,
+        "digest": blake2b(parts[0], digest_size=16).digest(),
+        "options": len(fields).to_bytes(4, "little") + wire.encode_fields(fields, fields),
+        "function": name,
+    }
+    return arguments, b"".join(records.payload(codec, part) for part in parts)
+
+
+def _name_of(function: object) -> str:
+    name = getattr(function, "__qualname__", None)
+    name = name if isinstance(name, str) else type(function).__qualname__
+    return name.encode(errors="replace")[: limits.SERVICE_NAME_BYTES_MAX].decode(errors="ignore")
+
+
+def _for_swift(engine: Engine, function: SwiftFunction, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+    try:
+        return _without_futures(neutral_arguments(engine, args, kwargs)).data
+    except neutral.NeutralError as error:
+        raise wrapped(error, f"{error} [in the arguments of {function!r}]") from error
+
+
+def _for_python(
+    engine: Engine, function: Callable[..., Any], call: tuple[tuple[Any, ...], dict[str, Any]] | None
+) -> list[bytes]:
+    by_name = definition_by_name(function)
+    values = [*([function] if by_name is None else []), *([] if call is None else [call])]
+    try:
+        packed = [pack(engine, value) for value in values]
+    except LimitExceeded:
+        raise
+    except Exception as error:
+        raise_if_from_handler(error)
+        raise not_serializable(engine, error, function, *(call or ((), {}))) from error
+    # Calls have no attachments, so large buffers stay inside the pickle.
+    parts = [
+        by_value.dumps(value, is_owner=True) if _without_futures(one).buffers else one.data
+        for value, one in zip(values, packed, strict=True)
+    ]
+    return parts if by_name is None else [by_name, *parts]
+
+
+def _without_futures(packed: Packed) -> Packed:
+    if packed.dependencies:
+        raise TypeError("these tasks outlive the client, so they cannot use its futures: pass the results")
+    return packed

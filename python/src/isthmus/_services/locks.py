@@ -1,0 +1,148 @@
+"""Locks and semaphores of the scheduler."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from typing import Any, Final
+
+from .._protocol import service_records as records
+from ..errors import NotHeld
+from .call import Call
+from .calls import Calls
+from .handle import Handle, Owner, check_integer, packed
+from .steps import Steps, ask, check_timeout, run, run_async
+
+_SERVICE: Final = "locks"
+#: The neutral form of `{"token": token}`, without the 64 bits of the token.
+_TOKEN: Final = b"\x81\xa5token\xcf"
+
+
+def _release(calls: Calls, name: str, token: int) -> Call[None]:
+    body = records.call_body(_SERVICE, "release", name, _TOKEN + token.to_bytes(8, "big"))
+    return Call(calls, body, f"a release of the lock {name!r}")
+
+
+class _Acquisition(Call[int]):
+    def __init__(self, calls: Calls, name: str) -> None:
+        super().__init__(calls, b"")
+        self._calls, self._name = calls, name
+
+    def give_back(self) -> None:
+        """See `Call`."""
+        if self.error is None:
+            release = _release(self._calls, self._name, self.result())
+            release.scope = self.scope
+            self._calls.add(release)
+
+
+class Held:
+    """A lock, or a place of a semaphore, that is held until `release` or the end of its client or task."""
+
+    def __init__(self, client: Owner, calls: Calls, name: str, token: int) -> None:
+        # Keep a reference to the client, since it is in use.
+        self._client = client
+        self._calls = calls
+        self._name = name
+        self._is_released = False
+        #: The fencing token, which is larger for each later holder. A resource that refuses tokens below the
+        #: largest one it has seen is safe from a holder that has lost the lock without knowing it.
+        self.token: int = token
+
+    def release(self) -> None:
+        """Release it, and wait until the scheduler has confirmed that. Raises `NotHeld` if it was lost."""
+        if self._is_released:
+            raise NotHeld(f"the lock {self._name!r} was already released")
+        self._let_go().result()
+
+    def _let_go(self) -> Call[None]:
+        calls = self._calls
+        call = _release(calls, self._name, self.token)
+        try:
+            call.scope = calls.scope()
+            calls.add(call)
+        finally:
+            # Also after an interrupt, because others wait.
+            if not call.request and not call.done():
+                calls.add(call)
+            self._is_released = True
+            calls.push()
+        return call
+
+    def __repr__(self) -> str:
+        return f"<Held {self._name!r}, token {self.token}>"
+
+
+class Lock(Handle):
+    """A lock or a semaphore, from `Client.lock` or `Client.semaphore`, for `with` and `async with`.
+
+    Holders take turns in the order of their arrival. It is not reentrant. It can be passed to a task, or
+    captured by its function.
+    """
+
+    _service = _SERVICE
+
+    def __init__(self, client: Owner | None, name: str, limit: int = 1, timeout: float | None = None) -> None:
+        super().__init__(client, name)
+        check_integer("limit", limit, 1)
+        check_timeout(timeout)
+        self._limit, self._timeout = limit, timeout
+        self._arguments = b"" if limit == 1 else packed({"limit": limit})
+        #: What the open `with` blocks hold, each with its thread or asyncio task.
+        self._entered: list[tuple[object, Held]] = []
+
+    def _settings(self) -> tuple[Any, ...]:
+        return self._limit, self._timeout
+
+    def acquire(self, timeout: float | None = None) -> Held:
+        """Wait for its turn. Raises `TimeoutError` after `timeout` seconds; with 0, it only tries.
+
+        The default is the timeout that the lock was made with.
+        """
+        return run(self._acquire(timeout, None))
+
+    async def acquire_async(self, timeout: float | None = None) -> Held:
+        """Like `acquire`, without blocking the event loop."""
+        return await run_async(self._acquire(timeout, None))
+
+    def _acquire(self, timeout: float | None, block: object) -> Steps[Held]:
+        check_timeout(timeout)
+        timeout = self._timeout if timeout is None else timeout
+        calls = self._calls()
+        call = self._own(calls, _Acquisition(calls, self.name), "acquire", self._arguments)
+        try:
+            if (yield from ask(calls, call, timeout, lends=True)):
+                held = Held(self._owner(), calls, self.name, call.result())
+                # No calls from here to the block of the `with`; see `_interrupts`.
+                if block is not None:
+                    self._entered += ((block, held),)
+                return held
+        except BaseException:
+            calls.give_up(call)
+            raise
+        raise TimeoutError(f"the lock {self.name!r} was not free within {timeout} seconds")
+
+    def __enter__(self) -> Held:
+        return run(self._acquire(None, threading.current_thread()))
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self._leave(threading.current_thread(), has_failed=kind is not None)
+
+    async def __aenter__(self) -> Held:
+        return await run_async(self._acquire(None, asyncio.current_task()))
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self._leave(asyncio.current_task(), has_failed=kind is not None)
+
+    def _leave(self, block: object, *, has_failed: bool) -> None:
+        """Release without waiting. Raises the reason if the lock was lost with the session."""
+        entered = self._entered.copy()
+        # A generator may end its block in another thread.
+        entry = next((entry for entry in reversed(entered) if entry[0] is block), entered[0])
+        self._entered.remove(entry)
+        held = entry[1]
+        if held._is_released:
+            return
+        call = held._let_go()
+        if call.done() and call.exception() is not None and not has_failed:
+            call.result()

@@ -1,0 +1,236 @@
+"""A queue of the scheduler."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, fields
+from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
+
+from .. import _limits as limits
+from .._protocol import service_records as records
+from ..errors import NotHeld
+from . import deliveries, jobs
+from .call import Group
+from .codec import Codec
+from .confirmation import Confirmation
+from .consumer import Consumer
+from .deliveries import Deliveries, Holder
+from .handle import Owner, check_integer, microseconds, packed
+from .message import Message
+from .sending import Sender
+from .steps import Steps, ask, check_timeout, deadline_of, left_until, run, run_async
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from ..options import Options
+
+T = TypeVar("T")
+
+_ONCE: Final = packed({"once": True})
+
+
+@dataclass(frozen=True)
+class QueueStatus:
+    """The state of a queue at one moment."""
+
+    name: str
+    #: Messages that wait for a consumer, that wait for their time, and that consumers or tasks hold.
+    ready: int = 0
+    delayed: int = 0
+    held: int = 0
+    #: Messages in its queue of dead letters.
+    dead: int = 0
+    bytes: int = 0
+    consumers: int = 0
+    #: Calls of `put` that wait because the queue is full.
+    waiting_puts: int = 0
+    #: The name of the function of `serve`.
+    served_by: str | None = None
+    max_deliveries: int = limits.QUEUE_DELIVERIES_DEFAULT
+    max_messages: int = limits.QUEUE_MESSAGES_DEFAULT
+    max_bytes: int = limits.QUEUE_BYTES_DEFAULT
+
+
+class Queue(Sender, Generic[T]):
+    """A queue, from `Client.queue`. Each message is delivered at least once, in order within its priority.
+
+    It can be passed to a task, or captured by its function.
+    """
+
+    _service = deliveries.SERVICE
+
+    def __init__(
+        self,
+        client: Owner | None,
+        name: str,
+        codec: Codec = None,
+        messages_max: int | None = None,
+        bytes_max: int | None = None,
+    ) -> None:
+        super().__init__(client, name, codec)
+        self._what = f"a put to the queue {name!r}"
+        self._messages_max = min(self._messages_max, messages_max or self._messages_max)
+        self._bytes_max = min(self._bytes_max, bytes_max or self._bytes_max)
+        self._plain_head = records.call_body(self._service, "put", name)
+
+    def _settings(self) -> tuple[Any, ...]:
+        return self._codec, self._messages_max, self._bytes_max
+
+    def _configure(self, settings: dict[str, int]) -> None:
+        self._ask("configure", b"", **settings)
+
+    def put(
+        self, value: T, delay: float = 0, priority: int = 0, when_full: Literal["wait", "fail"] = "wait"
+    ) -> Confirmation[int]:
+        """Add a message. Returns at once, with a future whose result is the id of the message.
+
+        It is delivered after `delay` seconds, and before messages with a lower `priority`. At the bound of
+        the queue, the confirmation waits for room, or fails with `QueueFull` if `when_full` is "fail". This
+        method only blocks while many messages are unconfirmed. Raises `MessageTooLarge` and
+        `NotSerializable`.
+        """
+        is_plain = delay == 0 and priority == 0 and when_full == "wait"
+        return self._send(self._plain_head if is_plain else self._head(delay, priority, when_full), value)
+
+    def put_many(
+        self,
+        values: Iterable[T],
+        delay: float = 0,
+        priority: int = 0,
+        when_full: Literal["wait", "fail"] = "wait",
+    ) -> Confirmation[int]:
+        """Like `put` for each value, but faster. The result of the future is the number of messages.
+
+        The values are read and sent in chunks. If a value or a chunk fails, those before it are in the queue.
+        """
+        return self._send_many(self._head(delay, priority, when_full), values, in_turn=when_full == "fail")
+
+    def _head(self, delay: float, priority: int, when_full: str) -> bytes:
+        check_integer("priority", priority, -(2**31), 2**31 - 1)
+        if when_full not in ("wait", "fail"):
+            raise ValueError(f'when_full is "wait" or "fail", not {when_full!r}')
+        arguments = {
+            "delay_us": microseconds("delay", delay) or None,
+            "priority": priority or None,
+            "wait": None if when_full == "wait" else False,
+        }
+        return records.call_body(self._service, "put", self.name, packed(arguments))
+
+    def get(self, timeout: float | None = None) -> Message[T]:
+        """Take one message. Raises `TimeoutError` after `timeout` seconds; with 0, it only tries."""
+        return run(self._get(timeout))
+
+    async def get_async(self, timeout: float | None = None) -> Message[T]:
+        """Like `get`, without blocking the event loop."""
+        return await run_async(self._get(timeout))
+
+    def _get(self, timeout: float | None) -> Steps[Message[T]]:
+        check_timeout(timeout)
+        deadline = deadline_of(timeout)
+        while True:
+            stream, holder = self._prepare(1, _ONCE)
+            try:
+                if not (yield from ask(stream.calls, stream, left_until(deadline), lends=True)):
+                    raise TimeoutError(f"the queue {self.name!r} had no message within {timeout} seconds")
+                message = stream.next_message(holder)
+                if message is not None:
+                    return message
+            except BaseException:
+                if stream.items or not stream.done():
+                    stream.calls.give_up(stream)
+                raise
+
+    def consume(self, prefetch: int | None = None, timeout: float | None = None) -> Consumer[T]:
+        """An iterator over the messages, for `for` and `async for`. Each needs its `ack` or `nack`.
+
+        It has at most `prefetch` messages on their way or in its buffer. By default it adapts this number to
+        the pace of the program, so that no message waits long behind a busy consumer. It ends after
+        `timeout` seconds without a message. When it is closed or dropped, it gives back what it has not
+        shown.
+        """
+        if prefetch is not None:
+            check_integer("prefetch", prefetch, 1, limits.PREFETCH_ASKED_MAX)
+        check_timeout(timeout)
+        return Consumer(self._prepare, prefetch, timeout)
+
+    def _prepare(self, limit: int, arguments: bytes = b"") -> tuple[Deliveries, Holder]:
+        calls = self._calls()
+        stream = self._own(calls, Deliveries(calls, self.name, limit), "consume", arguments)
+        return stream, Holder(self._owner(), calls, self.name, stream.scope)
+
+    def ack(self, messages: Iterable[Message[T]]) -> Confirmation[None]:
+        """Acknowledge many messages at once. If some are not held, the future fails with `NotHeld`."""
+        by_holder: dict[Any, list[Message[T]]] = {}
+        for message in messages:
+            by_holder.setdefault(message.settler, []).append(message)
+        settled = by_holder.pop(None, None)
+        if not all(isinstance(holder, Holder) and holder.name == self.name for holder in by_holder):
+            raise ValueError(f"some of these messages are not from the queue {self.name!r}")
+        calls = next(iter(by_holder)).calls if by_holder else self._calls()
+        group = Group(calls, f"an ack in the queue {self.name!r}", None, None)
+        if settled:
+            group.trouble = NotHeld(f"message {settled[0].id} is not held: it has had its ack or nack")
+        for holder, held in by_holder.items():
+            holder.ack_many([message.id for message in held], group)
+            for message in held:
+                message.settler = None
+        group.close(None)
+        return group
+
+    def serve(
+        self, fn: Callable[[T], object], concurrency: int | None = None, **task_options: Unpack[Options]
+    ) -> None:
+        """Let the cluster run `fn(value)` as a task for each message, also after this client has ended.
+
+        `fn` may be `swift(name)`, and replaces the function of an earlier `serve`. At most `concurrency` of
+        its tasks exist at once. The options are those of `Client.options`.
+        """
+        if concurrency is not None:
+            check_integer("concurrency", concurrency, 1)
+        job, payloads = jobs.describe(self._calls().engine, "serve", fn, {**task_options})
+        self._ask("serve", payloads, concurrency=concurrency, **job)
+
+    def unserve(self) -> bool:
+        """Make no more tasks of its messages. Returns whether the queue was served."""
+        return bool(self._ask("unserve"))
+
+    @property
+    def dead_letters(self) -> Queue[T]:
+        """The queue of the messages that have failed for good. Each has a `reason`."""
+        return Queue(self._client, self.name + deliveries.DEAD, self._codec)
+
+    def peek(self, count: int = 10) -> list[Message[T]]:
+        """The next messages, which stay in the queue."""
+        check_integer("count", count, 1)
+        call = self._answer("peek", b"", {"count": count})
+        return [deliveries.shown(delivery) for delivery in deliveries.parse(call.result(), call.payloads)]
+
+    def purge(self) -> int:
+        """Drop the messages that nobody holds. Returns their number."""
+        return int(self._ask("purge"))
+
+    def refill(self) -> int:
+        """Move the dead letters back into the queue. Returns their number."""
+        return int(self._ask("refill"))
+
+    def delete(self) -> None:
+        """Drop the messages that nobody holds and the settings, and end `serve`."""
+        self._ask("delete")
+
+    def status(self) -> QueueStatus:
+        """How many messages it has, and its settings."""
+        for told in self._ask("list"):
+            return QueueStatus(**{field.name: told[field.name] for field in fields(QueueStatus)})
+        return QueueStatus(self.name)
+
+
+def configured(client: Owner, name: str, codec: Codec, **settings: int | None) -> Queue[Any]:
+    """See `Client.queue`."""
+    given = {setting: value for setting, value in settings.items() if value is not None}
+    for setting, value in given.items():
+        check_integer(setting, value, 1)
+    queue: Queue[Any] = Queue(client, name, codec, given.get("max_messages"), given.get("max_bytes"))
+    if given:
+        queue._configure(given)
+    return queue

@@ -1,0 +1,120 @@
+"""Sends messages to a queue or a topic, one at a time or in chunks, within a window of unconfirmed calls."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Any, Final
+
+from .. import _limits as limits
+from .._engine.waiting import Condition
+from .._protocol import service_records as records
+from .._protocol.wire import FORM_INLINE
+from ..errors import MessageTooLarge
+from .call import Call, Group, Reply, Window, wait_for_confirmation
+from .calls import Calls
+from .codec import Codec, check_codec, encode
+from .handle import Handle, Owner
+
+_pack_payload: Final = records.PAYLOAD_HEAD.pack
+
+
+class Sender(Handle):
+    """The part of a queue or a topic that sends."""
+
+    #: The name of a call in warnings.
+    _what: str
+    #: The bounds of a queue, as far as this handle knows them.
+    _messages_max = limits.CHUNK_MESSAGES_MAX
+    _bytes_max = limits.MESSAGE_BYTES_MAX
+
+    def __init__(self, client: Owner | None, name: str, codec: Codec) -> None:
+        super().__init__(client, name)
+        check_codec(codec)
+        self._codec = codec
+        self._route: tuple[Calls, Window] | None = None
+
+    def _send(self, head: bytes, value: Any) -> Call[Any]:
+        """Send one message. `head` is the body of the call without payloads."""
+        codec, data = encode(value, self._codec)
+        size = len(data)
+        if size > self._bytes_max:
+            raise self._too_large(size)
+        calls, window = self._wait_for_room()
+        call: Call[Any] = Call(
+            calls, head + _pack_payload(codec, FORM_INLINE, 0, size) + data, self._what, window
+        )
+        calls.send(call)
+        return call
+
+    def _send_many(self, head: bytes, values: Iterable[Any], *, in_turn: bool = False) -> Call[int]:
+        """Send messages in chunks. With `in_turn`, a chunk is only sent if the one before was accepted."""
+        calls, window = self._wait_for_room()
+        group = Group(calls, self._what, window, calls.scope())
+        count = 0
+        part: Call[Any] | None = None
+        try:
+            for chunk in self._chunks(values):
+                if in_turn and part is not None:
+                    wait_for_confirmation(calls.engine, Reply(part), None)
+                if group.trouble is not None:
+                    break
+                self._wait_for_room()
+                part = Call(calls, b"".join((head, *chunk)), self._what, window)
+                group.include(part)
+                calls.send(part)
+                count += len(chunk)
+        finally:
+            group.close(count)
+        return group
+
+    def _chunks(self, values: Iterable[Any]) -> Iterator[list[bytes]]:
+        """The payloads of the values. If one fails, those before it are still sent."""
+        chosen, most = self._codec, self._messages_max
+        room = min(self._bytes_max, limits.CHUNK_BYTES_MAX)
+        chunk: list[bytes] = []
+        used = 0
+        try:
+            for value in values:
+                codec, data = encode(value, chosen)
+                size = len(data)
+                if used + size > room:
+                    if size > self._bytes_max:
+                        raise self._too_large(size)
+                    if chunk:
+                        yield chunk
+                        chunk, used = [], 0
+                chunk.append(_pack_payload(codec, FORM_INLINE, 0, size) + data)
+                used += size
+                if len(chunk) >= most:
+                    yield chunk
+                    chunk, used = [], 0
+        except Exception:
+            if chunk:
+                yield chunk
+            raise
+        if chunk:
+            yield chunk
+
+    def _wait_for_room(self) -> tuple[Calls, Window]:
+        route = self._route
+        if route is None or self._client is None or route[0].engine.ledger.refusal is not None:
+            calls = self._calls()
+            if route is None or route[0] is not calls:
+                route = self._route = calls, calls.window(self._service, self.name)
+        calls, window = route
+        if window.calls >= limits.WINDOW_CALLS_MAX or window.size >= limits.WINDOW_BYTES_MAX:
+            ledger = calls.engine.ledger
+
+            def is_over() -> bool:
+                has_room = window.calls < limits.WINDOW_CALLS_MAX and window.size < limits.WINDOW_BYTES_MAX
+                return has_room or ledger.refusal is not None
+
+            wait_for_confirmation(calls.engine, Condition(is_over), None)
+            calls.check(self._service)
+        return route
+
+    def _too_large(self, size: int) -> MessageTooLarge:
+        return MessageTooLarge(
+            f"the message takes {size} bytes, but the queue {self.name!r} keeps at most {self._bytes_max} "
+            "(max_bytes). It was not sent"
+        )

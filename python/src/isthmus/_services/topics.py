@@ -1,0 +1,224 @@
+"""A topic of the scheduler, and a subscription to it."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
+
+from .. import _limits as limits
+from .._interrupts import raise_if_from_handler
+from .._protocol import service_records as records
+from ..errors import NotHeld
+from .call import Items, Stream
+from .calls import Calls
+from .codec import Codec, decode
+from .confirmation import Confirmation
+from .handle import Owner, packed
+from .sending import Sender
+from .steps import Steps, catch_up, check_timeout, deadline_of, left_until, run, run_async
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+T = TypeVar("T")
+
+_logger: Final = logging.getLogger("isthmus")
+#: Stands for no message, because None is a value like any other.
+_NONE: Final[Any] = object()
+
+
+class _Published(Stream):
+    """The stream of a subscriber. An item is a codec with bytes, or a number of dropped messages."""
+
+    def __init__(self, calls: Calls) -> None:
+        super().__init__(calls, limits.SUBSCRIBER_CREDIT_FIRST)
+        self.calls = calls
+
+    def parse(self, value: Any, payloads: bytes) -> list[Any]:
+        """See `Stream`."""
+        found = records.decode_payloads(payloads)
+        return [int(value), *found] if value else found
+
+    def look(self) -> None:
+        """Report what has arrived, so that the scheduler need not keep it."""
+        if self.received > self.reported:
+            self.calls.demand(self, self.limit)
+
+
+class Subscription(Generic[T]):
+    """The values that are published to a topic, for `for` and `async for`; see `Topic.subscribe`."""
+
+    def __init__(self, client: Owner, name: str, stream: _Published, timeout: float | None) -> None:
+        self._stream = stream
+        # Keep a reference to the client, since it is in use.
+        self._client = client
+        self._name = name
+        self._timeout = timeout
+        self._is_closed = False
+        #: How many values may be taken before the credit needs another look.
+        self._easy = 0
+        #: The messages up to the last value that were dropped because it was slow, or could not be decoded.
+        self.missed: int = 0
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> T:
+        value = self._at_hand() if self._easy > 0 else _NONE
+        if value is _NONE and (value := run(self._next())) is _NONE:
+            raise StopIteration
+        return value
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> T:
+        value = self._at_hand() if self._easy > 0 else _NONE
+        if value is _NONE:
+            # Values may always be there, and other coroutines must run too.
+            await asyncio.sleep(0)
+            value = await run_async(self._next())
+        if value is _NONE:
+            raise StopAsyncIteration
+        return value
+
+    def close(self) -> None:
+        """End the subscription. Any thread may call this."""
+        run(self._close())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await run_async(self._close())
+
+    def __del__(self) -> None:
+        stream = getattr(self, "_stream", None)
+        if stream is not None:
+            stream.calls.give_up(stream)
+
+    def _close(self) -> Steps[None]:
+        self._is_closed, self._easy = True, 0
+        self._stream.calls.give_up(self._stream)
+        yield from catch_up(self._stream.calls)
+
+    def _at_hand(self) -> T:
+        items = self._stream.items
+        while True:
+            # No calls up to the `try`; see `_interrupts`.
+            if not items:
+                none: T = _NONE
+                return none
+            item = items[0]
+            del items[0]
+            self._easy -= 1
+            if item.__class__ is int:
+                self.missed += item
+                continue
+            try:
+                try:
+                    value: T = decode(item[0], item[1])
+                    return value
+                except Exception as error:
+                    raise_if_from_handler(error)
+                    _logger.warning("a message of the topic %r cannot be decoded: %r", self._name, error)
+            except BaseException:
+                items.appendleft(item)
+                raise
+            self.missed += 1
+
+    def _next(self) -> Steps[T]:
+        stream, deadline = self._stream, deadline_of(self._timeout)
+        while not self._is_closed:
+            received, has_ended = stream.received, stream.done() or stream.is_unwanted
+            had_items = bool(stream.items)
+            self._give_credit()
+            value = self._at_hand()
+            if value is not _NONE:
+                return value
+            if has_ended and not self._is_closed:
+                raise self._why_ended()
+            if had_items:
+                continue
+            if not (yield Items(stream, received), left_until(deadline), True):
+                yield from self._close()
+        none: T = _NONE
+        return none
+
+    def _why_ended(self) -> BaseException:
+        stream = self._stream
+        if stream.calls.engine.ledger.refusal is not None:
+            return stream.calls.refusal()
+        if stream.is_unwanted or stream.error is None:
+            return NotHeld(f"the subscription to the topic {self._name!r} has ended with its task")
+        return stream.error
+
+    def _give_credit(self) -> None:
+        stream = self._stream
+        # The size of the messages is not known before the first one.
+        ahead = stream.room(limits.PREFETCH_MAX if stream.received > 1 else limits.SUBSCRIBER_CREDIT_FIRST)
+        waiting = len(stream.items)
+        taken = stream.received - waiting
+        # Before a wait, a publisher may be waiting for this report.
+        if stream.limit - taken <= ahead // 2 or (not waiting and stream.received > stream.reported):
+            stream.calls.demand(stream, taken + ahead)
+        self._easy = stream.limit - taken - ahead // 2
+
+
+class Topic(Sender, Generic[T]):
+    """A topic, from `Client.topic`. Every subscriber gets each message, in the order of its publisher.
+
+    It can be passed to a task, or captured by its function.
+    """
+
+    _service = "topics"
+
+    def __init__(self, client: Owner | None, name: str, codec: Codec = None) -> None:
+        super().__init__(client, name, codec)
+        self._what = f"a publish to the topic {name!r}"
+        self._plain_head = records.call_body(self._service, "publish", name)
+
+    def _settings(self) -> tuple[Any, ...]:
+        return (self._codec,)
+
+    def publish(self, value: T) -> Confirmation[int]:
+        """Send a value to the present subscribers. Returns at once, with a future of their number.
+
+        It only blocks while many messages are unconfirmed. Raises `MessageTooLarge` and `NotSerializable`.
+        """
+        return self._send(self._plain_head, value)
+
+    def publish_many(self, values: Iterable[T]) -> Confirmation[int]:
+        """Like `publish` for each value, but faster. The result of the future is the number of messages."""
+        return self._send_many(self._plain_head, values)
+
+    def subscribe(
+        self, when_slow: Literal["drop", "wait"] = "drop", timeout: float | None = None
+    ) -> Subscription[T]:
+        """An iterator over the values that are published after this returns.
+
+        If it falls too far behind, it loses the oldest messages and counts them in `missed`; with
+        `when_slow="wait"`, publishers wait for it instead. It ends after `timeout` seconds without a message.
+        """
+        if when_slow not in ("drop", "wait"):
+            raise ValueError(f'when_slow is "drop" or "wait", not {when_slow!r}')
+        check_timeout(timeout)
+        calls = self._calls()
+        stream = self._own(calls, _Published(calls), "subscribe", packed({"when_slow": when_slow}))
+        # If this is interrupted, the subscription is dropped, and ends.
+        subscription: Subscription[T] = Subscription(self._owner(), self.name, stream, timeout)
+        calls.add(stream)
+        calls.watch(stream)
+        calls.push()
+        calls.engine.lead.wait_for(Items(stream, 0), None)
+        if not stream.received:
+            raise stream.error or calls.refusal()
+        return subscription
