@@ -40,6 +40,8 @@ nav:
       - guides/large-values.md
       - guides/dask.md
       - guides/background-jobs.md
+      - guides/queues.md
+      - guides/coordination.md
       - guides/backends.md
       - guides/own-backend.md
   - Deploy:
@@ -66,6 +68,7 @@ nav:
       - reference/object-stores.md
       - reference/backends.md
       - reference/batches.md
+      - reference/broker.md
       - reference/parity.md
   - Internals:
       - internals/code-tour.md

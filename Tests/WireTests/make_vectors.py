@@ -21,6 +21,7 @@ from pathlib import Path
 from assign_vectors import assignments, inner_assignments
 from column_vectors import columns
 from malformed_vectors import malformed
+from service_vectors import service_records
 from store_vectors import client_transfers, questions_and_reports, store_records, stored_values
 from vector_bytes import (
     DIGEST,
@@ -219,7 +220,7 @@ def client_records() -> None:
     write("release", [case("two ranges", record("release", body), {"ranges": ranges})])
     write("want", [case("one task", record("want", struct.pack("<Q", 78)), {"sequence": 78})])
     write("expect", [case("one task", record("expect", struct.pack("<Q", 79)), {"sequence": 79})])
-    for name, cases in questions_and_reports().items():
+    for name, cases in (questions_and_reports() | service_records()).items():
         write(name, cases)
     write("skip", [case("one task", record("skip", struct.pack("<Q", 80)), {"sequence": 80})])
     setup = {"function": 3, "arguments": inline("pickle", b"\x80\x05).")}

@@ -71,7 +71,7 @@ class ServiceMethods:
         return Topic(self, name, codec)
 
     def lock(self, name: str, timeout: float | None = None) -> Lock:
-        """The lock with this name. `with` raises `TimeoutError` if it is not free within `timeout` seconds."""
+        """The lock with this name. `with` raises `TimeoutError` if it is taken for `timeout` seconds."""
         return self.semaphore(name, 1, timeout)
 
     def semaphore(self, name: str, limit: int, timeout: float | None = None) -> Lock:

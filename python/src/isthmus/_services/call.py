@@ -243,7 +243,7 @@ class Call(Entry[T], Confirmation[T]):
         """Raise `InvalidStateError`: only executors for threads and processes use this method."""
         raise InvalidStateError(f"{self!r} can only be set by the cluster")
 
-    set_result = set_exception = set_running_or_notify_cancel
+    set_result = set_exception = set_running_or_notify_cancel  # type: ignore[assignment]
 
     def __await__(self) -> Generator[Any, None, T]:
         if not self.done():

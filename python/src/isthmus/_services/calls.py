@@ -36,10 +36,6 @@ _REPLY_BYTES: Final = records.REPLY_HEAD.size
 _ERRORS: Final = {"full": QueueFull, "tooLarge": MessageTooLarge, "lost": NotHeld}
 
 
-class ShutDown(ClusterError, RuntimeError):
-    """The client was shut down. `submit` raises `RuntimeError` for this, and unfinished tasks the other."""
-
-
 class Calls:
     """The calls of one session."""
 
@@ -87,7 +83,7 @@ class Calls:
         """Why the client takes no more calls. Each call returns a new exception with its own traceback."""
         error = self.error or self._ledger.refusal
         if error is None or type(error) is RuntimeError:
-            return ShutDown("the client was shut down")
+            return ClusterError("the client was shut down")
         return copy.copy(error).with_traceback(None)
 
     def window(self, service: str, name: str) -> Window:
@@ -122,7 +118,7 @@ class Calls:
                 outbox.close_frame()
 
     def send(self, call: Call[Any]) -> None:
-        """Send a change for which nobody waits. Only in a long and fast series, it is gathered with others."""
+        """Send a change for which nobody waits. Only a long and fast series of them is gathered."""
         if self.is_of_task:
             call.scope = self.scope()
         if self._deferred:

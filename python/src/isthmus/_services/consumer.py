@@ -127,7 +127,7 @@ class Consumer(Generic[T]):
         """Whether another stream is needed. Raises the reason if there can be none."""
         if stream.calls.error is not None:
             raise stream.calls.refusal()
-        if stream.is_unwanted:
+        if stream.is_unwanted or self._holder.has_ended:
             if self._is_adaptive:
                 self._prefetch = 1
             return True
@@ -159,7 +159,7 @@ class Consumer(Generic[T]):
         taken = stream.received - len(stream.items)
         if stream.limit - taken <= ahead // 2:
             stream.calls.demand(stream, taken + ahead)
-        self._easy = stream.limit - taken - ahead // 2 - 1
+        self._easy = 0 if stream.is_cancelled else stream.limit - taken - ahead // 2 - 1
 
     def _adapt(self) -> None:
         """Prefetch as much as the program handles in a short time."""

@@ -118,7 +118,9 @@ class Holder:
 
     def _call(self, verb: str, ids: Sequence[int], **arguments: object) -> Call[None]:
         body = records.call_body(SERVICE, verb, self.name, packed({"ids": ids, **arguments}))
-        return Call(self.calls, body, self._ack_what if verb == "ack" else f"a nack in the queue {self.name!r}")
+        return Call(
+            self.calls, body, self._ack_what if verb == "ack" else f"a nack in the queue {self.name!r}"
+        )
 
     def _too_late(self) -> NotHeld:
         return NotHeld(f"the task that took this message from the queue {self.name!r} has ended")
@@ -167,9 +169,10 @@ class Deliveries(Stream):
             return message
 
     def look(self) -> None:
-        """Give back messages that wait behind one which takes far longer than those before it."""
-        taken = self.received - len(self.items) if self.items else -1
-        if taken >= 0 and taken == self._taken:
+        """Give back the prefetched messages if the consumer has become too slow to reach them soon."""
+        waiting = len(self.items)
+        taken = self.received - waiting if waiting else -1
+        if waiting and self._taken >= 0 and taken - self._taken < waiting:
             self.calls.give_up(self)
         self._taken = taken
 

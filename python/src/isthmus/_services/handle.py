@@ -1,4 +1,4 @@
-"""What queues, topics, locks and the like have in common: a name, and a client through which they are used."""
+"""What queues, topics, locks and the like have in common: a name, and a client that reaches them."""
 
 from __future__ import annotations
 
@@ -111,8 +111,8 @@ class Handle:
     def _own(self, calls: Calls, call: C, verb: str, arguments: bytes) -> C:
         """Complete a call that acquires something, or waits. In a task, it belongs to the attempt."""
         scope = call.scope = calls.scope()
-        call.flags = 0 if scope is None else records.NAMES_ATTEMPT
-        call.body = records.call_body(self._service, verb, self.name, arguments, scope and scope.attempt)
+        call.flags, attempt = (0, None) if scope is None else (records.NAMES_ATTEMPT, scope.attempt)
+        call.body = records.call_body(self._service, verb, self.name, arguments, attempt)
         return call
 
     def _wait(self, verb: str, timeout: float | None, **arguments: object) -> Steps[Call[Any] | None]:

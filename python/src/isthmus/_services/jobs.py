@@ -47,7 +47,7 @@ def describe(
     if size > limits.MESSAGE_BYTES_MAX:
         raise LimitExceeded(
             f"the function and its arguments take {size} bytes, more than message_bytes_max "
-            f"({limits.MESSAGE_BYTES_MAX} bytes). Nothing was sent. Let the function read the data from a file",
+            f"({limits.MESSAGE_BYTES_MAX} bytes). Nothing was sent. Let it read the data from a file",
             size,
         )
     fields = options.fields()
@@ -66,7 +66,9 @@ def _name_of(function: object) -> str:
     return name.encode(errors="replace")[: limits.SERVICE_NAME_BYTES_MAX].decode(errors="ignore")
 
 
-def _for_swift(engine: Engine, function: SwiftFunction, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+def _for_swift(
+    engine: Engine, function: SwiftFunction, args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> bytes:
     try:
         return _without_futures(neutral_arguments(engine, args, kwargs)).data
     except neutral.NeutralError as error:

@@ -38,7 +38,7 @@ class Message(Generic[T]):
     def __init__(
         self,
         value: T,
-        id: int | str,
+        id: int | str,  # noqa: A002 - the name of the attribute
         deliveries: int,
         priority: int,
         time: float,

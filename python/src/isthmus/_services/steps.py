@@ -30,7 +30,9 @@ def run(steps: Steps[T]) -> T:
         awaited, timeout, lends = next(steps)
         while True:
             engine = awaited.future.table.engine
-            awaited, timeout, lends = steps.send((engine if lends else engine.lead).wait_for(awaited, timeout))
+            awaited, timeout, lends = steps.send(
+                (engine if lends else engine.lead).wait_for(awaited, timeout)
+            )
     except StopIteration as stop:
         result: T = stop.value
         return result
@@ -107,6 +109,8 @@ def ask(calls: Calls, call: Call[Any], timeout: float | None = None, *, lends: b
         if is_cancellation(call):
             return False
     if call.error is not None:
+        if call.is_unwanted and calls.engine.ledger.refusal is not None:
+            raise calls.refusal()
         call.result()
     return True
 

@@ -1,0 +1,92 @@
+"""Queues, locks, counters and topics while the scheduler and consumers are killed, seen from outside."""
+
+from __future__ import annotations
+
+import itertools
+import signal
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from cluster_kit import DEADLINE_SECONDS, Cluster, eventually
+from state_kit import lines, up
+from store_kit import note
+
+MESSAGES = 100_000
+
+
+def test_nothing_confirmed_is_lost_and_nothing_is_put_twice(cluster: Cluster, tmp_path: Path) -> None:
+    log, program = tmp_path / "log", str(Path(__file__).with_name("consumer_program.py"))
+    log.touch()
+    state = ("--state", str(cluster.directory / "state"))
+    cluster.scheduler(*state)
+    jobs = cluster.client().queue("jobs", max_deliveries=100, max_messages=20_000)
+    for number in range(2):
+        cluster.start(f"consumer{number}", program, cluster.address, str(log), binary=Path(sys.executable))
+
+    with ThreadPoolExecutor() as pool:
+        producer = pool.submit(lambda: [jobs.put(value) for value in range(MESSAGES)])
+        for number in range(4):
+            # A line has about 15 bytes.
+            size = (number + 1) * 2 * MESSAGES
+            eventually(lambda size=size: log.stat().st_size > size, "the consumers go on")
+            if number % 2:
+                cluster.kill("scheduler")
+                cluster.scheduler(*state)
+            cluster.kill(f"consumer{number}")
+            name = f"consumer{number + 2}"
+            cluster.start(name, program, cluster.address, str(log), binary=Path(sys.executable))
+        ids = [future.result(DEADLINE_SECONDS) for future in producer.result(4 * DEADLINE_SECONDS)]
+
+    def is_empty() -> bool:
+        status = jobs.status()
+        return status.ready + status.held + status.dead == 0
+
+    eventually(is_empty, "all messages are acknowledged", 4 * DEADLINE_SECONDS)
+    assert ids == sorted(set(ids))
+    got, acknowledged = set(), set()
+    for what, value, number in map(str.split, log.read_text().splitlines()):
+        assert int(number) == ids[int(value)], "it was put twice"
+        assert value not in acknowledged, "it has come again after its ack was confirmed"
+        (got if what == "got" else acknowledged).add(value)
+    assert len(got) == MESSAGES
+    assert acknowledged
+
+
+def test_locks_counters_topics_and_serve_go_on(cluster: Cluster, tmp_path: Path) -> None:
+    up(cluster, slots=1)
+    client, other, log = cluster.client(), cluster.client(), tmp_path / "log"
+    held, counter, served = client.lock("ledger").acquire(), client.counter("hits"), client.queue("served")
+    served.serve(lambda value, log=str(log): note(log, value))
+    served.put(0)
+    eventually(lambda: lines(log) and not served.status().held, "the queue is served")
+    prices = other.topic("prices").subscribe(timeout=DEADLINE_SECONDS)
+    client.topic("prices").publish("before")
+    assert next(prices) == "before"
+
+    with ThreadPoolExecutor() as pool:
+        waiter = pool.submit(other.lock("ledger").acquire)
+        eventually(lambda: other.lock("ledger")._ask("list")[0]["waiting"], "the other client waits")
+        adder = pool.submit(lambda: [counter.add() for _ in range(300)])
+        counter.wait(20, DEADLINE_SECONDS)
+        cluster.processes["up"].send_signal(signal.SIGSTOP)
+        sent = served.put_many([1, 2])
+        cluster.kill("up")
+        eventually(lambda: client._engine.link.session.phase != "established", "the client has noticed")
+        unsent = [served.put(3), client.topic("prices").publish("during")]
+        with pytest.raises(TimeoutError):
+            other.queue("empty").get(timeout=0.01)
+        up(cluster, slots=1)
+
+        assert adder.result(DEADLINE_SECONDS) == list(range(1, 301))
+        assert not waiter.done()
+        held.release()
+        assert waiter.result(DEADLINE_SECONDS).token > held.token
+    assert sent.result(DEADLINE_SECONDS) == 2
+    assert [future.exception(DEADLINE_SECONDS) for future in unsent] == [None, None]
+    eventually(lambda: not served.status().ready + served.status().held, "all messages have had their tasks")
+    assert sorted(lines(log)) == ["0", "1", "2", "3"]
+    assert other.queue("empty").status().consumers == 0
+    client.topic("prices").publish("after")
+    assert list(itertools.takewhile("after".__ne__, prices)) == ["during"]
