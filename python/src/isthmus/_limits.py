@@ -155,8 +155,8 @@ MESSAGE_BYTES_MAX: Final = 8 << 20
 PLAIN_MESSAGE_DEPTH_MAX: Final = 32
 #: The scheduler has the same limits for names, for the reason of a `nack`, and for delays and intervals.
 SERVICE_NAME_BYTES_MAX: Final = 255
-REASON_BYTES_MAX: Final = 1_024
-DELAY_SECONDS_MAX: Final = 10 * 366 * 86_400
+REASON_CHARACTERS_MAX: Final = 1_000
+DELAY_SECONDS_MAX: Final = 100 * 365 * 86_400
 #: The settings of a queue that nobody has configured.
 QUEUE_DELIVERIES_DEFAULT: Final = 5
 QUEUE_MESSAGES_DEFAULT: Final = 10_000_000

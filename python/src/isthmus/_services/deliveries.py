@@ -95,7 +95,7 @@ class Holder:
             raise TypeError(f"reason is a string, not {reason!r}")
         if self.has_ended:
             return refused(self._too_late())
-        words = reason.encode(errors="replace")[: limits.REASON_BYTES_MAX].decode(errors="ignore")
+        words = reason[: limits.REASON_CHARACTERS_MAX].encode(errors="replace").decode()
         call = self._call("nack", [message_id], delay_us=delay_us, reason=words, dead=bool(dead))
         self.calls.send(call)
         return call

@@ -69,6 +69,10 @@ class Queue(Sender, Generic[T]):
         bytes_max: int | None = None,
     ) -> None:
         super().__init__(client, name, codec)
+        # The name of its dead letters has to be valid too.
+        longest = limits.SERVICE_NAME_BYTES_MAX - len(deliveries.DEAD)
+        if len(name.encode()) > longest and not name.endswith(deliveries.DEAD):
+            raise ValueError(f"the name of a queue has at most {longest} bytes, not {len(name.encode())}")
         self._what = f"a put to the queue {name!r}"
         self._messages_max = min(self._messages_max, messages_max or self._messages_max)
         self._bytes_max = min(self._bytes_max, bytes_max or self._bytes_max)
@@ -184,7 +188,8 @@ class Queue(Sender, Generic[T]):
         """Let the cluster run `fn(value)` as a task for each message, also after this client has ended.
 
         `fn` may be `swift(name)`, and replaces the function of an earlier `serve`. At most `concurrency` of
-        its tasks exist at once. The options are those of `Client.options`.
+        its tasks exist at once. The options are those of `Client.options`. If a task fails for good, its
+        message becomes a dead letter.
         """
         if concurrency is not None:
             check_integer("concurrency", concurrency, 1)
