@@ -22,28 +22,37 @@ def test_nothing_confirmed_is_lost_and_nothing_is_put_twice(cluster: Cluster, tm
     state = ("--state", str(cluster.directory / "state"))
     cluster.scheduler(*state)
     jobs = cluster.client().queue("jobs", max_deliveries=100, max_messages=20_000)
-    for number in range(2):
+
+    def start_consumer(number: int) -> None:
         cluster.start(f"consumer{number}", program, cluster.address, str(log), binary=Path(sys.executable))
 
+    start_consumer(0)
+    start_consumer(1)
+    futures, quarter = [], MESSAGES // 4
     with ThreadPoolExecutor() as pool:
-        producer = pool.submit(lambda: [jobs.put(value) for value in range(MESSAGES)])
-        for number in range(4):
-            # A line has about 15 bytes.
-            size = (number + 1) * 2 * MESSAGES
-            eventually(lambda size=size: log.stat().st_size > size, "the consumers go on")
-            if number % 2:
+        for turn in range(4):
+            # A consumer that died without a scheduler would keep its messages for three minutes.
+            eventually(lambda: jobs.status().consumers == 2, "both consumers are there")
+            producer = pool.submit(list, map(jobs.put, range(turn * quarter, (turn + 1) * quarter)))
+            passed = b"got %d " % (turn * quarter + 2_000)
+            eventually(lambda passed=passed: passed in log.read_bytes(), "the consumers are at work")
+            if turn % 2:
                 cluster.kill("scheduler")
                 cluster.scheduler(*state)
-            cluster.kill(f"consumer{number}")
-            name = f"consumer{number + 2}"
-            cluster.start(name, program, cluster.address, str(log), binary=Path(sys.executable))
-        ids = [future.result(DEADLINE_SECONDS) for future in producer.result(4 * DEADLINE_SECONDS)]
+            else:
+                cluster.kill(f"consumer{turn // 2}")
+                eventually(
+                    lambda: "client lost" in cluster.log("scheduler").rpartition("leads")[2], "it is gone"
+                )
+                start_consumer(2 + turn // 2)
+            futures += producer.result(DEADLINE_SECONDS)
+    ids = [future.result(DEADLINE_SECONDS) for future in futures]
 
     def is_empty() -> bool:
         status = jobs.status()
         return status.ready + status.held + status.dead == 0
 
-    eventually(is_empty, "all messages are acknowledged", 4 * DEADLINE_SECONDS)
+    eventually(is_empty, "all messages are acknowledged")
     assert ids == sorted(set(ids))
     got, acknowledged = set(), set()
     for what, value, number in map(str.split, log.read_text().splitlines()):
