@@ -226,6 +226,61 @@ ROWS: dict[str, list[Row]] = {
         Row("codec of the value", "options(result)", "TaskOptions.result; TaskOptions.ResultCodec*"),
         Row("mode", "options(mode)", "TaskOptions.mode; TaskOptions.Mode*"),
     ],
+    "Queues and topics": [
+        Row("a queue", "Client.queue; Queue; Queue(*_max)", "Client.queue; MessageQueue; MessageQueue.name"),
+        Row("its settings", "Client.queue(max_*)", "Client.queue(max*)"),
+        Row("another broker", "Client.queue(broker); Client.topic(broker)", "", "Swift uses the cluster's"),
+        Row(
+            "form of the messages",
+            "Client.queue(codec); Client.topic(codec); Queue(codec); Topic(codec)",
+            "Client.queue(of); Client.topic(of)",
+            "Swift writes only neutral values",
+        ),
+        Row("putting", "Queue.put*", "MessageQueue.put*; MessageQueue.WhenFull*"),
+        Row("confirmation of a change", "Confirmation*", "ServiceConfirmation*"),
+        Row("taking one message", "Queue.get*", "MessageQueue.get*"),
+        Row("consuming", "Queue.consume*; Consumer*", "MessageQueue.consume*; QueueConsumer"),
+        Row("a message", "Message; Message.*; Queue.ack", "QueueMessage*; MessageQueue.ack"),
+        Row(
+            "a task for each message",
+            "Queue.serve*; Queue.unserve",
+            "MessageQueue.serve*; MessageQueue.unserve",
+        ),
+        Row(
+            "dead letters",
+            "Queue.dead_letters; Queue.refill",
+            "MessageQueue.deadLetters; MessageQueue.refill",
+        ),
+        Row(
+            "looking at a queue",
+            "Queue.peek*; Queue.status; QueueStatus*",
+            "MessageQueue.peek*; MessageQueue.status; QueueStatus*",
+        ),
+        Row("emptying it", "Queue.purge; Queue.delete", "MessageQueue.purge; MessageQueue.delete"),
+        Row("a topic", "Client.topic; Topic", "Client.topic; MessageTopic; MessageTopic.name"),
+        Row("publishing", "Topic.publish*", "MessageTopic.publish*"),
+        Row(
+            "subscribing",
+            "Topic.subscribe*; Subscription*",
+            "MessageTopic.subscribe*; MessageTopic.WhenSlow*; TopicSubscription*",
+        ),
+    ],
+    "Coordination and schedules": [
+        Row(
+            "lock and semaphore",
+            "Client.lock*; Client.semaphore*; Lock*",
+            "Client.lock; Client.semaphore*; ClusterLock*",
+        ),
+        Row("holding one", "Held*", "HeldLock*"),
+        Row("event", "Client.event; Event*", "Client.event; ClusterEvent*"),
+        Row("counter", "Client.counter; Counter*", "Client.counter; ClusterCounter*"),
+        Row(
+            "schedule",
+            "Client.schedule; Client.schedule(*); Client.unschedule; Schedule; Schedule.*",
+            "Client.schedule; Client.schedule(*); Client.unschedule; ClusterSchedule*",
+        ),
+        Row("listing schedules", "Client.schedules; ScheduleStatus*", "Client.schedules; ScheduleStatus*"),
+    ],
     "Inside a task": [
         Row("GPUs", "get_devices", "TaskContext.currentDevices; TaskContext.devices"),
         Row(
@@ -297,6 +352,12 @@ ROWS: dict[str, list[Row]] = {
             "Python: `RuntimeError`, as in the standard library",
         ),
         Row("session refused", "SessionRefused*; VersionMismatch", "IsthmusError.sessionRefused"),
+        Row(
+            "a service has refused a request",
+            "ServiceError*; QueueFull*; MessageTooLarge*; NotHeld*",
+            "ServiceError*",
+            "In Swift, `code` tells them apart",
+        ),
         Row("client used after a fork", "ForkedClientError", "", "Swift programs do not fork"),
     ],
 }

@@ -178,9 +178,10 @@ final class SwiftExecutor: Sendable {
         let done = DispatchSemaphore(value: 0)
         let task = Task {
             do {
-                box.set(
-                    .success(
-                        try await TaskContext.$current.withValue(context) { try await body(arguments) }))
+                let value = try await TaskContext.$current.withValue(context) {
+                    try await AttemptWork.confirming { try await body(arguments) }
+                }
+                box.set(.success(value))
             } catch {
                 box.set(.failure(error))
             }

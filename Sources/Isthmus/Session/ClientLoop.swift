@@ -44,6 +44,11 @@ final class ClientLoop {
     private let logger = Logger(label: "isthmus")
     /// The deadline for sending the goodbye; nil until the client closes.
     private var closesBy: Instant?
+    /// When the loop has seen that the client wants to close, and until when it waits for services.
+    private var closeAskedAt: Instant?
+    private var confirmsBy = Instant.distantFuture
+    /// The replies of services in the frame that is being read.
+    private var replies: [ServiceReply] = []
     private var isOver = false
 
     init(
@@ -86,7 +91,7 @@ final class ClientLoop {
             if now >= returnAt { reopen(now) }
             let mustClose = session.takeRequests(into: &requests)
             if isWelcomed, !isReturning, !isOver { writeRequests() }
-            if mustClose, closesBy == nil, !session.isDetached || session.unaccepted == 0 { close(now) }
+            if mustClose, closesBy == nil, mayClose(now) { close(now) }
             connector.flush(now: now)
             watchOutage(now)
             checkPatience(now)
@@ -95,7 +100,7 @@ final class ClientLoop {
 
     private func wait() -> [Poller.Ready] {
         let now = MonotonicClock.now
-        let deadline = min(connector.wakeUp, closesBy ?? patienceEnds, returnAt)
+        let deadline = min(connector.wakeUp, closesBy ?? patienceEnds, returnAt, confirmsBy)
         do {
             let ready = try poller.wait(until: deadline, now: now)
             // A late wake-up means that this process was stopped. The scheduler may have been reachable all
@@ -156,7 +161,8 @@ final class ClientLoop {
                 return connector.close(now: now)
             }
             isReturning = false
-            repeated = log.repeated(with: session.openRequests(upTo: log.written))[...]
+            let open = session.openRequests(upTo: log.written, lastCall: log.lastCall)
+            repeated = log.repeated(with: open)[...]
         } else if !isWelcomed, durability != nil {
             log = ReturnLog(incarnation: incarnation)
         }
@@ -165,8 +171,10 @@ final class ClientLoop {
         let tasks = welcome.fields["tasks"]?.unsigned.map { Int(clamping: $0) } ?? Limits.sessionTasksMax
         let bytes = welcome.fields["bytes"]?.unsigned.map { Int(clamping: $0) }
         transfers.uploadBytesMin = Int(clamping: welcome.fields["upload_bytes"]?.unsigned ?? .max)
+        let services = welcome.fields["services"]?.string?.split(separator: "\n") ?? []
         session.welcomed(
-            tasks: tasks, bytes: bytes ?? Limits.sessionPayloadBytesMax, durability: durability ?? .memory)
+            tasks: tasks, bytes: bytes ?? Limits.sessionPayloadBytesMax, durability: durability ?? .memory,
+            services: Set(services.map(String.init)))
     }
 
     /// Opens a new link for a durable session. What was under way on the old one begins again.
@@ -221,6 +229,18 @@ final class ClientLoop {
 
     /// How long to try to reach a lost scheduler; nil: no limit.
     private var reconnectTimeout: Interval? { settings.patience(isDurable: log != nil) }
+
+    /// Closing waits for the confirmations of services, and until the tasks of a detached client are
+    /// accepted.
+    private func mayClose(_ now: Instant) -> Bool {
+        if closeAskedAt == nil { session.interruptCalls() }
+        let askedAt = closeAskedAt ?? now
+        closeAskedAt = askedAt
+        confirmsBy = askedAt + session.closingPatience
+        guard now >= confirmsBy else { return false }
+        confirmsBy = .distantFuture
+        return !session.isDetached || session.unaccepted == 0
+    }
 
     private func close(_ now: Instant) {
         session.end(.closed)
@@ -344,6 +364,10 @@ extension ClientLoop {
             }
             return outcomes
         }
+        if !replies.isEmpty {
+            session.replied(replies)
+            replies.removeAll(keepingCapacity: true)
+        }
         for outcome in outcomes {
             guard let task = session.finish(outcome), let requested = task.options.placement.backend else {
                 continue
@@ -390,8 +414,9 @@ extension ClientLoop {
                 ? ReceivedBytes(frame.share(part: record.firstAttachment + 1)).whole.array
                 : bytes.copied(payload.inline)
             session.answered(number, with: report)
+        case .reply: replies.append(try ServiceReply(decoding: &body, flags: record.flags))
         // This client never offers to run tasks itself.
-        case .function, .runInside, .reply: return
+        case .function, .runInside: return
         case .outcome: preconditionFailure("outcomes are handled by the caller")
         }
     }

@@ -8,6 +8,7 @@ import Wire
 ///
 /// The outbox needs no limit of its own: every submission in it has taken credit, which is bounded, and
 /// each task is wanted, cancelled and released at most once. A question to the scheduler suspends its caller.
+/// Messages for services are bounded by `windows`.
 final class ClientSession: Sendable {
     enum Phase {
         case opening
@@ -30,6 +31,7 @@ final class ClientSession: Sendable {
         var entries: [UInt64: Unfinished] = [:]
         var left = UnfetchedValues()
         var questions = Questions()
+        var calls = OpenCalls()
         /// Callers of `flush`, with the last task that each waits for, in ascending order.
         var flushes: [(sequence: UInt64, waiter: Waiter<Result<Void, IsthmusError>>)] = []
         /// The first refusal of a detached task that no `flush` has thrown yet.
@@ -67,6 +69,7 @@ final class ClientSession: Sendable {
     let state: Mutex<State>
     let wake: EventFD
     let opened = Waiter<IsthmusError?>()
+    let windows = SendWindows()
 
     /// Prints the output of tasks; nil if that was not requested.
     private let forwarder: OutputForwarder?
@@ -345,8 +348,9 @@ extension ClientSession {
         }
     }
 
-    func welcomed(tasks: Int, bytes: Int, durability: Client.Durability) {
+    func welcomed(tasks: Int, bytes: Int, durability: Client.Durability, services: Set<String>) {
         state.withLock { state in
+            state.calls.services = services
             state.durability = durability
             state.credit.grant(tasks: tasks, bytes: bytes)
             if case .opening = state.phase { state.phase = .open }
@@ -424,6 +428,7 @@ extension ClientSession {
         }
         for (entry, error) in lost { entry.finish(.failed(error)) }
         for (entry, error) in left { entry.finishValue(.failed(error)) }
+        for call in state.withLock({ $0.calls.takeAll() }) { call.fail(error) }
         for waiter in drained { waiter.give(()) }
         opened.give(error)
     }

@@ -20,6 +20,9 @@ enum ClientRequest: Sendable {
     case setup(function: UInt32, arguments: [UInt8])
     /// The task that uses this client starts to wait for other tasks, or continues.
     case blocked(AttemptID, goesOn: Bool)
+    /// Indirect, so that it does not enlarge the other requests.
+    indirect case call(ServiceCall)
+    case demand(ServiceDemand)
 }
 
 struct Submitted: Sendable {

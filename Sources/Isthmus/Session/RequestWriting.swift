@@ -52,9 +52,24 @@ extension ClientRequest {
             link.writer.uint32(0)
             link.writer.uint64(range.lowerBound)
             link.writer.uint64(range.upperBound - range.lowerBound)
+        case .call(let call): call.begin(on: link)
+        case .demand(let demand):
+            link.beginRecord(.demand)
+            demand.encode(into: &link.writer)
         case .release: preconditionFailure("releases are written together")
         }
         link.endRecord()
+    }
+}
+
+extension ServiceCall {
+    fileprivate func begin(on link: OutgoingLink) {
+        link.beginRecord(.call, flags: flags)
+        do {
+            try encode(into: &link.writer)
+        } catch {
+            preconditionFailure("the arguments of calls are small and flat: \(error)")
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 
 import Synchronization
 import TaskModel
+import Wire
 
 /// What the client of a durable session may have to repeat. It belongs to the client's loop.
 struct ReturnLog {
@@ -11,6 +12,8 @@ struct ReturnLog {
     let incarnation: UInt64?
     /// The last task that was written.
     private(set) var written: UInt64 = 0
+    /// The last call to a service that was written.
+    private(set) var lastCall: UInt64 = 0
     /// The last task that the store must have. The accepted ones after it were refused, which is not stored.
     private var stored: UInt64 = 0
     private var accepted: UInt64 = 0
@@ -33,8 +36,9 @@ struct ReturnLog {
             unaccepted.append(task)
             held.insert(task.sequence)
         case .release(let sequence): held.remove(sequence)
+        case .call(let call): lastCall = call.request
         // The session knows which of these still matter.
-        case .cancel, .want, .memory, .batches, .blocked, .expect, .skip, .releaseRange: break
+        case .cancel, .want, .memory, .batches, .blocked, .expect, .skip, .releaseRange, .demand: break
         }
     }
 
@@ -76,8 +80,9 @@ struct ReturnLog {
 }
 
 extension ClientSession {
-    /// The requests that a new scheduler has to get again, for the tasks up to `written`.
-    func openRequests(upTo written: UInt64) -> [ClientRequest] {
+    /// The requests that a new scheduler has to get again, for the tasks up to `written` and the calls up
+    /// to `lastCall`.
+    func openRequests(upTo written: UInt64, lastCall: UInt64) -> [ClientRequest] {
         state.withLock { state in
             var requests: [ClientRequest] = []
             for (sequence, task) in state.entries.sorted(by: { $0.key < $1.key }) where sequence <= written {
@@ -92,7 +97,7 @@ extension ClientSession {
                 requests.append(.expect(sequence))
             }
             requests += state.waits.keys.map { .blocked($0, goesOn: false) }
-            return requests + state.questions.open
+            return requests + state.questions.open + state.calls.repeated(upTo: lastCall)
         }
     }
 }

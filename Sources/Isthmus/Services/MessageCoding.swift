@@ -1,0 +1,60 @@
+import TaskModel
+import Wire
+
+/// Converts between the values of a queue or a topic and their payloads.
+struct MessageCoding<Value: Codable & Sendable>: Sendable {
+    private let reading = NeutralReading<Value>()
+    private let writing = NeutralWriting<Value>()
+
+    func encode(_ value: Value) throws -> EncodedValue {
+        var dependencies: NeutralDependencies?
+        func collect() -> NeutralDependencies {
+            let made = NeutralDependencies()
+            dependencies = made
+            return made
+        }
+        let encoding: NeutralEncoding
+        do throws(NeutralError) {
+            encoding = try NeutralEncoding(writing.write(value, dependencies: collect()))
+        } catch {
+            let path = error.path.isEmpty ? "the message" : "the message, \(error.path)"
+            throw IsthmusError.argumentNotEncodable(path: path, problem: error.problem)
+        }
+        guard dependencies?.tasks.isEmpty ?? true else {
+            throw IsthmusError.argumentNotEncodable(
+                path: "the message", problem: "it contains a task: await its value and send that")
+        }
+        guard encoding.count <= Limits.serviceValueBytesMax else {
+            throw ServiceError(
+                .tooLarge,
+                "the message has \(encoding.count) bytes, at most \(Limits.serviceValueBytesMax) are "
+                    + "allowed: store the data elsewhere, and send where to find it")
+        }
+        return EncodedValue(.neutral, encoding.joined())
+    }
+
+    /// Encodes all values before any is sent, and divides them into the payloads of calls.
+    func batches(_ values: some Sequence<Value>) throws -> [[EncodedValue]] {
+        var batches: [[EncodedValue]] = []
+        var bytes = 0
+        for value in values {
+            let encoded = try encode(value)
+            bytes += encoded.bytes.count
+            let count = batches.last?.count ?? .max
+            if count >= Limits.messagesPerCallMax || bytes > Limits.messageBytesPerCallMax {
+                batches.append([])
+                bytes = encoded.bytes.count
+            }
+            batches[batches.count - 1].append(encoded)
+        }
+        return batches
+    }
+
+    func decode(_ payload: EncodedValue) throws(NeutralError) -> Value {
+        switch payload.codec {
+        case .pickle: throw NeutralError("it is pickled, which only Python reads")
+        case .raw: try reading.read(.bytes(payload.bytes))
+        case .neutral: try reading.read(NeutralValue(decoding: payload.bytes))
+        }
+    }
+}
