@@ -38,6 +38,7 @@ nav:
       - guides/graphs.md
       - guides/nested-tasks.md
       - guides/large-values.md
+      - guides/grpc.md
       - guides/dask.md
       - guides/background-jobs.md
       - guides/queues.md
@@ -69,6 +70,7 @@ nav:
       - reference/backends.md
       - reference/batches.md
       - reference/broker.md
+      - reference/grpc.md
       - reference/parity.md
   - Internals:
       - internals/code-tour.md

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Generates the Swift code of the control API from its .proto file, and stores the hash of this file.
+# Generates the Swift code of the control API from its .proto files, and stores their hashes.
 # First builds the two generators, from the same package versions that the product uses. They run for
 # a moment, so optimising them would only cost time.
 set -euo pipefail
@@ -12,9 +12,9 @@ done
 binaries=$(swift build -c debug --show-bin-path)
 
 cd Sources/ControlAPI/Protos
-proto=isthmus/control/v1/control.proto
-protoc -I. "$proto" \
+mapfile -t protos < <(find . -name '*.proto' -printf '%P\n' | LC_ALL=C sort)
+protoc -I. "${protos[@]}" \
     --plugin="$binaries/protoc-gen-swift" --swift_opt=Visibility=Package --swift_out=../Generated \
     --plugin="$binaries/protoc-gen-grpc-swift-2" --grpc-swift-2_opt=Visibility=Package \
     --grpc-swift-2_out=../Generated
-sha256sum "$proto" > ../Generated/control.proto.sha256
+sha256sum "${protos[@]}" > ../Generated/protos.sha256

@@ -14,6 +14,7 @@ package enum ControlAddress: Hashable, Sendable {
 /// A client of a scheduler's control API. The connection exists for the duration of `withCalls`.
 package struct ControlClient: Sendable {
     package typealias Calls = Isthmus_Control_V1_Control.Client<HTTP2ClientTransport.Posix>
+    package typealias ServiceCalls = Isthmus_Broker_V1_Services.Client<HTTP2ClientTransport.Posix>
 
     private let address: ControlAddress
 
@@ -36,9 +37,25 @@ package struct ControlClient: Sendable {
         return options
     }
 
+    /// The same for calls of services, whose responses may contain many messages.
+    package static var serviceOptions: CallOptions {
+        var options = options
+        options.maxResponseMessageBytes = Limits.brokerResponseBytesMax
+        // The transport applies this one to responses.
+        options.maxRequestMessageBytes = Limits.brokerResponseBytesMax
+        return options
+    }
+
     /// - Throws: `RPCError` with a message that can be shown to the user.
     package func withCalls<Result: Sendable>(
         _ body: @Sendable @escaping (Calls) async throws -> Result
+    ) async throws -> Result {
+        try await withAllCalls { calls, _ in try await body(calls) }
+    }
+
+    /// Like `withCalls`, and also with the calls of the cluster's services.
+    package func withAllCalls<Result: Sendable>(
+        _ body: @Sendable @escaping (Calls, ServiceCalls) async throws -> Result
     ) async throws -> Result {
         let transport: HTTP2ClientTransport.Posix
         switch address {
@@ -67,7 +84,7 @@ package struct ControlClient: Sendable {
             }
         }
         return try await withGRPCClient(transport: transport) { client in
-            try await body(Calls(wrapping: client))
+            try await body(Calls(wrapping: client), ServiceCalls(wrapping: client))
         }
     }
 }

@@ -2,9 +2,10 @@ internal import ControlAPI
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
 package import Logging
+internal import NIOCore
 internal import Posix
 internal import ServiceLifecycle
-internal import TaskModel
+package import TaskModel
 
 /// The control API as a service: a gRPC server for a cluster.
 package final class ControlService<Cluster: ControlledCluster>: Service {
@@ -15,14 +16,20 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
 
     /// Binds a Unix socket immediately, so that an address in use is reported before other services start. A
     /// TCP address is bound by `run`.
+    /// - Parameter lease: how long a caller that uses TCP may leave pings unanswered.
     package init(
-        endpoint: ControlEndpoint, cluster: Cluster, metrics: MetricsRegistry, logger: Logger
+        endpoint: ControlEndpoint, cluster: Cluster, metrics: MetricsRegistry, logger: Logger,
+        lease: Interval = Limits.clientLease
     ) throws(ControlEndpointError) {
         self.endpoint = endpoint
         self.logger = logger
         var config = HTTP2ServerTransport.Posix.Config.defaults
-        config.rpc.maxRequestPayloadSize = Limits.controlRequestBytesMax
-        var interceptors: [any ServerInterceptor] = []
+        config.rpc.maxRequestPayloadSize = Limits.brokerRequestBytesMax
+        config.channelDebuggingCallbacks.onAcceptHTTP2Stream = RequestSizeGuard.install
+        config.connection.keepalive.clientBehavior = .init(
+            minPingIntervalWithoutCalls: .nanoseconds(Limits.controlPingIntervalMin.nanoseconds),
+            allowWithoutCalls: true)
+        var interceptors: [ConditionalInterceptor<any ServerInterceptor>] = []
         switch endpoint {
         case .unix(let path):
             transport = HTTP2ServerTransport.Posix(
@@ -30,18 +37,32 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
                 config: config)
         case .tcp(let host, let port, let certificate, let key, let tokens):
             config.connection.maxIdleTime = .nanoseconds(Limits.controlIdleTimeout.nanoseconds)
-            config.channelDebuggingCallbacks.onAcceptTCPConnection = HandshakeDeadline.install
+            config.connection.keepalive.time = SilenceDeadline.pingInterval(for: lease)
+            config.connection.keepalive.timeout = .nanoseconds(lease.nanoseconds)
+            config.channelDebuggingCallbacks.onAcceptTCPConnection = { channel in
+                HandshakeDeadline.install(channel).flatMapThrowing {
+                    try channel.pipeline.syncOperations.addHandler(
+                        SilenceDeadline(lease: lease), position: .first)
+                }
+            }
             transport = HTTP2ServerTransport.Posix(
                 address: try Self.address(host, port),
                 transportSecurity: .tls(
                     certificateChain: [.file(path: certificate, format: .pem)],
                     privateKey: .file(path: key, format: .pem)),
                 config: config)
-            interceptors.append(TokenInterceptor(tokens: tokens, logger: logger))
+            // Probes have no token. Any other service needs one, also one that is added later.
+            interceptors.append(
+                .apply(
+                    TokenInterceptor(tokens: tokens, logger: logger),
+                    to: .allExcluding(services: [Grpc_Health_V1_Health.descriptor], methods: [])))
         }
         server = GRPCServer(
-            transport: transport, services: [ControlRequests(cluster: cluster, metrics: metrics)],
-            interceptors: interceptors)
+            transport: transport,
+            services: [
+                ControlRequests(cluster: cluster, metrics: metrics), BrokerRequests(cluster: cluster),
+                ServicesRequests(cluster: cluster), HealthRequests(cluster: cluster),
+            ], interceptorPipeline: interceptors)
     }
 
     /// Waits until calls are accepted, and returns the address: a path, or `https://HOST:PORT`.
@@ -58,10 +79,16 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
     /// Runs until cancellation or a graceful shutdown, which lets running calls finish.
     package func run() async throws {
         defer { removeSocket() }
-        try await withGracefulShutdownHandler {
-            try await server.serve()
-        } onGracefulShutdown: {
-            self.server.beginGracefulShutdown()
+        try await withThrowingTaskGroup(of: Void.self) { tasks in
+            tasks.addTask { try await self.server.serve() }
+            tasks.addTask {
+                try await gracefulShutdown()
+                self.server.beginGracefulShutdown()
+                // A subscriber that has stopped reading would otherwise keep the scheduler from stopping.
+                try await Task.sleep(for: .nanoseconds(Limits.controlStopPatience.nanoseconds))
+            }
+            defer { tasks.cancelAll() }
+            try await tasks.next()
         }
     }
 

@@ -23,6 +23,8 @@ package protocol ControlledCluster: Sendable {
     func drain(worker: SessionID) async throws(ControlError)
     /// The events of the cluster from now on.
     func events() async throws(ControlError) -> AsyncStream<ClusterEvent>
+    /// A new caller of the services, which must be closed.
+    func guest() async throws(ControlError) -> ServiceGuest
 }
 
 extension SchedulerControl: ControlledCluster {}

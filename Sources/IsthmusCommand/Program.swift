@@ -66,7 +66,7 @@ struct Verbs: AsyncParsableCommand {
                 name: "Looking at it:",
                 subcommands: [
                     Status.self, Nodes.self, Backends.self, Tasks.self, Explain.self, Output.self,
-                    Results.self,
+                    Results.self, Queues.self, Locks.self, Schedules.self,
                 ]),
             CommandGroup(name: "Acting on it:", subcommands: [Cancel.self, Drain.self]),
             CommandGroup(name: "Other:", subcommands: [Simulate.self, Version.self]),

@@ -7,7 +7,7 @@ enum Repetition {
     /// Options without a value, for which a repetition makes no difference.
     private static let flags: Set = [
         "--json", "--watch", "--metrics", "--embedded", "--no-python", "--help", "--version", "--wait",
-        "--forget", "--mine", "--state-repair",
+        "--forget", "--mine", "--state-repair", "--purge", "--refill", "--remove",
     ]
 
     static func check(_ arguments: [String]) throws {

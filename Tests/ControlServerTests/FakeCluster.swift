@@ -93,6 +93,9 @@ final class FakeCluster: ControlledCluster {
         return stream
     }
 
+    /// The services are tested with a real scheduler, in Tests/Cluster.
+    func guest() async throws(ControlError) -> ServiceGuest { throw error ?? .standby }
+
     private func fail() throws(ControlError) {
         if let error { throw error }
     }

@@ -39,8 +39,8 @@ struct ControlOptions: ParsableArguments {
         let client = ControlClient(address)
         let metadata = client.metadata
         do {
-            return try await client.withCalls { calls in
-                try await body(ClusterCalls(calls: calls, metadata: metadata))
+            return try await client.withAllCalls { calls, services in
+                try await body(ClusterCalls(calls: calls, services: services, metadata: metadata))
             }
         } catch let error as RPCError {
             throw failure(error, at: address)
@@ -139,6 +139,7 @@ struct ControlOptions: ParsableArguments {
 /// The calls of one connection, with their metadata and options.
 struct ClusterCalls: Sendable {
     let calls: ControlClient.Calls
+    let services: ControlClient.ServiceCalls
     let metadata: Metadata
     var options: CallOptions { ControlClient.options }
 }

@@ -35,4 +35,10 @@ struct Table {
     }
 
     func show() throws { try Screen.show(lines.joined(separator: "\n") + "\n") }
+
+    /// Shows the tables that have rows, or the note if none has.
+    static func show(_ tables: [Table], or note: String) throws {
+        let texts = tables.filter { !$0.rows.isEmpty }.map { $0.lines.joined(separator: "\n") }
+        try Screen.show((texts.isEmpty ? note : texts.joined(separator: "\n\n")) + "\n")
+    }
 }

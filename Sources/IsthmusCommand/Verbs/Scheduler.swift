@@ -34,7 +34,7 @@ struct Scheduler: AsyncParsableCommand {
             openStore: try state.opener())
         let control = try ControlService(
             endpoint: try scheduler.endpoint(directory: directory), cluster: service.control,
-            metrics: metrics, logger: Logger(label: "control"))
+            metrics: metrics, logger: Logger(label: "control"), lease: configuration.clientLease)
         try await ServiceRunner(logger: Logger(label: "isthmus")).run(
             [.init(service: service), .init(service: control)]
         ) {

@@ -47,7 +47,7 @@ struct Up: AsyncParsableCommand {
             openStore: try state.opener())
         let control = try ControlService(
             endpoint: try scheduler.endpoint(directory: directory), cluster: schedulerService.control,
-            metrics: metrics, logger: Logger(label: "control"))
+            metrics: metrics, logger: Logger(label: "control"), lease: configuration.clientLease)
         let workerService = WorkerService(
             configuration: workerConfiguration, context: context, logger: Logger(label: "worker"))
         let backends = try worker.backends(

@@ -1,0 +1,28 @@
+package import TaskModel
+
+/// The limits of the gRPC services beside `Control`.
+extension Limits {
+    /// Maximum size of a request to `Broker` or `Services`. It is twice what the values of a call may have,
+    /// because JSON text is longer than its neutral form.
+    package static let brokerRequestBytesMax = 16 << 20
+    /// Maximum size of a response that the command line tool accepts. Protocol buffers allow no more.
+    package static let brokerResponseBytesMax = Int(Int32.max)
+    /// The largest prefetch of a gRPC consumer. It covers a round trip of 0.5 s at 100,000 messages a second.
+    package static let brokerPrefetchMax = 65_536
+    /// Ids in acks and nacks of one consumer whose confirmations it has not read.
+    package static let brokerUnconfirmedIdsMax = 1 << 20
+    /// Items that a gRPC subscriber is given ahead of what its connection has taken. They may be large.
+    package static let brokerStreamWindow: UInt64 = 64
+    /// The pause before a call is offered again to a scheduler whose mailbox was full.
+    package static let brokerBusyPause = Interval.milliseconds(2)
+    /// A service's error is cut after so many characters, because it is sent in a header.
+    package static let brokerErrorLengthMax = 600
+    /// How old the status that a health probe gets may be. Probes need no token, so their number must not
+    /// decide how often the scheduler is asked.
+    package static let healthInterval = Interval.milliseconds(200)
+    package static let healthWatchersMax = 1_024
+    /// gRPC closes the connection of a caller that keeps sending pings more often than this.
+    package static let controlPingIntervalMin = Interval.seconds(1)
+    /// How long a graceful stop waits for callers that do not read the end of their calls.
+    package static let controlStopPatience = Interval.seconds(5)
+}

@@ -1,0 +1,107 @@
+internal import ArgumentParser
+internal import ControlAPI
+internal import ControlServer
+internal import Wire
+
+/// `isthmus queues`
+struct Queues: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "List the queues and topics, or look into a queue.",
+        discussion: "The dead letters of a queue are the queue NAME.dead.")
+
+    @Argument(help: "Only this queue or topic.") var name: String?
+    @Option(
+        defaultAsFlag: 10, parsing: .next,
+        help: ArgumentHelp("Show the next messages, which stay in the queue.", valueName: "count"))
+    var peek: Int?
+    @Flag(help: "Drop the messages that wait. Those that consumers hold stay.") var purge = false
+    @Flag(help: "Move the dead letters back into the queue.") var refill = false
+    @Flag(help: "Print JSON, with whole values.") var json = false
+    @OptionGroup var cluster: ControlOptions
+    @OptionGroup var watch: WatchOptions
+
+    func validate() throws {
+        try OptionChecks.text(name, "NAME", "the name of a queue, as `isthmus queues` prints it")
+        let actions = [("--peek", peek != nil), ("--purge", purge), ("--refill", refill)].filter(\.1).map(\.0)
+        if actions.count > 1 {
+            throw ValidationError("\(actions[0]) and \(actions[1]) exclude each other: give one")
+        }
+        if let action = actions.first, name == nil {
+            throw ValidationError("\(action) needs the name of a queue: isthmus queues NAME \(action)")
+        }
+        if watch.watch, purge || refill {
+            throw ValidationError("--watch and \(actions[0]) exclude each other: give one")
+        }
+        if let peek, peek < 1 { throw ValidationError("--peek \(peek): give a number of at least 1") }
+    }
+
+    func run() async throws {
+        guard let name, peek != nil || purge || refill else { return try await watch.repeating(list) }
+        if peek != nil { return try await watch.repeating { try await showMessages(of: name) } }
+        guard try await !cluster.list("queues", name).isEmpty else { throw unknown(name) }
+        let reply = try await cluster.ask("queues", purge ? "purge" : "refill", name)
+        guard case .int(let count) = reply.result else { throw CommandFailure("the reply is not a number") }
+        if json { return try JSONOutput.show([purge ? "purged" : "refilled": count]) }
+        let shown = Pretty.escaped(name)
+        try Screen.show(
+            purge
+                ? "dropped \(Pretty.count(count, "message")) of \(shown)\n"
+                : "moved \(Pretty.count(count, "dead letter")) back into \(shown)\n")
+    }
+
+    private func unknown(_ name: String) -> CommandFailure {
+        CommandFailure(
+            "the scheduler keeps nothing for a queue \(OptionChecks.quoted(name)); `isthmus queues` lists "
+                + "those that are in use")
+    }
+
+    private func list() async throws {
+        let (queues, topics) = (
+            try await cluster.list("queues", name), try await cluster.list("topics", name)
+        )
+        if let name, queues.isEmpty, topics.isEmpty, !watch.watch { throw unknown(name) }
+        if json { return try JSONOutput.show(["queues": queues, "topics": topics]) }
+        var queueTable = Table([
+            .text("QUEUE"), .number("READY"), .number("DELAYED"), .number("HELD"), .number("DEAD"),
+            .number("SIZE"), .number("CONSUMERS"), .number("WAITING PUTS"), .text("SERVED BY"),
+        ])
+        for queue in queues {
+            queueTable.add([
+                queue["name"], queue["ready"], queue["delayed"], queue["held"], queue["dead"],
+                queue.bytes("bytes"), queue["consumers"], queue["waiting_puts"], queue["served_by"],
+            ])
+        }
+        var topicTable = Table([
+            .text("TOPIC"), .number("SUBSCRIBERS"), .number("KEPT"), .number("SIZE"),
+            .number("WAITING PUBLISHES"),
+        ])
+        for topic in topics {
+            topicTable.add([
+                topic["name"], topic["subscribers"], topic["kept"], topic.bytes("bytes"),
+                topic["waiting_publishes"],
+            ])
+        }
+        try Table.show([queueTable, topicTable], or: "no queue or topic is in use")
+    }
+
+    private func showMessages(of name: String) async throws {
+        let reply = try await cluster.ask(
+            "queues", "peek", name, arguments: .named(["count": peek.map { NeutralValue($0) }]))
+        let messages = zip(try DeliveryHeader.all(in: reply.result), reply.values).map(MessageReport.init)
+        if json { return try JSONOutput.show(["messages": messages], keepsKeys: true) }
+        let hasReasons = messages.contains { $0.header.reason != nil }
+        var table = Table(
+            [.number("ID"), .text("PUT"), .number("PRIORITY"), .text("VALUE")]
+                + (hasReasons ? [.text("REASON")] : []))
+        for message in messages {
+            let header = message.header
+            table.add(
+                [
+                    "\(header.id)", Pretty.time(microseconds: header.time), "\(header.priority)",
+                    message.summary,
+                ]
+                    + (hasReasons ? [Pretty.escaped(header.reason ?? "")] : []))
+        }
+        try Table.show([table], or: "no message waits in \(Pretty.escaped(name))")
+    }
+}
