@@ -25,7 +25,7 @@ from typing import Any
 
 import isthmus
 
-from .soak.cluster import COMMAND, REDIS, Processes
+from .soak.cluster import COMMAND, REDIS, Processes, wait_for
 
 BODY = bytes(range(100))
 BATCH = 1_000
@@ -235,7 +235,8 @@ def _start(processes: Processes, name: str, *, is_durable: bool) -> tuple[str, s
         f"{name}-redis", REDIS, "--port", "0", "--unixsocket", socket, "--dir", str(processes.folder),
         "--save", "", "--appendonly", "yes" if is_durable else "no", "--appendfsync", "always",
     )  # fmt: skip
-    processes.wait_until_ready(name, f"{name}-redis")
+    processes.wait_until_ready(name)
+    wait_for(Path(socket).exists, "Redis listens")
     return f"ipc://{folder}/scheduler.ipc", socket
 
 

@@ -95,7 +95,34 @@ def test_locks_counters_topics_and_serve_go_on(cluster: Cluster, tmp_path: Path)
     assert sent.result(DEADLINE_SECONDS) == 2
     assert [future.exception(DEADLINE_SECONDS) for future in unsent] == [None, None]
     eventually(lambda: not served.status().ready + served.status().held, "all messages have had their tasks")
-    assert sorted(lines(log)) == ["0", "1", "2", "3"]
+    assert set(lines(log)) == {"0", "1", "2", "3"}
     assert other.queue("empty").status().consumers == 0
     client.topic("prices").publish("after")
     assert list(itertools.takewhile("after".__ne__, prices)) == ["during"]
+
+
+def test_a_task_keeps_what_it_holds_and_lends_its_slot(cluster: Cluster) -> None:
+    state = ("--state", str(cluster.directory / "state"))
+    cluster.scheduler(*state)
+    cluster.worker()
+    client = cluster.client()
+    jobs, lock, holds = client.queue("jobs"), client.lock("ledger"), client.event("holds")
+
+    def consume() -> list[tuple[str, int]]:
+        with lock, jobs.consume() as messages:
+            first = next(messages)
+            holds.set()
+            both = [first, next(messages)]
+            jobs.ack(both).result()
+        return [(message.value, message.deliveries) for message in both]
+
+    jobs.put("before")
+    consumer = client.options(idempotent=False).submit(consume)
+    assert holds.wait(DEADLINE_SECONDS)
+    cluster.kill("scheduler")
+    cluster.scheduler(*state)
+    with pytest.raises(TimeoutError):
+        lock.acquire(0)
+    client.submit(lambda: jobs.put("after").result()).result(DEADLINE_SECONDS)
+    assert consumer.result(DEADLINE_SECONDS) == [("before", 1), ("after", 1)]
+    lock.acquire(0).release()

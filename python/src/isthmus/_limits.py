@@ -165,13 +165,17 @@ QUEUE_BYTES_DEFAULT: Final = 256 << 20
 #: slow disk, and several full queues stay below what the scheduler allows a session.
 WINDOW_CALLS_MAX: Final = 4_096
 WINDOW_BYTES_MAX: Final = 32 << 20
+#: It goes on when this share of the window is in use.
+WINDOW_RESUME_SHARE: Final = 7 / 8
 #: Messages in one call of `put_many`, and ids in one `ack`. With more, the scheduler would pause noticeably.
 CHUNK_MESSAGES_MAX: Final = 1_000
 IDS_PER_CALL_MAX: Final = 10_000
+#: Encoded calls that are kept for their next use. A loop uses few names.
+CALL_BODIES_KEPT_MAX: Final = 256
 #: So many puts and acks in a row are sent at once. Faster series than one per interval are then gathered,
 #: because a system call takes several times as long as everything else.
 PROMPT_CALLS_MAX: Final = 32
-GATHER_CALLS_SECONDS: Final = 500e-6
+GATHER_CALLS_SECONDS: Final = 1e-3
 #: A consumer prefetches the work of about this time, which hides a round trip, within these bounds.
 PREFETCH_SECONDS: Final = 10e-3
 PREFETCH_MAX: Final = 1_024

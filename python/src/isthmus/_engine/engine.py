@@ -196,6 +196,11 @@ class Engine(Cancelling):
         """Wake the background thread. Can be called from any thread at any time."""
         self._waker.wake()
 
+    def push_soon(self) -> None:
+        """Let the background thread send the outbox within a tick, unless another thread does so first."""
+        if self._napping or self._thread_sleeps:
+            self.wake()
+
     def wait_for(self, awaited: Awaited, timeout: float | None) -> bool:
         """See `Lead.wait_for`. Inside a task, the task's slot is lent to others if the wait takes longer."""
         blocked = self.blocked
@@ -272,7 +277,8 @@ class Engine(Cancelling):
                 nap = min(2 * nap, limits.TICK_SECONDS_MAX) if lead.count == seen else limits.TICK_SECONDS
                 seen = lead.count
                 self._napping = nap > limits.TICK_SECONDS
-                if not self._callbacks:
+                # `push_soon` may have looked just before.
+                if not self._callbacks and not (self._napping and link.can_push()):
                     lead.sleep(nap_poller, self._waker, nap)
                 self._napping = False
                 continue

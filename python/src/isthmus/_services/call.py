@@ -25,6 +25,14 @@ T = TypeVar("T")
 _condition: Final = threading.Condition(outcome_lock)
 
 
+def value_of(data: bytes) -> Any:
+    """Decode the value of a reply."""
+    # Ids and tokens are integers of 64 bits.
+    if len(data) == 9 and data[0] == 0xCF:
+        return int.from_bytes(data[1:], "big")
+    return neutral.unpack(data) if data else None
+
+
 class Table(Protocol):
     """The interface that a call needs from the table of its client."""
 
@@ -221,7 +229,7 @@ class Call(Entry[T], Confirmation[T]):
                 self = error = None  # type: ignore[assignment]
         with outcome_lock:
             if self._stage == RAW:
-                self._data, self._stage = neutral.unpack(self._data) if self._data else None, VALUE
+                self._data, self._stage = value_of(self._data), VALUE
         value: T = self._data
         return value
 
@@ -321,7 +329,7 @@ class Stream(Call[Any]):
     def take(self, value: bytes, payloads: bytes, items: int, place: tuple[int, int, int]) -> None:
         """See `Call`."""
         if place > self._place:
-            found = self.parse(neutral.unpack(value) if value else None, payloads)
+            found = self.parse(value_of(value), payloads)
             size = len(payloads) // max(1, len(found)) or self.item_bytes
             # No calls in these lines; see `_interrupts`.
             self.items += found

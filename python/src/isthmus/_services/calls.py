@@ -132,7 +132,7 @@ class Calls:
         elif not gathered:
             self.engine.push()
         elif gathered is not self._announced:
-            self.engine.wake()
+            self.engine.push_soon()
             self._announced = gathered
 
     def push(self) -> None:
@@ -247,6 +247,9 @@ class Calls:
 
     def _end_scope(self, scope: Scope, how: task_end.How) -> None:
         """The outcome of an attempt is about to be reported. It must not overtake the attempt's changes."""
+        if scope.attempt != current_attempt():
+            # A thread of an earlier task has made these calls after its end.
+            how = "stopped"
         try:
             for call in self._open.copy().values():
                 if call.scope is scope and not call.what:

@@ -16,7 +16,7 @@ from .call import Call, Group, Scope, Stream
 from .calls import Calls
 from .codec import decode
 from .confirmation import Confirmation, refused
-from .handle import Owner, microseconds, packed
+from .handle import Owner, microseconds, packed, usual_body
 from .message import Message
 
 SERVICE: Final = "queues"
@@ -61,7 +61,7 @@ class Holder:
         self.calls = calls
         self.name = name
         self._scope = scope
-        self._ack_head = records.call_body(SERVICE, "ack", name, _ONE_ID)[:-8]
+        self._ack_head = usual_body(SERVICE, "ack", name, _ONE_ID)[:-8]
         self._ack_what = f"an ack in the queue {name!r}"
 
     @property

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, ClassVar, Protocol, TypeVar
+from functools import lru_cache
+from typing import Any, ClassVar, Final, Protocol, TypeVar
 
 from isthmus_bridge import neutral
 
@@ -16,6 +17,9 @@ from .calls import Calls
 from .steps import Steps, ask, run
 
 C = TypeVar("C", bound=Call[Any])
+
+#: `call_body` for calls with small arguments, which loops repeat.
+usual_body: Final = lru_cache(limits.CALL_BODIES_KEPT_MAX)(records.call_body)
 
 
 class Owner(Protocol):
@@ -112,7 +116,7 @@ class Handle:
         """Complete a call that acquires something, or waits. In a task, it belongs to the attempt."""
         scope = call.scope = calls.scope()
         call.flags, attempt = (0, None) if scope is None else (records.NAMES_ATTEMPT, scope.attempt)
-        call.body = records.call_body(self._service, verb, self.name, arguments, attempt)
+        call.body = usual_body(self._service, verb, self.name, arguments, attempt)
         return call
 
     def _wait(self, verb: str, timeout: float | None, **arguments: object) -> Steps[Call[Any] | None]:

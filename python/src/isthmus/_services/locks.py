@@ -6,20 +6,19 @@ import asyncio
 import threading
 from typing import Any, Final
 
-from .._protocol import service_records as records
 from ..errors import NotHeld
 from .call import Call
 from .calls import Calls
-from .handle import Handle, Owner, check_integer, packed
+from .handle import Handle, Owner, check_integer, packed, usual_body
 from .steps import Steps, ask, check_timeout, run, run_async
 
 _SERVICE: Final = "locks"
-#: The neutral form of `{"token": token}`, without the 64 bits of the token.
-_TOKEN: Final = b"\x81\xa5token\xcf"
+#: The neutral form of `{"token": token}`, with a token of 64 bits at its end.
+_TOKEN: Final = b"\x81\xa5token\xcf" + bytes(8)
 
 
 def _release(calls: Calls, name: str, token: int) -> Call[None]:
-    body = records.call_body(_SERVICE, "release", name, _TOKEN + token.to_bytes(8, "big"))
+    body = usual_body(_SERVICE, "release", name, _TOKEN)[:-8] + token.to_bytes(8, "big")
     return Call(calls, body, f"a release of the lock {name!r}")
 
 
@@ -59,14 +58,14 @@ class Held:
         calls = self._calls
         call = _release(calls, self._name, self.token)
         try:
-            call.scope = calls.scope()
-            calls.add(call)
-        finally:
+            calls.send(call)
+        except BaseException:
             # Also after an interrupt, because others wait.
-            if not call.request and not call.done():
-                calls.add(call)
-            self._is_released = True
+            calls.add(call)
             calls.push()
+            raise
+        finally:
+            self._is_released = True
         return call
 
     def __repr__(self) -> str:
@@ -136,9 +135,10 @@ class Lock(Handle):
 
     def _leave(self, block: object, *, has_failed: bool) -> None:
         """Release without waiting. Raises the reason if the lock was lost with the session."""
-        entered = self._entered.copy()
-        # A generator may end its block in another thread.
-        entry = next((entry for entry in reversed(entered) if entry[0] is block), entered[0])
+        # A generator may end its block in another thread. It then takes the oldest entry.
+        for entry in self._entered[::-1]:
+            if entry[0] is block:
+                break
         self._entered.remove(entry)
         held = entry[1]
         if held._is_released:

@@ -106,8 +106,9 @@ class Sender(Handle):
             ledger = calls.engine.ledger
 
             def is_over() -> bool:
-                has_room = window.calls < limits.WINDOW_CALLS_MAX and window.size < limits.WINDOW_BYTES_MAX
-                return has_room or ledger.refusal is not None
+                # With room for a single call, each would be sent alone.
+                used = max(window.calls / limits.WINDOW_CALLS_MAX, window.size / limits.WINDOW_BYTES_MAX)
+                return used <= limits.WINDOW_RESUME_SHARE or ledger.refusal is not None
 
             wait_for_confirmation(calls.engine, Condition(is_over), None)
             calls.check(self._service)
