@@ -20,6 +20,8 @@ let generatedSettings: [SwiftSetting] = [.swiftLanguageMode(.v6)]
 let staticRuntimes: [LinkerSetting] = [
     // What follows the first flag is what Foundation's static library needs and does not name by itself.
     .unsafeFlags(["-static-stdlib", "-l_FoundationCShims", "-l_FoundationCollections", "-l_FoundationICU"]),
+    // ICU, which has the time zones, must be followed by the library of C++.
+    .unsafeFlags(["-lstdc++"]),
     // If the executor loaded the system's libstdc++, the newer one of a conda environment would be ignored.
     .unsafeFlags(["-L", Context.packageDirectory + "/Sources/CStandalone/linker"]),
     .unsafeFlags(["-Xclang-linker", "-static-libgcc"]),
@@ -235,6 +237,7 @@ let package = Package(
             computes: true),
         tests("SessionCoreTests", ["SessionCore", "TaskModel"], exclude: ["Scenarios"], computes: true),
         tests("ObjectStoreTests", ["ObjectCore", "ObjectStore", "TaskModel"]),
+        tests("BrokerTests", ["Broker", "Services", "Wire", "TaskModel"]),
         tests("WorkerCoreTests", ["WorkerCore", "TaskModel"], exclude: ["Scenarios"]),
         tests(
             "WorkerServerTests",

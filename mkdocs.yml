@@ -43,6 +43,7 @@ nav:
       - guides/background-jobs.md
       - guides/queues.md
       - guides/coordination.md
+      - guides/schedules.md
       - guides/backends.md
       - guides/own-backend.md
   - Deploy:

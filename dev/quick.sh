@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 
 if [ $# = 0 ]; then
     mapfile -t cores < <(cd Tests && printf '%s\n' ./*CoreTests)
-    set -- "${cores[@]#./}" ObjectStoreTests
+    set -- "${cores[@]#./}" ObjectStoreTests BrokerTests
 fi
 for target in "$@"; do
     grep -q "\"$target\"" Package.swift && [[ $target = *Tests ]] && continue

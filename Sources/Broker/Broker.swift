@@ -3,7 +3,7 @@ import TaskModel
 
 /// The services of the message broker, in their first state.
 package func brokerServices() -> [any HostedService] {
-    [Queues(), Topics(), Locks(), Counters(name: "counters"), Counters(name: "events")]
+    [Queues(), Topics(), Locks(), Counters(name: "counters"), Counters(name: "events"), Schedules()]
 }
 
 extension Limits {

@@ -1,0 +1,211 @@
+// Functions that run at given times. One change moves a schedule past its ticks and gives them their sequence
+// numbers, so each tick has exactly one task, whichever leader submits it.
+//
+//     change    numbers
+//     put       interval, next, planned at, last, runs, failures, skipped, a job; texts: expression, zone,
+//               missed, overlap, last task, last error
+//     tick      next, planned at, how many are skipped, then the ticks that run
+//     end       the job's session, the sequence number; text: the error, if the run has failed
+//     remove
+//     retired   a job that only waits for its runs. In a snapshot
+//     runs      the job's session, then the sequence number and the tick of each run. In a snapshot
+
+import Services
+import TaskModel
+import Wire
+
+final class Schedules: HostedService {
+    let name = "schedules"
+    private var schedules: [String: Schedule] = [:]
+    private var table = JobTable()
+    /// The name for which each job was put, and the unfinished runs of all jobs of a name.
+    private var names: [SessionID: String] = [:]
+    private var running: [String: Int] = [:]
+
+    /// While the time is from the first of these to before the second, `decide` has nothing to do.
+    private var earliestTime = Microseconds.min
+    private(set) var wakeUp = Microseconds.max
+
+    /// A row has an expression and an error, too.
+    var bytes: Int { table.bytes + schedules.count * 4 * Limits.serviceRowBytes }
+    var jobs: [Job] { table.all }
+
+    func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        switch call.verb {
+        case "put": try put(call, host)
+        case "remove":
+            _ = try call.arguments()
+            let exists = schedules[call.name] != nil
+            host.finish(call, .bool(exists), recording: exists ? Change("remove", call.name) : nil)
+        case "list":
+            try host.list(call, names: schedules.keys) {
+                schedules[$0]?.describe($0, running: running[$0] ?? 0)
+            }
+        default: throw call.unknownVerb
+        }
+    }
+
+    func changed(_ call: Call, _ host: ServiceHost) {}
+
+    private func put(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        let arguments = try call.arguments(
+            among: Job.argumentNames + ["cron", "timezone", "every_us", "missed", "overlap"])
+        let (timing, old) = (try Self.timing(arguments), schedules[call.name])
+        var progress = Schedule.Progress(next: timing.tick(after: host.now), plannedAt: host.now)
+        guard progress.next < .max else {
+            throw ServiceFailure(
+                .invalid, "it never fires, because the clocks of \(timing.zone) skip its times")
+        }
+        if let old, old.timing.hasSameTicks(as: timing) { progress = old.progress }
+        // A job without runs makes room for the one that replaces it.
+        if old?.job.runs.isEmpty != true { try table.checkRoom() }
+        let schedule = Schedule(
+            timing: timing, missed: try arguments.choice("missed", of: Schedule.Missed.self) ?? .once,
+            overlap: try arguments.choice("overlap", of: Schedule.Overlap.self) ?? .allow, progress: progress,
+            job: try Job(call, arguments, title: "schedule \(call.name)", host))
+        guard schedule.job.arguments != nil else {
+            throw ServiceFailure(
+                .invalid, "a schedule needs the arguments of its function as a second payload")
+        }
+        host.finish(call, .int(progress.next), recording: schedule.change(of: call.name))
+    }
+
+    private static func timing(_ arguments: Arguments) throws(ServiceFailure) -> Timing {
+        let (expression, interval) = (try arguments.text("cron"), try arguments.number("every_us"))
+        guard (expression == nil) != (interval == nil) else {
+            throw ServiceFailure(.invalid, "a schedule needs either a cron expression or an interval")
+        }
+        if let interval, !(Limits.scheduleIntervalMin...Limits.messageDelayMax).contains(interval) {
+            throw ServiceFailure(
+                .invalid,
+                "the interval of a schedule is from \(Limits.scheduleIntervalMin / 1_000) ms to 100 years")
+        }
+        return try Timing(
+            expression: expression ?? "", zone: try arguments.text("timezone") ?? "UTC",
+            interval: interval ?? 0)
+    }
+
+    // MARK: Runs
+
+    func leads(_ host: ServiceHost) {
+        for job in table.all { run(job.orderedRuns.map(\.sequence), of: job, host) }
+    }
+
+    func decide(_ host: ServiceHost) {
+        guard host.now >= wakeUp || host.now < earliestTime else { return }
+        let due = schedules.filter { host.now >= dueTime(of: $1, $0) || host.now < $1.earliestTime }
+        for (name, schedule) in due.sorted(by: { $0.key < $1.key }) {
+            let (ticks, skipped, next) = schedule.advance(to: host.now, running: running[name] ?? 0)
+            // The job is the one in the table, so the change raises this number.
+            let first = schedule.job.nextSequence
+            host.record(Change("tick", name, [next, host.now, skipped] + ticks), of: self)
+            run(first..<schedule.job.nextSequence, of: schedule.job, host)
+        }
+        table.closeEnded(host)
+        wakeUp = schedules.lazy.map { self.dueTime(of: $1, $0) }.min() ?? .max
+        earliestTime = schedules.values.lazy.map(\.earliestTime).max() ?? .min
+    }
+
+    private func dueTime(of schedule: Schedule, _ name: String) -> Microseconds {
+        schedule.isHeldBack(running: running[name] ?? 0) ? .max : schedule.progress.next
+    }
+
+    private func run(_ sequences: some Sequence<UInt64>, of job: Job, _ host: ServiceHost) {
+        guard let arguments = job.arguments else { return }
+        for sequence in sequences { host.run(job, sequence: sequence, arguments: arguments) }
+    }
+
+    func taskEnded(_ task: TaskID, _ end: TaskEnd, _ host: ServiceHost) {
+        guard let name = names[task.session], table[task.session]?.runs[task.sequence] != nil else { return }
+        var change = Change("end", name, [task.session.number, Int64(bitPattern: task.sequence)])
+        switch end {
+        case .succeeded: break
+        case .failed(let why), .notRun(let why):
+            let cut = String(String.UnicodeScalarView(why.unicodeScalars.prefix(Limits.reasonCharactersMax)))
+            change.texts = ["task \(task) failed: \(cut)"]
+            host.warn("schedule", "a run of the schedule \(name), task \(task), has failed: \(cut)")
+        }
+        host.record(change, of: self)
+    }
+
+    // MARK: What lasts
+
+    func apply(_ change: Change) throws(WireError) {
+        var reader = ChangeReader(change)
+        let name = change.name
+        wakeUp = 0
+        switch change.kind {
+        case "put":
+            let schedule = try Schedule(reading: &reader)
+            add(schedule.job, name)
+            if let old = schedules.updateValue(schedule, forKey: name) { retire(old.job) }
+        case "retired": add(try Job(reading: &reader), name)
+        case "remove":
+            guard let old = schedules.removeValue(forKey: name) else { throw change.misfit }
+            retire(old.job)
+        case "tick":
+            guard var schedule = schedules[name] else { throw change.misfit }
+            try tick(&schedule, name, &reader)
+            schedules[name] = schedule
+        case "runs":
+            guard let job = table[try reader.session()] else { throw change.misfit }
+            while !reader.numbers.isEmpty {
+                begin(try reader.unsigned(), of: job, for: try reader.number(), name)
+            }
+        case "end":
+            let (session, sequence) = (try reader.session(), try reader.unsigned())
+            guard let job = table[session], job.runs[sequence] != nil, let count = running[name] else {
+                throw change.misfit
+            }
+            table.endRun(sequence, of: job)
+            if table[session] == nil { names[session] = nil }
+            running[name] = count == 1 ? nil : count - 1
+            guard let error = change.texts.first else { return }
+            schedules[name]?.progress.failures += 1
+            schedules[name]?.progress.lastError = error
+        default: throw change.unknownKind
+        }
+    }
+
+    private func tick(_ schedule: inout Schedule, _ name: String, _ reader: inout ChangeReader)
+        throws(WireError)
+    {
+        (schedule.progress.next, schedule.progress.plannedAt) = (try reader.number(), try reader.number())
+        schedule.progress.skipped += try reader.number()
+        for tick in reader.numbers {
+            let task = TaskID(session: schedule.job.session, sequence: schedule.job.nextSequence)
+            begin(task.sequence, of: schedule.job, for: tick, name)
+            schedule.progress.runs += 1
+            (schedule.progress.last, schedule.progress.lastTask) = (tick, "\(task)")
+        }
+    }
+
+    private func begin(_ sequence: UInt64, of job: Job, for tick: Microseconds, _ name: String) {
+        table.beginRun(sequence, of: job, for: tick)
+        running[name, default: 0] += 1
+    }
+
+    private func add(_ job: Job, _ name: String) {
+        table.add(job)
+        names[job.session] = name
+    }
+
+    private func retire(_ job: Job) {
+        table.retire(job)
+        if table[job.session] == nil { names[job.session] = nil }
+    }
+
+    func snapshot(_ write: (Change) -> Void) {
+        for (name, schedule) in schedules.sorted(by: { $0.key < $1.key }) { write(schedule.change(of: name)) }
+        for job in table.all {
+            guard let name = names[job.session], !job.runs.isEmpty else { continue }
+            if job.isRetired {
+                var change = Change("retired", name)
+                job.append(to: &change)
+                write(change)
+            }
+            let pairs = job.orderedRuns.flatMap { [Int64(bitPattern: $0.sequence), $0.subject] }
+            write(Change("runs", name, [job.session.number] + pairs))
+        }
+    }
+}

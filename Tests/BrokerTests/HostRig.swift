@@ -1,0 +1,94 @@
+import Broker
+import Services
+import TaskModel
+import Testing
+import Wire
+
+/// The real host with the services of the broker, a store that confirms at once, and a clock that tests set.
+final class HostRig {
+    private(set) lazy var host = makeHost()
+    private var log: [ServiceEntry] = []
+    private var request: UInt64 = 0
+    private var replies: [UInt64: ServiceReply] = [:]
+    /// The tasks that were asked for, each once, and those of them that have not ended.
+    private(set) var tasks: [TaskID] = []
+    private(set) var unfinished: [TaskID] = []
+    private(set) var closedJobs: [SessionID] = []
+
+    init(now: Microseconds) { host.now = now }
+
+    private func makeHost() -> ServiceHost {
+        ServiceHost(brokerServices(), bytesMax: 1 << 30, problem: { _ in nil }) { [unowned self] in
+            log.append($0)
+        }
+    }
+
+    /// The reply to a call that does not wait.
+    func call(
+        _ service: String, _ verb: String, _ name: String, _ arguments: [String: NeutralValue] = [:],
+        values: [EncodedValue] = []
+    ) throws -> ServiceReply {
+        request += 1
+        let call = ServiceCall(
+            request: request, service: service, verb: verb, name: name,
+            arguments: .map(arguments.map { NeutralPair(.string($0), $1) }), values: values)
+        try host.take(call, from: SessionID(1)) { Caller(SessionID(1), .durableClient) }
+        turn()
+        return try #require(replies[request])
+    }
+
+    /// Lets time pass, with a turn only when the host asks for one. Each comes a little late.
+    func pass(_ time: Microseconds, endingTasks: Bool = true) {
+        let end = host.now + time
+        while host.wakeUp <= end {
+            jump(to: min(max(host.wakeUp, host.now) + 700, end))
+            while endingTasks, !unfinished.isEmpty { endTask() }
+        }
+        host.now = end
+    }
+
+    func jump(to time: Microseconds) {
+        host.now = time
+        turn()
+    }
+
+    func endTask(_ end: TaskEnd = .succeeded) {
+        host.taskEnded(unfinished.removeFirst(), end)
+        turn()
+    }
+
+    /// A new host takes over after this time. Returns the tasks that it asks for again.
+    @discardableResult func failOver(after time: Microseconds, fromSnapshot: Bool = false) throws -> [TaskID]
+    {
+        if fromSnapshot {
+            log = []
+            host.snapshot { log.append($0) }
+        }
+        let now = host.now + time
+        host = makeHost()
+        for entry in log { try host.restore(entry) }
+        host.now = now
+        host.leads(isOpen: { _ in true }, isAwaited: { _ in true })
+        let known = tasks
+        return turn().filter(known.contains)
+    }
+
+    @discardableResult private func turn() -> [TaskID] {
+        host.decide()
+        host.stored = host.written
+        var asked: [TaskID] = []
+        while let effect = host.nextEffect() {
+            switch effect {
+            case .reply(let reply, _): replies[reply.request] = reply
+            case .run(let job, let sequence, _):
+                asked.append(TaskID(session: job.session, sequence: sequence))
+            case .closeJob(let session): closedJobs.append(session)
+            case .release, .warn: break
+            }
+        }
+        let known = Set(tasks)
+        let new = asked.filter { !known.contains($0) }
+        (tasks, unfinished) = (tasks + new, unfinished + new)
+        return asked
+    }
+}
