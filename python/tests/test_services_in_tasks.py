@@ -1,7 +1,8 @@
-"""Tasks that use queues, topics and locks, and tasks that queues submit."""
+"""Tasks that use queues, topics and locks, and tasks that queues and schedules submit."""
 
 from __future__ import annotations
 
+import datetime as dt
 import itertools
 import os
 import signal
@@ -174,3 +175,28 @@ def test_a_job_cannot_use_futures_or_what_cannot_be_pickled(single):
         single.queue(fresh()).serve(lambda _: future)
     with pytest.raises(isthmus.NotSerializable, match="stream"):
         single.queue(fresh()).serve(lambda _: stream)
+
+
+def test_a_schedule_runs_its_function(single):
+    counter, name = single.counter(fresh()), fresh()
+    schedule = single.schedule(
+        name,
+        dt.timedelta(seconds=1),
+        lambda one, amount: one.add(amount),
+        counter,
+        kwargs={"amount": 5},
+    )
+    assert counter.wait(5, PATIENCE) % 5 == 0
+    status = schedule.status()
+    assert (status.every, status.cron, status.runs > 0) == (1, None, True)
+    assert status.last < schedule.next
+    assert [one.name for one in single.schedules()] == [name]
+    assert (schedule.remove(), single.unschedule(name)) == (True, False)
+
+
+def test_a_schedule_by_cron_expression(single):
+    schedule = single.schedule(fresh(), "30 3 1 1 *", print, timezone="Asia/Tokyo", overlap="skip", retries=1)
+    assert schedule.next.timetuple()[1:5] == (12, 31, 18, 30)
+    assert schedule.remove()
+    with pytest.raises(isthmus.ServiceError, match="61"):
+        single.schedule(fresh(), "61 * * * *", print)
