@@ -57,7 +57,8 @@ class ServiceMethods:
         """
         settings = {"max_deliveries": max_deliveries, "max_messages": max_messages, "max_bytes": max_bytes}
         if broker is not None:
-            return _in_redis().RedisQueue(broker, name, codec=codec, **settings)  # type: ignore[no-any-return]
+            queue: Queue[Any] = _in_redis().RedisQueue(broker, name, codec=codec, **settings)
+            return queue
         from ._services.queues import configured
 
         return configured(self, name, codec, **settings)
