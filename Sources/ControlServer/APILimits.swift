@@ -21,6 +21,8 @@ extension Limits {
     /// decide how often the scheduler is asked.
     package static let healthInterval = Interval.milliseconds(200)
     package static let healthWatchersMax = 1_024
+    /// Calls that run at once on one connection. The caller's library makes further ones wait.
+    package static let controlCallsPerConnectionMax = 1_024
     /// gRPC closes the connection of a caller that keeps sending pings more often than this.
     package static let controlPingIntervalMin = Interval.seconds(1)
     /// How long a graceful stop waits for callers that do not read the end of their calls.

@@ -13,6 +13,7 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
     private let server: GRPCServer<HTTP2ServerTransport.Posix>
     private let transport: HTTP2ServerTransport.Posix
     private let logger: Logger
+    private let connections = OpenConnections()
 
     /// Binds a Unix socket immediately, so that an address in use is reported before other services start. A
     /// TCP address is bound by `run`.
@@ -25,6 +26,8 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
         self.logger = logger
         var config = HTTP2ServerTransport.Posix.Config.defaults
         config.rpc.maxRequestPayloadSize = Limits.brokerRequestBytesMax
+        // Unless a limit is announced, the 101st call of a connection ends all of its calls.
+        config.http2.maxConcurrentStreams = Limits.controlCallsPerConnectionMax
         config.channelDebuggingCallbacks.onAcceptHTTP2Stream = RequestSizeGuard.install
         config.connection.keepalive.clientBehavior = .init(
             minPingIntervalWithoutCalls: .nanoseconds(Limits.controlPingIntervalMin.nanoseconds),
@@ -32,6 +35,10 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
         var interceptors: [ConditionalInterceptor<any ServerInterceptor>] = []
         switch endpoint {
         case .unix(let path):
+            config.channelDebuggingCallbacks.onAcceptTCPConnection = { [connections] channel in
+                connections.add(channel)
+                return channel.eventLoop.makeSucceededVoidFuture()
+            }
             transport = HTTP2ServerTransport.Posix(
                 listeningSocketDescriptor: Int(try Self.listen(path)), transportSecurity: .plaintext,
                 config: config)
@@ -39,8 +46,9 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
             config.connection.maxIdleTime = .nanoseconds(Limits.controlIdleTimeout.nanoseconds)
             config.connection.keepalive.time = SilenceDeadline.pingInterval(for: lease)
             config.connection.keepalive.timeout = .nanoseconds(lease.nanoseconds)
-            config.channelDebuggingCallbacks.onAcceptTCPConnection = { channel in
-                HandshakeDeadline.install(channel).flatMapThrowing {
+            config.channelDebuggingCallbacks.onAcceptTCPConnection = { [connections] channel in
+                connections.add(channel)
+                return HandshakeDeadline.install(channel).flatMapThrowing {
                     try channel.pipeline.syncOperations.addHandler(
                         SilenceDeadline(lease: lease), position: .first)
                 }
@@ -87,7 +95,10 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
                 // A subscriber that has stopped reading would otherwise keep the scheduler from stopping.
                 try await Task.sleep(for: .nanoseconds(Limits.controlStopPatience.nanoseconds))
             }
-            defer { tasks.cancelAll() }
+            defer {
+                tasks.cancelAll()
+                connections.closeAll()
+            }
             try await tasks.next()
         }
     }

@@ -38,7 +38,6 @@ struct Queues: AsyncParsableCommand {
     func run() async throws {
         guard let name, peek != nil || purge || refill else { return try await watch.repeating(list) }
         if peek != nil { return try await watch.repeating { try await showMessages(of: name) } }
-        guard try await !cluster.list("queues", name).isEmpty else { throw unknown(name) }
         let reply = try await cluster.ask("queues", purge ? "purge" : "refill", name)
         guard case .int(let count) = reply.result else { throw CommandFailure("the reply is not a number") }
         if json { return try JSONOutput.show([purge ? "purged" : "refilled": count]) }
@@ -49,17 +48,10 @@ struct Queues: AsyncParsableCommand {
                 : "moved \(Pretty.count(count, "dead letter")) back into \(shown)\n")
     }
 
-    private func unknown(_ name: String) -> CommandFailure {
-        CommandFailure(
-            "the scheduler keeps nothing for a queue \(OptionChecks.quoted(name)); `isthmus queues` lists "
-                + "those that are in use")
-    }
-
     private func list() async throws {
         let (queues, topics) = (
             try await cluster.list("queues", name), try await cluster.list("topics", name)
         )
-        if let name, queues.isEmpty, topics.isEmpty, !watch.watch { throw unknown(name) }
         if json { return try JSONOutput.show(["queues": queues, "topics": topics]) }
         var queueTable = Table([
             .text("QUEUE"), .number("READY"), .number("DELAYED"), .number("HELD"), .number("DEAD"),
