@@ -42,7 +42,7 @@ final class Locks: HostedService {
             guard lock.limit == limit else {
                 throw ServiceFailure(
                     .invalid,
-                    "\(call.name) is held with the limit \(lock.limit), not \(limit); use one limit for a name"
+                    "\(call.name) is held with the limit \(lock.limit), not \(limit); use one limit"
                 )
             }
             guard lock.tokens.count < limit else { return waiting[call.name, default: []].append(call) }

@@ -108,7 +108,9 @@ final class Topics: HostedService {
             let numbers = call.id.numbers + [topics[call.name]?.end ?? 0, policy == .wait ? 1 : 0]
             host.record(Change("subscribe", call.name, numbers + call.owner.numbers), of: self)
         }
-        topics[call.name]?.subscribers.last { $0.id == call.id }?.call = call
+        for subscriber in topics[call.name]?.subscribers ?? [] where subscriber.id == call.id {
+            subscriber.call = call
+        }
         if call.sent == 0 { host.send(1, .int(0), values: [], to: call) }
         active.insert(call.name)
     }

@@ -125,10 +125,10 @@ package final class Call {
             throw ServiceFailure(.invalid, "the arguments of \(verb) must be a map, not \(arguments.kind)")
         }
         for pair in pairs where !known.contains(pair.key.string ?? "") {
+            let key = (pair.key.string ?? pair.key.kind).prefix(64)
             throw ServiceFailure(
                 .invalid,
-                "\(verb) of \(service.name) has no argument \((pair.key.string ?? pair.key.kind).prefix(64)); "
-                    + "leave it out, or update the scheduler")
+                "\(verb) of \(service.name) has no argument \(key); leave it out, or update the scheduler")
         }
         return Arguments(pairs: pairs)
     }

@@ -60,8 +60,8 @@ extension ServiceHost {
         guard call.valueBytes <= Limits.serviceValueBytesMax else {
             throw ServiceFailure(
                 .tooLarge,
-                "\(call.valueBytes) bytes are more than the limit of \(Limits.serviceValueBytesMax); send the "
-                    + "path or the key of the data instead")
+                "\(call.valueBytes) bytes are more than the limit of \(Limits.serviceValueBytesMax); send "
+                    + "the path or the key of the data instead")
         }
         if call.caller.kind == .guest, call.values.contains(where: { $0.codec == .pickle }) {
             throw ServiceFailure(.denied, "the control API takes no pickles, because they run code when read")

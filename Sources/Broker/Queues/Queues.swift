@@ -103,8 +103,9 @@ final class Queues: HostedService {
         let queue = state.queues[call.name]
         throw ServiceFailure(
             .full,
-            "the queue \(call.name) has \(queue?.messages.count ?? 0) of at most \(settings.messages) messages "
-                + "and \(queue?.bytes ?? 0) of at most \(settings.bytes) bytes; add consumers, or raise its bounds"
+            "the queue \(call.name) has \(queue?.messages.count ?? 0) of at most \(settings.messages) "
+                + "messages and \(queue?.bytes ?? 0) of at most \(settings.bytes) bytes; add consumers, or "
+                + "raise its bounds"
         )
     }
 
@@ -181,8 +182,8 @@ final class Queues: HostedService {
         if change != start { host.record(change, of: self) }
         throw ServiceFailure(
             .lost,
-            "this client does not hold the message \(lost) of \(call.name): it was settled before, or has gone "
-                + "back to the queue because its task or session ended")
+            "this client does not hold the message \(lost) of \(call.name): it was settled before, or has "
+                + "gone back to the queue because its task or session ended")
     }
 
     // MARK: Whole queues

@@ -19,8 +19,8 @@ struct Timing {
         guard zone.utf8.count <= Limits.cronBytesMax, let known = Zone(named: zone) else {
             throw ServiceFailure(
                 .invalid,
-                "the time zone \(String(zone.prefix(64)).debugDescription) is unknown; use a name of the IANA "
-                    + "database with its capitals, such as Europe/Berlin or UTC")
+                "the time zone \(String(zone.prefix(64)).debugDescription) is unknown; use a name of the "
+                    + "IANA database with its capitals, such as Europe/Berlin or UTC")
         }
         guard interval == 0 else {
             rule = .interval(interval)
@@ -93,6 +93,6 @@ extension Limits {
     static let countedTicksMax = 10_000
     /// Like cron(8), this takes a larger change of the clock for the correction of a wrong time.
     static let cronSetbackMax: Microseconds = 3 * 3_600_000_000
-    /// The unfinished runs of a schedule, so that one which is too fast for its workers cannot fill the memory.
+    /// The unfinished runs of a schedule, so that one which is too fast for its workers fills no memory.
     static let overlappingRunsMax = 1_000
 }
