@@ -33,7 +33,11 @@ LAYERS = {
     "messages": "_services.confirmation _services.codec _services.message",
     "services": "_services.call _services.calls _services.steps _services.handle _services.sending "
     "_services.deliveries _services.consumer _services.jobs _services.queues _services.topics "
-    "_services.locks _services.counters _services.schedules _service_methods",
+    "_services.locks _services.counters _services.schedules",
+    "services on Redis": "_redis_broker.address _redis_broker.values _redis_broker.connection "
+    "_redis_broker.caller _redis_broker.watcher _redis_broker.answer _redis_broker.requests "
+    "_redis_broker.sender _redis_broker.receiver _redis_broker.lane _redis_broker.port _redis_broker.reading "
+    "_redis_broker.queues _redis_broker.topics _service_methods",
     "client": "_running_task _completion _signatures.async_calls _signatures.calls _progress _view "
     "_embedded _client_arguments client _current_client __main__",
     "backend workers": "_backend_worker.clients _backend_worker.link _backend_worker.attempts "

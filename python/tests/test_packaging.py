@@ -133,7 +133,7 @@ def test_each_source_gives_a_whole_wheel(repository: Path, tmp_path: Path, way: 
     assert {"isthmus/client.py", "isthmus_bridge/executor.py", f"{INFO}/licenses/LICENSE"} <= set(files)
     assert f"isthmus-{isthmus.__version__}.data/scripts/isthmus" in files
     metadata = message_from_bytes(files[f"{INFO}/METADATA"])
-    assert metadata.get_all("Provides-Extra") == ["celery", "dask", "progress", "ray"]
+    assert metadata.get_all("Provides-Extra") == ["celery", "dask", "progress", "ray", "redis"]
 
 
 def test_the_sdist_has_all_that_swift_needs(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ Their modules are imported on first use, so that a program without services does
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 from ._engine.engine import Engine
 
@@ -38,7 +38,7 @@ class ServiceMethods:
         name: str,
         *,
         broker: str | None = None,
-        codec: Codec = None,
+        codec: Codec | Literal["json"] = None,
         max_deliveries: int | None = None,
         max_messages: int | None = None,
         max_bytes: int | None = None,
@@ -48,7 +48,8 @@ class ServiceMethods:
         Args:
             broker: `redis://host:port` keeps it in Redis Streams. Default: the scheduler keeps it.
             codec: "neutral", which Swift reads too, or "pickle". Default: neutral for None, bool, int, float,
-                str, bytes, and lists and dicts of these; pickle for everything else.
+                str, bytes, and lists and dicts of these; pickle for everything else. Redis also has "json",
+                and refuses a value that needs pickle unless this says "pickle".
             max_deliveries: after so many deliveries without an `ack`, a message becomes a dead letter.
             max_messages, max_bytes: the bound at which `put` waits or fails.
 
@@ -57,19 +58,24 @@ class ServiceMethods:
         """
         settings = {"max_deliveries": max_deliveries, "max_messages": max_messages, "max_bytes": max_bytes}
         if broker is not None:
-            queue: Queue[Any] = _in_redis().RedisQueue(broker, name, codec=codec, **settings)
-            return queue
+            from ._redis_broker.queues import RedisQueue
+
+            return RedisQueue[Any](self, broker, name, codec).open(**settings)
         from ._services.queues import configured
 
-        return configured(self, name, codec, **settings)
+        return configured(self, name, cast("Codec", codec), **settings)
 
-    def topic(self, name: str, *, broker: str | None = None, codec: Codec = None) -> Topic[Any]:
+    def topic(
+        self, name: str, *, broker: str | None = None, codec: Codec | Literal["json"] = None
+    ) -> Topic[Any]:
         """The topic with this name. `broker` and `codec` are those of `queue`."""
         if broker is not None:
-            return _in_redis().RedisTopic(broker, name, codec=codec)  # type: ignore[no-any-return]
+            from ._redis_broker.topics import RedisTopic
+
+            return RedisTopic[Any](self, broker, name, codec).open()
         from ._services.topics import Topic
 
-        return Topic(self, name, codec)
+        return Topic(self, name, cast("Codec", codec))
 
     def lock(self, name: str, timeout: float | None = None) -> Lock:
         """The lock with this name. `with` raises `TimeoutError` if it is taken for `timeout` seconds."""
@@ -134,9 +140,3 @@ class ServiceMethods:
         from ._services.schedules import Schedule
 
         return Schedule(self, name).remove()
-
-
-def _in_redis() -> Any:
-    from importlib import import_module
-
-    return import_module("._redis_broker", __package__)

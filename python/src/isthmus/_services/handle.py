@@ -31,10 +31,15 @@ class Owner(Protocol):
         """In a forked child, replace the parent's session by a new one, if that is possible."""
 
 
+def engine_of(client: Owner) -> Engine:
+    """The engine of a client in this process."""
+    client._leave_parent()
+    return client._engine
+
+
 def calls_of(client: Owner, service: str) -> Calls:
     """The table of a client's calls. Raises the reason if it cannot call this service."""
-    client._leave_parent()
-    engine = client._engine
+    engine = engine_of(client)
     ledger = engine.ledger
     if ledger.calls is None:
         with ledger.outbox_lock:

@@ -1,0 +1,127 @@
+"""One connection of redis-py, whose failures become this package's errors."""
+
+from __future__ import annotations
+
+import hashlib
+from functools import cache
+from importlib.resources import files
+from typing import Any, Final, NamedTuple
+
+from .. import _limits as limits
+from ..errors import ServiceError
+from .address import Address
+
+_REFUSALS: Final = ("WRONGPASS", "AUTH", "unauthenticated")
+_ADVICE: Final = {
+    "WRONGTYPE": "has a key of this name, or of this name with .dead, that is no stream; choose another name",
+    "maxmemory": "is out of memory (OOM); raise its maxmemory, or lower the bound of the queue",
+    "permissions": "denies access (NOPERM); allow the user scripts, the queue's keys and the keys isthmus:*",
+    "Invalid stream ID": "is too old; queues and topics need Redis 6.2 or later",
+    "hash to the same slot": "is part of a Redis Cluster, which queues and topics do not support",
+}
+
+
+class Outage(ServiceError):
+    """Redis cannot serve at the moment. The request may have been executed."""
+
+
+class Script(NamedTuple):
+    """A Lua script, and the name under which Redis keeps it."""
+
+    text: bytes
+    digest: str
+
+
+@cache
+def script(kind: str) -> Script:
+    """The script for a "queue" or a "topic"."""
+    folder = files(__package__)
+    text = (folder / "common.lua").read_bytes() + (folder / f"{kind}.lua").read_bytes()
+    return Script(text, hashlib.sha1(text, usedforsecurity=False).hexdigest())
+
+
+def _library() -> Any:
+    try:
+        import redis
+    except ImportError as error:
+        raise ImportError(
+            "a queue or a topic on Redis needs the package redis: pip install 'isthmus[redis]'", name="redis"
+        ) from error
+    return redis
+
+
+class Connection:
+    """It is opened when it is needed. Only one thread may use it."""
+
+    def __init__(self, address: Address) -> None:
+        redis = _library()
+        self._address = address
+        self._errors = redis.exceptions
+        options: dict[str, Any] = {
+            "host": address.host,
+            "port": address.port,
+            "db": address.database,
+            "username": address.user,
+            "password": address.password,
+            "socket_timeout": limits.REDIS_REPLY_SECONDS,
+            "socket_connect_timeout": limits.REDIS_REPLY_SECONDS,
+            "socket_keepalive": True,
+        }
+        if int(redis.__version__.partition(".")[0]) >= 5:
+            # Later versions prefer RESP3, in which some replies have another form.
+            options["protocol"] = 2
+        if address.uses_tls:
+            options |= {"ssl_cert_reqs": "required", "ssl_check_hostname": True}
+            self._raw = redis.SSLConnection(ssl_ca_certs=address.ca_file, **options)
+        else:
+            self._raw = redis.Connection(**options)
+
+    def command(self, *words: Any) -> Any:
+        """The reply. Raises `Outage` if another try may succeed, and `ServiceError` if not."""
+        try:
+            self._raw.send_command(*words)
+            return self._raw.read_response()
+        except (self._errors.RedisError, OSError) as error:
+            explained = self._explained(error)
+        # Raised here, it has no context, which could quote the password.
+        self.close()
+        raise explained
+
+    def run(self, code: Script, keys: list[str], arguments: list[Any]) -> Any:
+        """Like `command`, for a script."""
+        try:
+            return self.command("EVALSHA", code.digest, len(keys), *keys, *arguments)
+        except ServiceError as error:
+            if error.code != "script":
+                raise
+        return self.command("EVAL", code.text, len(keys), *keys, *arguments)
+
+    def is_quiet(self) -> bool:
+        """Whether it is open, and nothing has arrived."""
+        try:
+            return not self._raw.can_read(0)
+        except (self._errors.RedisError, OSError):
+            return False
+
+    def close(self) -> None:
+        """In a forked child, this leaves the parent's connection open."""
+        self._raw.disconnect()
+
+    def _explained(self, error: Exception) -> ServiceError:
+        errors, text, where = self._errors, str(error), f"Redis at {self._address}"
+        if isinstance(error, errors.NoScriptError):
+            return ServiceError(f"{where} does not have the script", "script")
+        if isinstance(error, errors.AuthenticationError) or any(word in text for word in _REFUSALS):
+            return ServiceError(f"{where} refuses the user or the password in the broker's URL", "denied")
+        for words, advice in _ADVICE.items():
+            if words in text:
+                return ServiceError(f"{where} {advice}", "limit" if words == "maxmemory" else "invalid")
+        is_passing = isinstance(
+            error, (errors.ConnectionError, errors.TimeoutError, errors.ReadOnlyError, OSError)
+        ) or any(word in text for word in ("BUSY ", "READONLY", "MISCONF", "MASTERDOWN"))
+        if self._address.password:
+            text = text.replace(self._address.password, "***")
+        if is_passing:
+            advice = "check that it runs, and whether it needs TLS"
+            return Outage(f"{where} cannot be reached; {advice} ({text})", "unreachable")
+        return ServiceError(f"{where} answers: {text}", "invalid")
