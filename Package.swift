@@ -59,6 +59,7 @@ let package = Package(
     name: "isthmus",
     products: [
         .library(name: "Isthmus", targets: ["Isthmus"]),
+        .library(name: "IsthmusRedis", targets: ["IsthmusRedis"]),
         .executable(name: "isthmus", targets: ["IsthmusCommand"]),
         .executable(name: "isthmus-executor", targets: ["ExecutorCommand"]),
         .executable(name: "isthmus-simulator", targets: ["SimulatorCommand"]),
@@ -183,6 +184,7 @@ let package = Package(
                 "SessionTransport", "ExecutorRuntime", "Wire", "TaskModel", "ZeroMQ", "Posix",
                 .product(name: "Logging", package: "swift-log"),
             ]),
+        ours("IsthmusRedis", ["Isthmus", "RedisStore", "TaskModel"]),
         .executableTarget(name: "DemoFunctions", dependencies: ["Isthmus"], swiftSettings: settings),
         standalone(
             "IsthmusCommand",
@@ -260,6 +262,9 @@ let package = Package(
             ]),
         .executableTarget(
             name: "TestFunctions", dependencies: ["Isthmus", "TestSupport"], path: "Tests/TestFunctions",
+            swiftSettings: settings),
+        .executableTarget(
+            name: "RedisPeer", dependencies: ["Isthmus", "IsthmusRedis"], path: "Tests/RedisPeer",
             swiftSettings: settings),
         .executableTarget(
             name: "NextRelease",

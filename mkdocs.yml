@@ -42,6 +42,7 @@ nav:
       - guides/dask.md
       - guides/background-jobs.md
       - guides/queues.md
+      - guides/broker-transports.md
       - guides/coordination.md
       - guides/schedules.md
       - guides/backends.md
@@ -78,6 +79,7 @@ nav:
       - internals/architecture.md
       - internals/wire-protocol.md
       - internals/services.md
+      - internals/redis-broker.md
       - internals/state-formats.md
       - internals/hosting-python.md
       - internals/testing.md

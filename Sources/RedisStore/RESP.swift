@@ -28,8 +28,8 @@ package struct RESPParser {
     package static let replyBytesMax = 16 << 20
     /// Values in one reply, at any depth. The store reads about a thousand at once.
     package static let valuesMax = 4096
-    /// The store's replies are flat. A limit keeps the release of a reply from overflowing the stack.
-    package static let depthMax = 4
+    /// The reply of XREAD has five levels. A limit keeps the release of a reply from overflowing the stack.
+    package static let depthMax = 5
 
     private var buffer: [UInt8] = []
     private var start = 0

@@ -125,7 +125,7 @@ package struct RedisSettings: Sendable, CustomStringConvertible {
         return (text[..<index], text[index...].dropFirst())
     }
 
-    private static func unescaped(_ text: Substring) throws(RedisSettingsError) -> String {
+    package static func unescaped(_ text: Substring) throws(RedisSettingsError) -> String {
         let pieces = text.split(separator: "%", omittingEmptySubsequences: false)
         var bytes = Array(pieces[0].utf8)
         for piece in pieces.dropFirst() {

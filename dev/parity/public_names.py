@@ -106,7 +106,8 @@ _CONFORMANCES = re.compile(
 
 def swift_names() -> set[str]:
     """The public declarations of the module, without those that protocols of the standard library require."""
-    return _without_repeats({name for name in swift_declarations(SWIFT) if not _CONFORMANCES.search(name)})
+    declared = {*swift_declarations(SWIFT), *swift_declarations(SWIFT.with_name("IsthmusRedis"))}
+    return _without_repeats({name for name in declared if not _CONFORMANCES.search(name)})
 
 
 def swift_declarations(folder: Path) -> set[str]:

@@ -229,7 +229,12 @@ ROWS: dict[str, list[Row]] = {
     "Queues and topics": [
         Row("a queue", "Client.queue; Queue; Queue(*_max)", "Client.queue; MessageQueue; MessageQueue.name"),
         Row("its settings", "Client.queue(max_*)", "Client.queue(max*)"),
-        Row("another broker", "Client.queue(broker); Client.topic(broker)", "", "Swift uses the cluster's"),
+        Row(
+            "on Redis",
+            "Client.queue(broker); Client.topic(broker)",
+            "Client.queue(broker); Client.topic(broker)",
+            "Swift has it in the library IsthmusRedis",
+        ),
         Row(
             "form of the messages",
             "Client.queue(codec); Client.topic(codec); Queue(codec); Topic(codec)",

@@ -26,6 +26,8 @@ public struct ServiceError: Error, Sendable, Hashable, CustomStringConvertible {
         public static let timedOut = Code(rawValue: "timedOut")
         /// The scheduler or the broker does not have this service.
         public static let unsupported = Code(rawValue: "unsupported")
+        /// Redis cannot be reached. The request may have taken effect.
+        public static let unreachable = Code(rawValue: "unreachable")
     }
 
     /// The kind of the failure.
@@ -33,7 +35,7 @@ public struct ServiceError: Error, Sendable, Hashable, CustomStringConvertible {
     /// What happened and what to do.
     public let message: String
 
-    init(_ code: Code, _ message: String) {
+    package init(_ code: Code, _ message: String) {
         self.code = code
         self.message = message
     }

@@ -70,6 +70,7 @@ final class ClientSession: Sendable {
     let wake: EventFD
     let opened = Waiter<IsthmusError?>()
     let windows = SendWindows()
+    let streams = StreamLanes()
 
     /// Prints the output of tasks; nil if that was not requested.
     private let forwarder: OutputForwarder?

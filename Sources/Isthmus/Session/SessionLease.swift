@@ -56,6 +56,7 @@ final class SessionLease: Sendable {
     }
 
     deinit {
+        session.streams.close()
         session.requestClose()
         thread.withLock { $0.take() }?.join()
     }
@@ -63,6 +64,7 @@ final class SessionLease: Sendable {
     /// Sends a goodbye, which ends unfinished tasks, and waits until the loop and the embedded cluster have
     /// ended.
     func close() async {
+        for finished in session.streams.close() { await finished.wait() }
         session.requestClose()
         let waiter = Waiter<Void>()
         finished.wait(waiter)

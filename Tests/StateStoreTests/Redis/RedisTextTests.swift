@@ -47,7 +47,8 @@ import Testing
 
     @Test(arguments: [
         "HTTP/1.1 400\r\n", "\r\n", ":x\r\n", ":1\rx", "$-2\r\n", "$1\r\nab\r\n", "$9223372036854775807\r\n",
-        "*5000\r\n", String(repeating: "*1\r\n", count: 5), String(repeating: "+", count: 5_000),
+        "*5000\r\n", String(repeating: "*1\r\n", count: RESPParser.depthMax + 1),
+        String(repeating: "+", count: 5_000),
     ])
     func malformedRepliesAreRefused(text: String) {
         var parser = RESPParser()

@@ -15,6 +15,7 @@ enum AttemptWork {
     }
 
     private static let attempts = Mutex<[AttemptID: Work]>([:])
+    private static let endings = Mutex<[AttemptID: [String: @Sendable () -> Void]]>([:])
 
     /// Makes the outcome of `attempt` wait for `promise`. Does nothing outside of tasks.
     ///
@@ -37,6 +38,11 @@ enum AttemptWork {
         }
     }
 
+    /// Calls `action` when the function of `attempt` has ended. It replaces an earlier one with this key.
+    static func whenEnded(_ attempt: AttemptID, key: String, _ action: @escaping @Sendable () -> Void) {
+        endings.withLock { $0[attempt, default: [:]][key] = action }
+    }
+
     /// Runs the function of the current task, and then waits for what it has sent.
     static func confirming<Value>(_ body: () async throws -> Value) async throws -> Value {
         guard let attempt = TaskContext.current?.attemptID else { return try await body() }
@@ -53,6 +59,8 @@ enum AttemptWork {
     }
 
     private static func finish(_ attempt: AttemptID, within timeout: Duration? = nil) async -> (any Error)? {
+        let actions = endings.withLock { $0.removeValue(forKey: attempt) }
+        for ending in actions ?? [:] { ending.value() }
         if attempts.withLock({ $0.isEmpty }) { return nil }
         let idle = Promise<Void>()
         let session = attempts.withLock { attempts -> ClientSession? in

@@ -53,12 +53,13 @@ enum ConsumeMode {
 
 enum MessageID: Hashable, Sendable, CustomStringConvertible {
     case number(UInt64)
-    case text(String)
+    /// The id of a message in Redis, and the number of this delivery within the process.
+    case entry(String, hold: UInt64)
 
     var description: String {
         switch self {
         case .number(let number): String(number)
-        case .text(let text): text
+        case .entry(let text, _): text
         }
     }
 }

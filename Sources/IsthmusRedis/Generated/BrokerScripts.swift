@@ -1,0 +1,712 @@
+// Written by dev/redis-scripts.py. Do not edit.
+
+enum BrokerScripts {
+    static let common = #"""
+        -- The beginning of the scripts for queues and for topics. docs/internals/redis-broker.md describes the keys,
+        -- the verbs and the replies. Redis runs a script as one step, but does not undo one that fails.
+
+        local LAYOUT = '1'
+        local MESSAGE_BYTES_MAX = 8 * 1024 * 1024
+        -- Redis serves nobody else meanwhile, so one call ends after so many messages or bytes.
+        local STEP_MESSAGES, STEP_BYTES = 500, 4 * 1024 * 1024
+        -- Longer than a client may try to reach Redis.
+        local RECEIPT_MILLISECONDS = 3600 * 1000
+        local PAYLOADS = {msgpack = true, json = true, bytes = true, pickle = true}
+
+        local stream, meta, members, suspects, receipt = unpack(KEYS, 1, 5)
+        local verb, number, me, lease = ARGV[1], tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
+        local call = redis.call
+        local clock = call('TIME')
+        local now = clock[1] * 1000 + math.floor(clock[2] / 1000)
+
+        local function map(list)
+          local found = {}
+          for i = 1, #list, 2 do found[list[i]] = list[i + 1] end
+          return found
+        end
+
+        local function whole(text) return text and #text < 16 and tonumber(text:match('^%d+$') or '') or 0 end
+
+        local function is_before(one, other)
+          local a, b = one:match('(%d+)-(%d+)')
+          local c, d = other:match('(%d+)-(%d+)')
+          if a ~= c then return tonumber(a) < tonumber(c) end
+          return tonumber(b) < tonumber(d)
+        end
+
+        -- Any program may have written the entry, so nothing in it is trusted.
+        local function parse(entry)
+          local message, fields = {entry = entry[1], others = {}, bytes = 0}, entry[2]
+          local own = {}
+          for i = 1, #fields, 2 do
+            local name, value = fields[i], fields[i + 1]
+            message.bytes = message.bytes + #value
+            if PAYLOADS[name] and not message.field then
+              message.field, message.data = name, value
+            elseif name:sub(1, 8) == 'isthmus-' then
+              own[name:sub(9)] = value
+            elseif #message.others < 4000 then
+              -- Lua cannot pass many more arguments.
+              table.insert(message.others, name)
+              table.insert(message.others, value)
+            end
+          end
+          message.id = own.id and #own.id < 42 and own.id:match('^%d+%-%d+$') or message.entry
+          message.counted, message.earlier = whole(own.size), whole(own.deliveries)
+          message.reason = own.reason and own.reason:sub(1, 4096)
+          return message
+        end
+
+        local function find(key, entry)
+          local found = call('XRANGE', key, entry, entry)[1]
+          return found and parse(found)
+        end
+
+        local function after(key, entry, last)
+          local found = call('XRANGE', key, '(' .. entry, last or '+', 'COUNT', 1)[1]
+          return found and parse(found)
+        end
+
+        -- Adds the six values of a message to a reply.
+        local function show(reply, message, deliveries)
+          local field, data = message.field, message.data
+          if not field then
+            field, data = 'error', 'the entry has none of the fields json, bytes, msgpack and pickle'
+          elseif #data > MESSAGE_BYTES_MAX then
+            field, data = 'error', 'the entry has ' .. #data .. ' bytes, and the limit is ' .. MESSAGE_BYTES_MAX
+          end
+          for _, value in ipairs({message.entry, message.id, deliveries, message.reason or false, field, data}) do
+            reply[#reply + 1] = value
+          end
+        end
+
+        -- Returns a function that is told each message, and says whether this call may handle another.
+        local function budget(count)
+          local messages, bytes = math.min(count or STEP_MESSAGES, STEP_MESSAGES), STEP_BYTES
+          return function(message)
+            if message then messages, bytes = messages - 1, bytes - message.bytes end
+            return messages > 0 and bytes > 0
+          end
+        end
+
+        local function count_bytes(key, change)
+          if change ~= 0 and call('HINCRBY', key, 'bytes', change) < 0 then call('HSET', key, 'bytes', 0) end
+        end
+
+        -- Calls `store(delay, first, last, bytes)` for each put in the arguments, until one returns a word.
+        local function each_put(store)
+          local reply, at = {'ok'}, 5
+          while at <= #ARGV do
+            local first, last, bytes = at + 2, at + 1 + 2 * ARGV[at + 1], 0
+            for i = first + 1, last, 2 do bytes = bytes + #ARGV[i] end
+            local result, refusal = store(tonumber(ARGV[at]), first, last, bytes)
+            if refusal then
+              reply[1] = refusal
+              break
+            end
+            reply[#reply + 1] = result
+            at = last + 1
+          end
+          return reply
+        end
+
+        local function beat(...)
+          call('SREM', suspects, me)
+          local words = {...}
+          table.insert(words, now + math.ceil(lease / 2))
+          table.insert(words, me)
+          call('ZADD', members, unpack(words))
+        end
+
+        local function forget(member)
+          call('ZREM', members, member)
+          call('SREM', suspects, member)
+        end
+
+        -- A member is dead if it has neither a heartbeat nor a connection, at two looks that are half a lease apart.
+        -- After a restart of Redis everybody has missed a heartbeat, and gets that time to come back.
+        local function each_dead(bury)
+          for _, member in ipairs(call('ZRANGEBYSCORE', members, '-inf', now, 'LIMIT', 0, 100)) do
+            local listeners = redis.pcall('PUBSUB', 'NUMSUB', 'isthmus:alive:' .. member)
+            if (listeners[2] or 0) > 0 then
+              call('SREM', suspects, member)
+              call('ZADD', members, now + math.ceil(lease / 2), member)
+            elseif call('SADD', suspects, member) == 1 then
+              call('ZADD', members, now + math.ceil(lease / 2), member)
+            elseif bury(member) then
+              forget(member)
+            end
+          end
+        end
+
+        -- A verb returns its reply, and may return something smaller from which `again[verb]` makes it once more.
+        local function run(verbs, again)
+          local layout = call('HGET', meta, 'layout')
+          if layout and layout ~= LAYOUT then return {'layout', layout} end
+          -- A Redis that is out of memory lets a script go on once it has written. Consumers must be able to drain.
+          if verb ~= 'put' then call('SREM', suspects, me) end
+          if number == 0 then return (verbs[verb]()) end
+          local stored = call('GET', receipt)
+          if stored then
+            local last, kept = cmsgpack.unpack(stored)
+            if number < last then return {'stale'} end
+            if number == last then return again[verb] and again[verb](kept) or kept end
+          end
+          local reply, kept = verbs[verb]()
+          call('SET', receipt, cmsgpack.pack(number, kept or reply), 'PX', RECEIPT_MILLISECONDS)
+          return reply
+        end
+
+
+        """#
+    static let queue = #"""
+        -- A queue is a stream with one consumer group. An entry stays until it is acknowledged.
+
+        local GROUP = 'isthmus'
+        -- This consumer of the group has the messages that were given back and keep their place.
+        local RETURNED = 'isthmus-returned'
+        local DEFAULTS = {max_deliveries = 5, max_messages = 10000000, max_bytes = 256 * 1024 * 1024}
+
+        local later, due, signal, dead_stream, dead_meta = unpack(KEYS, 6, 10)
+        local holds_dead_letters = stream:sub(-5) == '.dead'
+        local verbs, again = {}, {}
+
+        local function setting(name) return tonumber(call('HGET', meta, name)) or DEFAULTS[name] or 0 end
+
+        local function create(key, its_meta)
+          local made = redis.pcall('XGROUP', 'CREATE', key, GROUP, '0', 'MKSTREAM')
+          if made.err and not made.err:find('BUSYGROUP') then error(made) end
+          call('HSETNX', its_meta, 'layout', LAYOUT)
+        end
+
+        -- The last entry that the group has handed out, and the number of pending ones. Nil without a stream.
+        local function position(key, its_meta)
+          if call('EXISTS', key) == 0 then return nil end
+          for _, group in ipairs(call('XINFO', 'GROUPS', key)) do
+            group = map(group)
+            if group.name == GROUP then return group['last-delivered-id'], group.pending end
+          end
+          create(key, its_meta)
+          return '0-0', 0
+        end
+
+        local function pending(key, consumer, count)
+          return call('XPENDING', key, GROUP, '-', '+', count, consumer)
+        end
+
+        -- Consumers wait for the stream and for this one.
+        local has_signalled = false
+        local function wake()
+          if not has_signalled then call('XADD', signal, 'MAXLEN', 1, '*', 'wake', 1) end
+          has_signalled = true
+        end
+
+        local function add(key, its_meta, message)
+          local size = message.data and #message.data or 0
+          local fields = {'isthmus-size', size}
+          local function put(name, value)
+            if not value then return end
+            table.insert(fields, name)
+            table.insert(fields, value)
+          end
+          put(message.field, message.data)
+          put('isthmus-id', message.id)
+          put('isthmus-deliveries', message.earlier > 0 and message.earlier)
+          put('isthmus-reason', message.reason)
+          for _, word in ipairs(message.others) do table.insert(fields, word) end
+          local entry = call('XADD', key, '*', unpack(fields))
+          count_bytes(its_meta, size)
+          return entry
+        end
+
+        local function remove(key, its_meta, message)
+          if key ~= later then call('XACK', key, GROUP, message.entry) end
+          call('XDEL', key, message.entry)
+          count_bytes(its_meta, -message.counted)
+        end
+
+        local function postpone(message, delay)
+          local time, sequence = add(later, meta, message):match('(%d+)-(%d+)')
+          -- Members with the same score are sorted as text.
+          call('ZADD', due, now + delay + 1, string.format('%016d-%010d', time, sequence))
+          wake()
+        end
+
+        -- Takes delayed messages out, up to the given time, and passes them to `use`.
+        local function each_delayed(time, more, use)
+          for _, member in ipairs(call('ZRANGEBYSCORE', due, '-inf', time, 'LIMIT', 0, STEP_MESSAGES)) do
+            if not more() then return end
+            local message = find(later, string.format('%d-%d', member:match('(%d+)-(%d+)')))
+            if message then
+              use(message)
+              remove(later, meta, message)
+              more(message)
+            end
+            call('ZREM', due, member)
+          end
+        end
+
+        -- Returns the milliseconds until the next delayed message is due, or -1.
+        local function promote()
+          each_delayed(now, budget(), function(message) add(stream, meta, message) end)
+          local time = call('ZRANGE', due, 0, 0, 'WITHSCORES')[2]
+          return time and math.max(0, time - now) or -1
+        end
+
+        local has_plain = nil
+        local function has_plain_consumers()
+          if has_plain == nil then
+            has_plain = false
+            for _, consumer in ipairs(call('XINFO', 'CONSUMERS', stream, GROUP)) do
+              has_plain = has_plain or map(consumer).name:sub(1, 8) ~= 'isthmus-'
+            end
+          end
+          return has_plain
+        end
+
+        -- `count` is the number of deliveries of this entry that count. A `reason` says that the last one has failed.
+        local function give_back(message, count, delay, reason, is_dead)
+          local deliveries = message.earlier + count
+          if reason and not holds_dead_letters and (is_dead or deliveries >= setting('max_deliveries')) then
+            if not is_dead then
+              reason = 'delivered ' .. deliveries .. ' times' .. (reason == '' and '' or ': ' .. reason)
+            end
+            message.earlier, message.reason = 0, reason == '' and 'rejected by its consumer' or reason
+            create(dead_stream, dead_meta)
+            add(dead_stream, dead_meta, message)
+          elseif delay > 0 then
+            message.earlier = deliveries
+            postpone(message, delay)
+          elseif has_plain_consumers() then
+            -- They only read new entries.
+            message.earlier = deliveries
+            add(stream, meta, message)
+          else
+            call('XCLAIM', stream, GROUP, RETURNED, 0, message.entry, 'RETRYCOUNT', count, 'JUSTID')
+            return wake()
+          end
+          remove(stream, meta, message)
+        end
+
+        -- Calls `use(message, count)` for the messages of a consumer. Returns whether that was all of them.
+        local function each_held(key, consumer, more, use)
+          local rows = pending(key, consumer, STEP_MESSAGES)
+          for _, row in ipairs(rows) do
+            if not more() then return false end
+            local message = find(key, row[1])
+            if message then use(message, row[4]) else call('XACK', key, GROUP, row[1]) end
+            more(message)
+          end
+          return #rows < STEP_MESSAGES
+        end
+
+        -- Calls `use(message, count)` for the messages that are ready, in their order.
+        local function each_ready(key, its_meta, more, use)
+          local last = position(key, its_meta)
+          if not last then return end
+          each_held(key, RETURNED, more, use)
+          while more() do
+            local message = after(key, last)
+            if not message then return end
+            last = message.entry
+            use(message, 0)
+            more(message)
+          end
+        end
+
+        -- Only the oldest message counts as a failed delivery. The others were most likely only prefetched.
+        local function bury(consumer)
+          if not position(stream, meta) then return true end
+          local reason = 'its consumer has ended'
+          each_held(stream, consumer, function() return true end, function(message, count)
+            give_back(message, reason and count or count - 1, 0, reason, false)
+            reason = nil
+          end)
+          if #pending(stream, consumer, 1) > 0 then return false end
+          call('XGROUP', 'DELCONSUMER', stream, GROUP, consumer)
+          return true
+        end
+
+        -- XACK leaves an entry in the stream. This deletes those that were handed out and are no longer pending. It
+        -- reads only the gaps between pending entries. Returns whether it has come to the end.
+        local function sweep(key, its_meta)
+          local last = position(key, its_meta)
+          if not last then return true end
+          local start = call('HGET', its_meta, 'swept')
+          local at, more = start or '0-0', budget()
+          local rows = call('XPENDING', key, GROUP, '(' .. at, '+', STEP_MESSAGES)
+          local is_all = #rows < STEP_MESSAGES
+          for i = 1, #rows + (is_all and 1 or 0) do
+            local limit = rows[i] and '(' .. rows[i][1] or last
+            local message = after(key, at, limit)
+            while message and more() do
+              remove(key, its_meta, message)
+              more(message)
+              at = message.entry
+              message = after(key, at, limit)
+            end
+            if message then
+              is_all = false
+              break
+            end
+            at = rows[i] and rows[i][1] or at
+          end
+          if not is_all then
+            call('HSET', its_meta, 'swept', at)
+          elseif start then
+            call('HDEL', its_meta, 'swept')
+          end
+          return is_all
+        end
+
+        local function size() return call('XLEN', stream) + call('ZCARD', due) end
+
+        local function refusal(count, bytes)
+          if bytes > setting('max_bytes') and count == 1 then return 'large' end
+          local function fits()
+            local kept = size()
+            -- Entries that other programs have deleted were never subtracted.
+            if kept == 0 and setting('bytes') > 0 then call('HDEL', meta, 'bytes') end
+            return kept == 0
+              or kept + count <= setting('max_messages') and setting('bytes') + bytes <= setting('max_bytes')
+          end
+          if fits() then return nil end
+          sweep(stream, meta)
+          return not fits() and 'full' or nil
+        end
+
+        function verbs.open()
+          if not holds_dead_letters then call('XLEN', dead_stream) end
+          create(stream, meta)
+          if #ARGV > 4 then call('HSET', meta, unpack(ARGV, 5)) end
+          return {'ok'}
+        end
+
+        function verbs.room() return {refusal(tonumber(ARGV[5]), tonumber(ARGV[6])) or 'ok'} end
+
+        function verbs.put()
+          if call('EXISTS', stream, meta) < 2 then create(stream, meta) end
+          return each_put(function(delay, first, last, bytes)
+            local word, first_id = refusal((last - first + 1) / 2, bytes), nil
+            if word then return nil, word end
+            for i = first, last, 2 do
+              local id
+              if delay > 0 then
+                -- The stream gives out the id, so that no other message has the same.
+                id = call('XADD', stream, '*', 'reserved', 1)
+                call('XDEL', stream, id)
+                postpone({field = ARGV[i], data = ARGV[i + 1], id = id, earlier = 0, others = {}}, delay)
+              else
+                id = call('XADD', stream, '*', ARGV[i], ARGV[i + 1], 'isthmus-size', #ARGV[i + 1])
+              end
+              first_id = first_id or id
+            end
+            if delay == 0 then count_bytes(meta, bytes) end
+            return first_id
+          end)
+        end
+
+        function verbs.take()
+          beat()
+          local reply, taken, more = {'ok', promote(), '0-0', '0-0'}, {}, budget(tonumber(ARGV[5]))
+          local function hand_out(message, count)
+            show(reply, message, message.earlier + count)
+            table.insert(taken, message.entry)
+          end
+          if position(stream, meta) then
+            each_held(stream, RETURNED, more, function(message, count)
+              call('XCLAIM', stream, GROUP, me, 0, message.entry, 'RETRYCOUNT', count + 1, 'JUSTID')
+              hand_out(message, count + 1)
+            end)
+            while more() do
+              local read = call('XREADGROUP', 'GROUP', GROUP, me, 'COUNT', 1, 'STREAMS', stream, '>')
+              if not read then break end
+              local message = parse(read[1][2][1])
+              hand_out(message, 1)
+              more(message)
+            end
+            reply[3] = position(stream, meta)
+          end
+          local last_signal = call('XREVRANGE', signal, '+', '-', 'COUNT', 1)[1]
+          reply[4] = last_signal and last_signal[1] or '0-0'
+          return reply, taken
+        end
+
+        -- The message and the number of its deliveries as this entry, if the caller holds it.
+        local function held(entry)
+          local row = redis.pcall('XPENDING', stream, GROUP, entry, entry, 1, me)[1]
+          local message = row and find(stream, entry)
+          if row and not message then call('XACK', stream, GROUP, entry) end
+          return message, row and row[4]
+        end
+
+        function again.take(taken)
+          local reply = {'ok', 0, '0-0', '0-0'}
+          for _, entry in ipairs(taken) do
+            local message, count = held(entry)
+            if message then show(reply, message, message.earlier + count) end
+          end
+          return reply
+        end
+
+        -- Four arguments for each message: its entry, one of ack, nack, dead and unread, a delay, and a reason.
+        function verbs.settle()
+          local reply = {'ok'}
+          for i = 5, #ARGV, 4 do
+            local how, message, count = ARGV[i + 1], held(ARGV[i])
+            if not message then
+              table.insert(reply, ARGV[i])
+            elseif how == 'ack' then
+              remove(stream, meta, message)
+            elseif how == 'unread' then
+              give_back(message, count - 1, 0, nil, false)
+            else
+              give_back(message, count, tonumber(ARGV[i + 2]), ARGV[i + 3], how == 'dead')
+            end
+          end
+          return reply
+        end
+
+        function verbs.tidy()
+          beat('XX')
+          each_dead(bury)
+          local wait, is_done = promote(), sweep(stream, meta)
+          if position(stream, meta) and #pending(stream, RETURNED, 1) > 0 and has_plain_consumers() then
+            local function move(message, count) give_back(message, count, 0, nil, false) end
+            is_done = each_held(stream, RETURNED, budget(), move) and is_done
+          end
+          return {'ok', is_done and wait or 0}
+        end
+
+        function verbs.leave()
+          if bury(me) then forget(me) end
+          call('DEL', receipt)
+          return {'ok'}
+        end
+
+        function verbs.peek()
+          local reply = {'ok'}
+          promote()
+          each_ready(stream, meta, budget(tonumber(ARGV[5])), function(message, count)
+            show(reply, message, message.earlier + count + 1)
+          end)
+          return reply
+        end
+
+        function verbs.purge()
+          local count, more = 0, budget(tonumber(ARGV[5]))
+          each_ready(stream, meta, more, function(message)
+            remove(stream, meta, message)
+            count = count + 1
+          end)
+          each_delayed('+inf', more, function() count = count + 1 end)
+          return {'ok', count}
+        end
+
+        function verbs.refill()
+          local count = 0
+          create(stream, meta)
+          each_ready(dead_stream, dead_meta, budget(tonumber(ARGV[5])), function(message)
+            message.earlier, message.reason = 0, nil
+            add(stream, meta, message)
+            remove(dead_stream, dead_meta, message)
+            count = count + 1
+          end)
+          return {'ok', count}
+        end
+
+        function verbs.delete()
+          call('HDEL', meta, 'max_deliveries', 'max_messages', 'max_bytes')
+          if size() == 0 then call('DEL', stream, meta, later, signal) end
+          return {'ok'}
+        end
+
+        -- The numbers of ready and of held messages, and of consumers.
+        local function census(key, its_meta)
+          local last, held_count = position(key, its_meta)
+          if not last then return 0, 0, 0 end
+          local consumers = 0
+          for _, consumer in ipairs(call('XINFO', 'CONSUMERS', key, GROUP)) do
+            consumer = map(consumer)
+            if consumer.name == RETURNED then
+              held_count = held_count - consumer.pending
+            else
+              consumers = consumers + 1
+            end
+          end
+          return math.max(0, call('XLEN', key) - held_count), held_count, consumers
+        end
+
+        function verbs.status()
+          promote()
+          local is_exact = sweep(stream, meta) and (holds_dead_letters or sweep(dead_stream, dead_meta))
+          local ready, held_count, consumers = census(stream, meta)
+          local dead = holds_dead_letters and 0 or census(dead_stream, dead_meta)
+          return {
+            is_exact and 'ok' or 'more', ready, call('ZCARD', due), held_count, dead, setting('bytes'), consumers,
+            setting('max_deliveries'), setting('max_messages'), setting('max_bytes'),
+          }
+        end
+
+        return run(verbs, again)
+
+        """#
+    static let topic = #"""
+        -- A topic is a stream of its latest messages, and a position in it for each subscriber.
+
+        local MESSAGES_MAX, BYTES_MAX = 100000, 64 * 1024 * 1024
+        -- Plain subscribers are not known, so what all others have read still stays for this time.
+        local KEEP_MILLISECONDS = 60 * 1000
+        -- The keys of a topic that nobody has open vanish after this time.
+        local EXPIRY_MILLISECONDS = 24 * 3600 * 1000
+
+        local subscribers = KEYS[6]
+        local verbs, again = {}, {}
+
+        -- `sent` is the last entry that a subscriber was sent, and `received` the last that is known to have arrived.
+        local function load(text)
+          local when_slow, sent, received, missed = text:match('(%S+) (%S+) (%S+) (%S+)')
+          return {when_slow = when_slow, sent = sent, received = received, missed = tonumber(missed)}
+        end
+
+        local function save(name, one)
+          local text = table.concat({one.when_slow, one.sent, one.received, one.missed}, ' ')
+          call('HSET', subscribers, name, text)
+        end
+
+        local function renew()
+          call('HSETNX', meta, 'layout', LAYOUT)
+          for _, key in ipairs({stream, meta, members, suspects, subscribers}) do
+            call('PEXPIRE', key, EXPIRY_MILLISECONDS)
+          end
+        end
+
+        -- Drops the oldest messages until there is room. Returns 'full' if a subscriber holds them back, and 'more'
+        -- if one call may not drop so many.
+        local function make_room(count, bytes, drops_old)
+          local all, word, dropped = nil, nil, 0
+          while true do
+            local kept = call('XLEN', stream)
+            local kept_bytes = whole(call('HGET', meta, 'bytes'))
+            -- Entries that other programs have deleted were never subtracted.
+            if kept == 0 and kept_bytes > 0 then call('HDEL', meta, 'bytes') end
+            local is_needed = kept + count > MESSAGES_MAX or kept_bytes + bytes > BYTES_MAX
+            if kept == 0 or not (is_needed or drops_old) then break end
+            if dropped == 4 * STEP_MESSAGES then
+              word = 'more'
+              break
+            end
+            if not all then
+              all = map(call('HGETALL', subscribers))
+              for name, text in pairs(all) do all[name] = load(text) end
+            end
+            local oldest = after(stream, '0-0')
+            if not is_needed and not is_before(oldest.entry, (now - KEEP_MILLISECONDS) .. '-0') then break end
+            for _, one in pairs(all) do
+              if (one.when_slow == 'wait' or not is_needed) and is_before(one.received, oldest.entry) then
+                word = 'full'
+              end
+            end
+            if word then break end
+            for _, one in pairs(all) do
+              if is_before(one.sent, oldest.entry) then one.missed, one.has_changed = one.missed + 1, true end
+            end
+            call('XDEL', stream, oldest.entry)
+            count_bytes(meta, -oldest.counted)
+            dropped = dropped + 1
+          end
+          for name, one in pairs(all or {}) do
+            if one.has_changed then save(name, one) end
+          end
+          return word
+        end
+
+        local function bury(member)
+          for _, name in ipairs(call('HKEYS', subscribers)) do
+            if name:sub(1, #member + 1) == member .. '/' then call('HDEL', subscribers, name) end
+          end
+          return true
+        end
+
+        function verbs.open()
+          call('XLEN', stream)
+          return {'ok'}
+        end
+
+        function verbs.room() return {make_room(tonumber(ARGV[5]), tonumber(ARGV[6])) and 'full' or 'ok'} end
+
+        function verbs.put()
+          local reply = each_put(function(_, first, last, bytes)
+            if make_room((last - first + 1) / 2, bytes) then return nil, 'full' end
+            for i = first, last, 2 do
+              call('XADD', stream, '*', ARGV[i], ARGV[i + 1], 'isthmus-size', #ARGV[i + 1])
+            end
+            count_bytes(meta, bytes)
+            return call('HLEN', subscribers)
+          end)
+          renew()
+          return reply
+        end
+
+        function verbs.subscribe()
+          beat()
+          local newest = call('XREVRANGE', stream, '+', '-', 'COUNT', 1)[1]
+          local entry = newest and newest[1] or '0-0'
+          save(me .. '/' .. ARGV[5], {when_slow = ARGV[6], sent = entry, received = entry, missed = 0})
+          renew()
+          return {'ok'}
+        end
+
+        function verbs.unsubscribe()
+          call('HDEL', subscribers, me .. '/' .. ARGV[5])
+          return {'ok'}
+        end
+
+        function verbs.take()
+          local name = me .. '/' .. ARGV[6]
+          local text = call('HGET', subscribers, name)
+          if not text then return {'lost'} end
+          local one, more = load(text), budget(tonumber(ARGV[5]))
+          local reply, taken = {'ok', one.missed, '', ''}, {}
+          one.received, one.missed = one.sent, 0
+          while more() do
+            local message = after(stream, one.sent)
+            if not message then break end
+            show(reply, message, 1)
+            table.insert(taken, message.entry)
+            one.sent = message.entry
+            more(message)
+          end
+          save(name, one)
+          reply[3] = one.sent
+          return reply, {reply[2], one.sent, taken}
+        end
+
+        function again.take(kept)
+          local reply = {'ok', kept[1], kept[2], ''}
+          for _, entry in ipairs(kept[3]) do
+            local message = find(stream, entry)
+            if message then show(reply, message, 1) else reply[2] = reply[2] + 1 end
+          end
+          return reply
+        end
+
+        function verbs.tidy()
+          beat('XX')
+          each_dead(bury)
+          local word = make_room(0, 0, true)
+          if call('EXISTS', stream, subscribers) > 0 then renew() end
+          return {'ok', word == 'more' and 0 or -1}
+        end
+
+        function verbs.leave()
+          bury(me)
+          forget(me)
+          call('DEL', receipt)
+          return {'ok'}
+        end
+
+        return run(verbs, again)
+
+        """#
+}

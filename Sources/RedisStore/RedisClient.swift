@@ -1,0 +1,52 @@
+internal import NIOCore
+internal import NIOPosix
+internal import NIOSSL
+package import TaskModel
+
+/// Why a command has no reply. The text follows "Redis at HOST:PORT".
+package struct RedisFailure: Error {
+    /// Whether another try may succeed. Redis may have executed the command.
+    package let isPassing: Bool
+    package let text: String
+}
+
+/// A `Connection` for async code. It carries one command at a time.
+package final class RedisClient: Sendable {
+    /// Not the thread of the state store, whose lease must not wait for messages.
+    private static let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+
+    private let settings: RedisSettings
+    private let loop: any EventLoop
+    private let connection: NIOLoopBoundBox<Connection?>
+
+    package init(_ settings: RedisSettings) {
+        self.settings = settings
+        loop = Self.group.next()
+        connection = .makeEmptyBox(valueType: Connection.self, eventLoop: loop)
+    }
+
+    deinit { loop.execute { [connection] in connection.value.take()?.close() } }
+
+    /// The reply, which may be an error of Redis. Do not call it again before it has returned.
+    package func send(_ command: Command, timeout: Interval) async throws(RedisFailure) -> Reply {
+        let result: Result<[Reply], Fault> = await withCheckedContinuation { continuation in
+            loop.execute { [self] in
+                do {
+                    let open =
+                        try connection.value
+                        ?? Connection(
+                            settings, tls: Connection.tlsContext(for: settings), on: loop, inspect: nil)
+                    connection.value = open
+                    open.send([command], timeout: timeout) { continuation.resume(returning: $0) }
+                } catch {
+                    let fault = Fault(.settings, "cannot be checked with the file of ca= (\(error))")
+                    continuation.resume(returning: .failure(fault))
+                }
+            }
+        }
+        switch result {
+        case .success(let replies): return replies[0]
+        case .failure(let fault): throw RedisFailure(isPassing: fault.kind == .passing, text: fault.text)
+        }
+    }
+}
