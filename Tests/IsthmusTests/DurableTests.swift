@@ -3,7 +3,7 @@ import Isthmus
 import Testing
 
 /// `isthmus up --state`, which a test can kill and start again.
-private final class DurableCluster {
+final class DurableCluster {
     let folder = NSTemporaryDirectory() + "/durable-\(UUID().uuidString.prefix(8))"
     private var process: Process?
 

@@ -87,6 +87,7 @@ registry.register("prepare") { (text: String) throws in
 registry.register("prepared") { () in prepared.withLock { $0 } }
 registry.register("later") { (date: Date, seconds: Double) in date.addingTimeInterval(seconds) }
 registry.register("echo") { (value: DynamicValue) in value }
+registerServiceFunctions(in: &registry)
 if CommandLine.arguments.dropFirst().first == "forward" {
     // A client that prints the output of its tasks.
     let client = try await Client(connecting: CommandLine.arguments[2], forwardOutput: true)

@@ -1,3 +1,5 @@
+public import FoundationEssentials
+
 /// Why a queue, a topic, a lock or another service has not done what was asked.
 ///
 /// If the session with the scheduler has ended, services throw `IsthmusError.sessionLost` or `closed`.
@@ -42,4 +44,9 @@ public struct ServiceError: Error, Sendable, Hashable, CustomStringConvertible {
 
     /// The same as `message`.
     public var description: String { message }
+}
+
+extension ServiceError: LocalizedError {
+    /// The same as `message`.
+    public var errorDescription: String? { message }
 }
