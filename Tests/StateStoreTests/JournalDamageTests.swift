@@ -68,6 +68,30 @@ import Testing
         }
     }
 
+    /// One write at the wrong place can hit the second header and the first commit.
+    @Test(arguments: [1, 2]) func damageToAHeaderDoesNotHideTheLossOfTheLastCommits(groups: Int) throws {
+        let other = JournalFixture()
+        let disk = FolderDisk(try Folder(path: other.directory))
+        let journal = Journal(disk: disk, salt: 1)
+        while journal.step() == .busy {}
+        for commit in all.prefix(groups) {
+            journal.append(commit)
+            while journal.step() == .busy {}
+        }
+        journal.settle()
+        let settled = try other.read("segment-1")
+        for header in [0, Self.headerBytes] {
+            var bytes = settled
+            bytes[header + 60] ^= 1
+            bytes[offsets[groups - 1] + 8] ^= 1
+            try other.write("segment-1", bytes)
+            let reader = try Follower(other)
+            try reader.wait("the lead or a failure") { $0.epoch != nil || $0.failure != nil }
+            reader.store.close()
+            #expect(reader.failure?.contains("is damaged at offset \(offsets[groups - 1])") == true)
+        }
+    }
+
     @Test func eachCutIsNamed() throws {
         for length in closed.indices { try expectRefusal(of: Array(closed[..<length]), damagedAt: length) }
     }

@@ -2,7 +2,8 @@
 //
 // Each file has the content that reads see, the content that is durable, and the changes between the two.
 // The names have the same three parts. A loss of power applies some of the changes, in any order, torn or at
-// the wrong place. A failed sync does the same and forgets the rest, which reads still see, as on Linux.
+// the wrong place. A failed sync of a file or of the folder does the same and forgets the rest, which reads
+// still see, as on Linux.
 
 package import StateStore
 
@@ -124,8 +125,14 @@ package final class SimulatedJournalDisk: JournalDisk {
     package func syncFolder() throws(StateError) {
         try begin("sync", "")
         syncs += 1
-        durableFiles = files
+        // Rarer than other operations, so it fails more often.
+        let fails = random.happens(6 * failuresPerMille)
+        for renaming in renamings where !fails || random.happens(500) { apply(renaming) }
         renamings = []
+        guard fails else { return }
+        // An operator who sees the error restarts the process, and the next one knows nothing of it.
+        if random.happens(300) { diesAt = operations }
+        throw StateError("cannot sync \(path): names are lost")
     }
 
     private func begin(_ operation: String, _ name: String) throws(StateError) {

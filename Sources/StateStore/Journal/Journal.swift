@@ -95,7 +95,8 @@ package final class Journal {
         return writer?.isIdle == true ? .idle : .busy
     }
 
-    /// Makes the last seal durable, so that damage to the last commits is noticed even after a loss of power.
+    /// Makes the last seal durable, so that damage to the last commits is noticed even after a loss of power,
+    /// or with damage to a header.
     package func settle() {
         // No commit depends on it, and the next one reports a disk that still fails.
         try? writer?.settle()
@@ -157,7 +158,7 @@ package final class Journal {
         let current = isDamaged ? nil : reader.makeWriter(epoch: epoch, fillBytes: options.fillBytes)
         let writer = JournalWriter(
             disk, options: options, epoch: epoch, salt: salt, number: reader.files.segments.last ?? 0,
-            current: current)
+            current: current, isNameInDoubt: reader.isNameInDoubt)
         if current == nil { writer.replace(with: reader.kept) }
         return writer
     }

@@ -23,5 +23,6 @@ package protocol JournalDisk: AnyObject {
     func rename(_ name: String, to new: String) throws(StateError)
     /// Does nothing if the file does not exist.
     func remove(_ name: String) throws(StateError)
+    /// After an error, the same holds for the changes of names.
     func syncFolder() throws(StateError)
 }

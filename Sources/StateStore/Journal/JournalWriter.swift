@@ -23,9 +23,10 @@ final class JournalWriter {
     private enum Naming { case unsynced, inDoubt, durable }
 
     /// Without a current segment, the first call must be `replace`.
+    /// - Parameter isNameInDoubt: whether a sync of the current segment's name may have failed.
     init(
         _ disk: any JournalDisk, options: JournalOptions, epoch: UInt64, salt: UInt64, number: UInt64,
-        current: SegmentWriter?
+        current: SegmentWriter?, isNameInDoubt: Bool
     ) {
         self.disk = disk
         self.options = options
@@ -33,6 +34,7 @@ final class JournalWriter {
         self.salt = salt
         self.number = number
         self.current = current
+        if isNameInDoubt { naming = .inDoubt }
     }
 
     /// How many of the last commits are not safe yet; nil while that is unknown.

@@ -14,7 +14,7 @@ final class SegmentWriter {
     var name: String
     /// Its `end` is the end of the durable records.
     private(set) var header: SegmentHeader
-    /// Whether the last seal is durable.
+    /// Whether the last seal is durable in both copies of the header.
     private(set) var isSettled = false
 
     private let disk: any JournalDisk
@@ -69,12 +69,14 @@ final class SegmentWriter {
         isInDoubt = (try? writeHeader()) == nil
     }
 
-    /// Makes the last seal durable.
+    /// Makes the last seal durable in both copies of the header. With only one, damage that hits this copy
+    /// and the last commits would pass for a torn write.
     func settle() throws(StateError) {
-        if isInDoubt { try writeHeader() }
         let wasInDoubt = isInDoubt
+        try syncHeader()
+        header.serial += 1
         isInDoubt = true
-        try disk.sync(name)
+        try syncHeader()
         isInDoubt = wasInDoubt
         isSettled = true
     }
@@ -83,7 +85,16 @@ final class SegmentWriter {
     func finish() throws(StateError) {
         isInDoubt = true
         try flush(budget: 0)
-        try settle()
+        try syncHeader()
+        isSettled = true
+    }
+
+    private func syncHeader() throws(StateError) {
+        if isInDoubt { try writeHeader() }
+        let wasInDoubt = isInDoubt
+        isInDoubt = true
+        try disk.sync(name)
+        isInDoubt = wasInDoubt
     }
 
     private func writeHeader() throws(StateError) {
