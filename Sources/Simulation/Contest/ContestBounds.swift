@@ -9,6 +9,12 @@ enum ContestBounds {
     /// The time in which a virtual executor ends and another one starts; see `VirtualExecutor`.
     static let processChange = Interval.milliseconds(100)
 
+    /// How long a task keeps its slot: its run, both ways through the executor's socket, and the time until
+    /// its worker reacts to its end.
+    static func occupation(running: Interval, _ setting: Setting) -> Interval {
+        running + setting.socketDelay * 2 + setting.workerReaction
+    }
+
     /// How long the tasks run that a worker holds per slot: the running task, and the prefetched work, which
     /// is one task or `prefetchTarget` of short ones.
     private static func held(_ longest: Interval) -> Interval { longest * 2 + Limits.prefetchTarget }

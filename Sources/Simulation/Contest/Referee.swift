@@ -39,7 +39,9 @@ final class Referee {
     /// Whether all sessions have joined the contest. The world checks separately that their tasks have
     /// ended.
     var isComplete: Bool { contestants.count == contest.entries.count }
-    private var longest: Interval { contest.entries[0].duration }
+    private var longest: Interval {
+        ContestBounds.occupation(running: contest.entries[0].duration, world.setting)
+    }
 
     func begin() {
         let early = contest.entries.count - (contest.isLastLate ? 1 : 0)
