@@ -20,14 +20,14 @@ from typing import TYPE_CHECKING, Any
 from weakref import ProxyTypes
 
 import _isthmus
-from isthmus_bridge import calls, cancellation, devices, output, results, state, task_end
+from isthmus_bridge import calls, cancellation, devices, output, results, stale_imports, state, task_end
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.builtin_names import watch
 from isthmus_bridge.namespaces import loading
 from isthmus_bridge.setup import Setups
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
 __all__ = ["Executor", "main"]
 
@@ -148,7 +148,9 @@ class Executor:
                 except (cancellation.TaskCancelled, KeyboardInterrupt):
                     raise
                 except BaseException as error:
-                    raise self._loading_failed(error) from error
+                    arguments = (calls.PICKLE, payload, ())
+                    call, args, kwargs = self._load_again(error, session, function, arguments, rest or ())
+                    del arguments
                 value = call(*args, **kwargs)
                 if traced() is not None or profiled() is not None or names.changed:
                     keeper.restore_hooks()
@@ -218,27 +220,50 @@ class Executor:
         if session in self._setups.broken:
             self._refuse(session)
             return
-        call: Any
+        arguments = (codec, payload, buffers)
         try:
-            call = self._functions.load(session, function) if function else None
-            carried, args, kwargs = calls.load_arguments(
-                session, (codec, payload, buffers), dependencies, with_callable=not function
-            )
-            if loading.found:
-                self._functions.share()
+            call, args, kwargs = self._load_call(session, function, arguments, dependencies)
         except (cancellation.TaskCancelled, KeyboardInterrupt):
             raise
         except BaseException as error:
-            raise self._loading_failed(error) from error
-        if not function:
-            call = carried
+            call, args, kwargs = self._load_again(error, session, function, arguments, dependencies)
         value = call(*args, **kwargs)
         # Free the arguments before the result is pickled, unless it may refer to them weakly.
         if type(value) not in ProxyTypes:
-            del args, kwargs, carried
+            del args, kwargs
         if mode == ASYNCIO and not isinstance(value, CoroutineType):
             raise TypeError(f"{call!r} was submitted with mode asyncio, but is not a coroutine function")
         self._end_with_value(value, call, result_codec)
+
+    def _load_call(
+        self, session: int, function: int, arguments: calls.Payload, dependencies: Sequence[calls.Payload]
+    ) -> tuple[Any, Sequence[Any], dict[str, Any]]:
+        call = self._functions.load(session, function) if function else None
+        carried, args, kwargs = calls.load_arguments(
+            session, arguments, dependencies, with_callable=not function
+        )
+        if loading.found:
+            self._functions.share()
+        return call if function else carried, args, kwargs
+
+    def _load_again(
+        self,
+        error: BaseException,
+        session: int,
+        function: int,
+        arguments: calls.Payload,
+        dependencies: Sequence[calls.Payload],
+    ) -> tuple[Any, Sequence[Any], dict[str, Any]]:
+        """Load a call that has failed only because the import system was out of date, or else end it."""
+        self._functions.drop_found()
+        if not stale_imports.may_load_now(error):
+            raise self._loading_failed(error) from error
+        try:
+            return self._load_call(session, function, arguments, dependencies)
+        except (cancellation.TaskCancelled, KeyboardInterrupt):
+            raise
+        except BaseException as again:
+            raise self._loading_failed(again) from again
 
     def _load(self, session: int, function: int) -> Callable[..., Any]:
         return self._functions.load(session, function)

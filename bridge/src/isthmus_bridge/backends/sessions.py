@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from isthmus_bridge import stale_imports
 from isthmus_bridge.calls import Functions, load_arguments
 from isthmus_bridge.namespaces import loading
 from isthmus_bridge.setup import Setups
@@ -51,6 +52,16 @@ class Session:
         self, function: Function | None, arguments: Payload, values: Sequence[Payload]
     ) -> tuple[Callable[..., Any], Sequence[Any], dict[str, Any]]:
         """Load the function and the arguments of a call. Raises `FunctionError` or `ArgumentsError`."""
+        try:
+            return self._load(function, arguments, values)
+        except Exception as error:
+            if not stale_imports.may_load_now(error):
+                raise
+        return self._load(function, arguments, values)
+
+    def _load(
+        self, function: Function | None, arguments: Payload, values: Sequence[Payload]
+    ) -> tuple[Callable[..., Any], Sequence[Any], dict[str, Any]]:
         number, functions = self._number, self._functions
         try:
             call = functions.load(number, self._define(function)) if function else None
