@@ -35,6 +35,8 @@ package struct Scheduler: ~Copyable {
     var sequences = SequenceIndex()
     var timers = Timers()
     var policies = RetryPolicies()
+    /// For unfinished tasks that are retried because they could not be loaded.
+    var loadFailures: [TaskID: LoadFailures] = [:]
     /// Records that the store has not confirmed.
     var log: RecordLog
     /// Whether the store has not yet confirmed that this scheduler continues from a previous one. Nothing is

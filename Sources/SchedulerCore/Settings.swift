@@ -19,6 +19,8 @@ package struct SchedulerSettings: Sendable {
     /// How many bytes may be kept to compute stored values again.
     package var lineageBytesMax = Limits.lineageBytesMax
     package var smallLineagesBytesMax = Limits.smallLineagesBytesMax
+    /// The longest chain of tasks that runs again for one value.
+    package var lineageDepthMax = Limits.lineageDepthMax
 
     package init() {}
 }

@@ -26,6 +26,8 @@ package struct SchedulerConfiguration: Sendable {
     package var heartbeat = Limits.heartbeatInterval
     /// How many functions are removed before the number of the first one is used again.
     package var functionsRemovedMin = Limits.endedTasksKeptMax
+    /// So many refinements and labels stay although nothing uses them. A removal looks at all tasks.
+    package var requirementsKeptMin = 256
     /// How the core places tasks. `keepsFacts` is set by the server.
     package var core = SchedulerSettings()
     /// The scheduler's own object store.

@@ -123,8 +123,8 @@ package final class SchedulerService: Service {
             loop.leadership.trouble = trouble
             try loop.run { bound.fulfill(.success(addresses)) }
             if let failure = loop.failure {
-                // A standby keeps the requirements of all leaders that it has followed, so its tables may be
-                // full when those of the leader are not. The last snapshot has only those that are in use.
+                // A standby keeps the base requirements of all leaders that it has followed, so its tables
+                // may be full when those of the leader are not. The last snapshot has only those in use.
                 guard store.lease != nil, let commit = loop.leadership.unusableCommit,
                     commit != lastUnusable
                 else { throw TransportError(failure) }

@@ -91,6 +91,34 @@ def test_workers_keep_their_values_for_the_next_leader(cluster: Cluster, tmp_pat
     wait_until_empty(client)
 
 
+def test_the_large_values_of_a_batch_outlive_workers_and_scheduler(cluster: Cluster, tmp_path: Path) -> None:
+    log, gate = tmp_path / "log", tmp_path / "gate"
+    lease = ("--worker-lease", "2")
+    start(cluster, *lease)
+    cluster.worker(name="first", slots=2)
+    client = cluster.client()
+    with client.detached("night") as batch:
+        made = batch.submit(block, 1, 2, str(log))
+        batch.submit(plus, batch.put(block(10)), 2, str(log))
+        opened = batch.submit(tasks.wait_for_file, str(gate), 4)
+        # A large result and a large argument are needed when no store has them.
+        batch.submit(plus, made, opened, str(log))
+        batch.submit(plus, block(20), opened, str(log))
+    eventually(lambda: client.batches()[0].finished >= 3, "the first results exist")
+    # Its outcome is recorded behind theirs.
+    settle(client, client.put(0))
+    cluster.kill("first")
+    restart(cluster, *lease)
+    gate.touch()
+    cluster.worker(name="second")
+    reader = cluster.client()
+    eventually(lambda: not reader.batches()[0].unfinished, "the batch ends")
+    cluster.kill("second")
+    values = [future.result(DEADLINE_SECONDS) for future in reader.attach("night")]
+    assert [number_of(value) for value in values if not isinstance(value, int)] == [1, 10, 12, 5, 24]
+    assert (runs(log).count(1), runs(log).count(2)) == (1, 1)
+
+
 def test_a_value_that_is_made_without_a_leader_is_adopted(cluster: Cluster, tmp_path: Path) -> None:
     gate, log = tmp_path / "gate", tmp_path / "log"
     start(cluster)

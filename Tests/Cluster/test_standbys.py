@@ -59,7 +59,7 @@ def test_a_standby_outlives_old_requirements(redis: str, cluster: Cluster) -> No
     cluster.processes["standby"].send_signal(signal.SIGCONT)
 
     future = client.options(resources={"another": 1}).submit(abs, -2)
-    eventually(lambda: "the state is read again" in cluster.log("standby"), "its table is full")
+    client.flush(DEADLINE_SECONDS)
     cluster.processes["second"].terminate()
     cluster.expected_dead.add("second")
     eventually(lambda: "scheduler leads" in cluster.log("standby"), "the standby leads")
@@ -67,6 +67,7 @@ def test_a_standby_outlives_old_requirements(redis: str, cluster: Cluster) -> No
         "worker", "worker", "--connect", everyone, "--resource", "another=1", "--python", sys.executable
     )
     assert future.result(DEADLINE_SECONDS) == 2
+    assert "the state is read again" not in cluster.log("standby")
 
 
 def test_a_failover_on_a_redis_with_tls_and_a_password(cluster: Cluster) -> None:

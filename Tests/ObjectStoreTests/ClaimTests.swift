@@ -44,6 +44,20 @@ import Testing
         #expect(actions == [.notify(.stored(kept.id, isKept: true))])
     }
 
+    @Test func anObjectThatIsOnlyOnTheDiskIsAnnounced() {
+        var store = Store(StoreBounds(memoryMax: 100, spillMax: 1_000))
+        var actions: [StoreAction] = []
+        let (spilled, other) = (Self.object(1, bytes: 60), Self.object(2, bytes: 60))
+        for event in [StoreEvent.added(spilled), .added(other), .written(spilled.id)] {
+            store.absorb(event, now: .origin, into: &actions)
+            store.decide(now: .origin, into: &actions)
+        }
+        #expect(actions.contains(.unload(spilled.id)))
+        actions = []
+        store.absorb(.directoryReplaced, now: .origin, into: &actions)
+        #expect(actions.count == 2 && actions.contains(.notify(.stored(spilled.id, isKept: true))))
+    }
+
     @Test func onlyAClaimForTheSameObjectsIsJoined() throws {
         let store = try LocalStore(.unbounded, cachesCopies: true)
         let (first, second) = (Self.object(1, bytes: 1), Self.object(2, bytes: 1))

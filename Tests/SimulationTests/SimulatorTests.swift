@@ -5,19 +5,32 @@ import Testing
 /// Simulations of the production cores. A fixed set of seeds ensures that a regression is found by everyone,
 /// and some new seeds in each run find problems that nobody has thought of. A failure says how to repeat it.
 @Suite struct SimulatorTests {
-    @Test(arguments: FaultLevel.allCases) func guaranteesHold(_ faults: FaultLevel) {
+    /// Later seeds whose settings lead to rare trials, such as each kind of contest. If a change to the
+    /// settings leaves a trial out, `isthmus simulate --seed N` shows which seed has it now.
+    private static let rareSeeds: [UInt64] = [
+        128, 132, 162, 171, 183, 189, 214, 218, 219, 234, 237, 246, 249, 250, 255, 259, 286,
+    ]
+
+    /// Few seeds, to keep `make test` short. `make simulate` runs 10,000 at each level.
+    @Test func guaranteesHold() {
+        let levels: [(FaultLevel, [UInt64])] = [
+            (.none, Array(1...30)), (.light, Array(1...30)), (.heavy, Array(1...120) + Self.rareSeeds),
+        ]
         var campaign = Campaign()
-        for seed in UInt64(1)...300 {
-            let result = Simulator.run(SimulationOptions(seed: seed, nodes: 5, faults: faults))
-            guard campaign.add(result) else {
-                Issue.record(Comment(rawValue: result.report(commit: "this one")))
-                return
+        for (faults, seeds) in levels {
+            let tasksBefore = campaign.tasks
+            for seed in seeds {
+                let result = Simulator.run(SimulationOptions(seed: seed, nodes: 5, faults: faults))
+                guard campaign.add(result) else {
+                    Issue.record(Comment(rawValue: result.report(commit: "this one")))
+                    return
+                }
+                #expect(result.steps >= result.options.steps)
             }
-            #expect(result.steps >= result.options.steps)
+            #expect(campaign.tasks - tasksBefore > 100 * seeds.count)
         }
         // Situations that never occur are not tested.
-        if faults == .heavy { #expect(campaign.coverage.missing(faults) == []) }
-        #expect(campaign.tasks > 10_000)
+        #expect(campaign.coverage.missing(.heavy) == [])
     }
 
     /// The seeds change with the behaviour of the cores, so the same commit always gets the same verdict.
@@ -25,7 +38,7 @@ import Testing
         let first = Simulator.run(SimulationOptions(seed: 1, nodes: 8, faults: .heavy)).traceHash >> 16
         print("new seeds from \(first) on")
         var campaign = Campaign()
-        for seed in first..<(first + 100) {
+        for seed in first..<(first + 25) {
             let result = Simulator.run(SimulationOptions(seed: seed, nodes: 8, faults: .heavy))
             guard campaign.add(result) else {
                 Issue.record(Comment(rawValue: result.report(commit: "this one")))
@@ -38,7 +51,7 @@ import Testing
     @Test(arguments: [
         (UInt64(1_064), 5), (1_682, 5), (2_222, 8), (200_655, 8), (900_172, 8), (900_437, 8), (901_600, 8),
         (5_208, 5), (7_694, 5), (8_526, 5), (8_822, 5), (9_789, 5), (11_524, 8), (460_241_423_452_674, 8),
-        (1_083, 8), (7_426, 8), (3_002_748, 8), (3_003_182, 8), (35, 8), (4_000_756, 8),
+        (1_083, 8), (7_426, 8), (3_002_748, 8), (3_003_182, 8), (35, 8), (4_000_756, 8), (1_000_023, 5),
     ])
     func guaranteesHoldForSeedsThatFailed(_ seed: UInt64, nodes: Int) {
         let result = Simulator.run(SimulationOptions(seed: seed, nodes: nodes, faults: .heavy))
@@ -57,7 +70,7 @@ import Testing
     }
 
     @Test func aSeedReplaysExactly() {
-        for seed in UInt64(1)...20 {
+        for seed in UInt64(1)...8 {
             let options = SimulationOptions(seed: seed, nodes: 5, faults: .heavy)
             let (first, second) = (Simulator.run(options), Simulator.run(options))
             #expect(first.traceHash == second.traceHash)

@@ -64,6 +64,12 @@ struct Backends: ~Copyable {
         if profile.substitute == .none { profiles[Int(requirement)].substitute = substitute }
     }
 
+    /// More than the number of any refinement, and of any base that has a substitute.
+    var requirementCount: Int { profiles.count }
+
+    /// The number of the refinement will be used for another one.
+    mutating func forget(_ requirement: RequirementID) { profiles[Int(requirement)] = BackendProfile() }
+
     /// The engine exists, and these bases name it.
     mutating func know(_ backend: UInt8, namedBy bases: [RequirementID]) {
         precondition(backend > 0 && backend <= Limits.backendsMax, "a backend within Limits.backendsMax")

@@ -82,6 +82,14 @@ struct Demands: ~Copyable {
         while refinementsOf.count <= base { refinementsOf.append([]) }
         refinementsOf[base].append(requirement)
     }
+
+    mutating func remove(_ retired: Set<RequirementID>) {
+        for requirement in retired {
+            let index = Int(requirement)
+            (refinements[index], isPlainRow[index], isSpreadRow[index]) = (nil, true, false)
+        }
+        for base in refinementsOf.indices { refinementsOf[base].removeAll(where: retired.contains) }
+    }
 }
 
 /// What a worker offers.

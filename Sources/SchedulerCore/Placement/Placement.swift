@@ -149,6 +149,23 @@ struct Placement: ~Copyable {
         }
     }
 
+    /// Regroups the workers without requirements that no longer exist. O(workers + groups × requirements).
+    mutating func stopServing(_ retired: Set<RequirementID>) {
+        let remaining = groups.map { $0.requirements.filter { !retired.contains($0) } }
+        var movedTo = [GroupRow](repeating: .none, count: groups.count)
+        for index in members.indices where members[index].group != .none {
+            let (worker, old) = (WorkerRow(index), members[index].group)
+            if retired.contains(members[index].reservedFor) { cancelReservation(of: worker) }
+            if retired.contains(members[index].lastKeptFor) { members[index].lastKeptFor = .none }
+            if remaining[Int(old)].count == groups[old].requirements.count { continue }
+            if movedTo[Int(old)] == .none {
+                movedTo[Int(old)] = group(serving: remaining[Int(old)], groups[old].backend)
+            }
+            leaveGroup(worker)
+            enter(worker, movedTo[Int(old)])
+        }
+    }
+
     private mutating func enter(_ worker: WorkerRow, _ group: GroupRow) {
         members[Int(worker)].group = group
         groups[group].workers += 1

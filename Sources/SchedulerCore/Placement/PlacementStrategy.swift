@@ -43,6 +43,7 @@ extension Scheduler {
         if stored.isInUse, !stored.postponed.isEmpty, let worker = nextWorkerAfterFullStore(of: task, limit) {
             return worker
         }
+        if !loadFailures.isEmpty, let worker = untriedWorker(for: task, limit) { return worker }
         if demands.isSpread(requirement) {
             let worker = leastAlike(task, limit)
             if worker != .none {

@@ -67,6 +67,7 @@ extension Scheduler {
         let worker = worker(for: row, limit, isLong: isLong)
         guard worker != .none else { return false }
         if stored.missing > 0, waitIfValueIsMissing(task) { return true }
+        if !loadFailures.isEmpty, waitIfTried(task, on: worker, now: now) { return true }
         var charge = isConversion ? Estimates.ofUnknown : estimates.expected(row.function)
         if backends.isInUse {
             charge = expected(row, on: worker) ?? charge

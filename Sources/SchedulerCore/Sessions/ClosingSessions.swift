@@ -61,6 +61,7 @@ extension Scheduler {
         case .waiting, .ready, .inside, .ended, .settled: break
         case .vacant: preconditionFailure("a session's task has a row")
         }
+        if !loadFailures.isEmpty { loadFailures[taskID(task)] = nil }
         drop(task, into: &actions)
     }
 

@@ -44,7 +44,7 @@ extension Scheduler {
         case .expire:
             conclude(task, .timedOut, .deadlineExceeded, now: now, into: &actions)
         case .retry:
-            retry(task, now: now)
+            retry(task, after: report, now: now)
         case .repeatAfterCrash:
             tasks[task].crashes += 1
             counters.repeated += 1
@@ -80,8 +80,7 @@ extension Scheduler {
         case .value, .cancelled, .timedOut, .refused:
             return .commit
         case .exception:
-            let isRetried =
-                report.reason == .none && report.isRetryable && row.retriesLeft > 0 && isWanted
+            let isRetried = report.allowsRetry && row.retriesLeft > 0 && isWanted
             return isRetried ? .retry : .commit
         case .lost:
             switch report.reason {
@@ -100,10 +99,12 @@ extension Scheduler {
         }
     }
 
-    mutating func retry(_ task: TaskRow, now: Instant) {
+    mutating func retry(_ task: TaskRow, after report: AttemptReport, now: Instant) {
         tasks[task].retriesLeft -= 1
         counters.retried += 1
         if stored.isInUse { stored.postponed[taskID(task)] = nil }
+        if report.isLoadError { return retryLoading(task, after: report.worker, now: now) }
+        if !loadFailures.isEmpty { loadFailures[taskID(task)] = nil }
         let row = tasks[task]
         if row.policy == .none {
             requeue(task, now: now)

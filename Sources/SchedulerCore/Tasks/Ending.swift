@@ -33,6 +33,7 @@ extension Scheduler {
             causeGeneration: end.cause == .none ? 0 : tasks[end.cause].generation)
         tasks.enter(.ended(ending), task)
         voidDeadline(task)
+        if !loadFailures.isEmpty { loadFailures[taskID(task)] = nil }
         remember(task, end, now: now)
         if tasks[task].isInternal {
             // Its value can be computed again, so nothing is recorded, and no client waits for it.

@@ -72,10 +72,8 @@ extension Scheduler {
             requeue(task, now: now)
             return .dropped
         }
-        if report.status == .exception, report.reason == .none, report.isRetryable,
-            tasks[task].retriesLeft > 0
-        {
-            retry(task, now: now)
+        if report.status == .exception, report.allowsRetry, tasks[task].retriesLeft > 0 {
+            retry(task, after: report, now: now)
             return .dropped
         }
         let end = TaskEnd(

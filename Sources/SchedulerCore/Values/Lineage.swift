@@ -87,7 +87,7 @@ extension Scheduler {
             bytes += retainedBytes(of: input)
         }
         let limit = settings.lineageBytesMax + (bytes < savedBytes ? settings.smallLineagesBytesMax : 0)
-        return depth(above: inputs) <= Limits.lineageDepthMax && stored.lineageBytes + bytes <= limit
+        return depth(above: inputs) <= settings.lineageDepthMax && stored.lineageBytes + bytes <= limit
     }
 
     /// Whether a task may run more than once.

@@ -163,6 +163,7 @@ extension SchedulerLoop {
         let about = PeerDescription(hello, now: now)
         let backend = try backend(about)
         let (provides, byChoice) = try provisions(hello, about)
+        makeRoomForRequirements(of: hello)
         let resources = try resources(hello, slots: slots)
         let labels = try labels(hello)
         guard let link = acceptor.link(transport) else { return }

@@ -16,7 +16,14 @@ extension SchedulerLoop {
         guard let client = peers.client(entry.client) else { return true }
         let wanted = client.options.usable(entry.options).retryOn
         if wanted.isEmpty { return true }
-        return Self.exceptionNames(of: StoredRecord(record, of: frame)).contains { wanted.contains($0) }
+        var names = Self.exceptionNames(of: StoredRecord(record, of: frame))
+        if head.reason == .functionNotLoadable || head.reason == .argumentsNotLoadable {
+            // The summary is that of the cause. Users name the class that the Python client raises.
+            let own =
+                ["TaskNotLoadable"] + (names.contains("ModuleNotFoundError") ? ["TaskModuleNotFound"] : [])
+            names += own.flatMap { ["isthmus.errors.\($0)", "isthmus.\($0)"] }
+        }
+        return names.contains { wanted.contains($0) }
     }
 
     /// The names of the exception's class and its base classes, from the executor's summary; empty if there

@@ -9,9 +9,10 @@ extension SchedulerLoop {
     mutating func moveToLargerStore(
         _ task: TaskHandle, attempt: UInt32, from worker: WorkerPeer, bytes: Int
     ) -> Bool {
+        guard let size = worker.store?.memoryMax, bytes > size else { return false }
+        makeRoomForRequirements()
         // `intern` fails if the table of requirements is full. The task is then not moved.
-        guard let size = worker.store?.memoryMax, bytes > size,
-            let demand = core.demand(of: task, needing: bytes, tooSmall: size),
+        guard let demand = core.demand(of: task, needing: bytes, tooSmall: size),
             let requirement = try? intern(demand)
         else { return false }
         hasObjects = true

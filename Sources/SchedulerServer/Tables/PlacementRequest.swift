@@ -1,4 +1,5 @@
 import SchedulerCore
+import SessionTransport
 import TaskModel
 import Wire
 
@@ -52,13 +53,15 @@ extension SchedulerLoop {
         let key = RefinementKey(base: base, options: options)
         if let known = client.refinements[key] { return known }
         let asked = try self.base(base, on: placement.backend)
+        makeRoomForRequirements(
+            resources: Array(placement.resources.keys), labels: placement.affinity + placement.avoids)
         var demand = Demand(base: asked, isSpread: placement.spread)
         for (name, amount) in placement.resources.sorted(by: { $0.key < $1.key }) {
             guard let kind = requirements.kind(ofResource: name) else {
                 throw SubmitRefusal(
                     reason: .limitExceeded,
                     message: "it asks for the resource \(name), and there are \(Limits.resourceKindsMax) "
-                        + "others already: \(requirements.resourceNames.joined(separator: ", "))")
+                        + "others in use: \(requirements.resourceNames.joined(separator: ", "))")
             }
             demand.resources[kind] = amount
         }
@@ -71,6 +74,30 @@ extension SchedulerLoop {
         return requirement
     }
 
+    /// Removes the refinements, names of resources and labels that nothing uses, if the table is crowded.
+    /// Call it before any is numbered for a task or worker: it removes those that the core has not got yet.
+    mutating func makeRoomForRequirements(resources: [String] = [], labels: [String] = []) {
+        let keptMin = configuration.requirementsKeptMin
+        guard requirements.isCrowded(resources: resources, labels: labels, keptMin: keptMin) else { return }
+        // A burst of refused tasks must not cost a pass each. A standby has to take what its leader took.
+        if isLeader, requirements.stayedCrowdedIn == counters.turns { return }
+        let inUse = core.retireRefinements()
+        requirements.keepOnly(inUse)
+        if requirements.isCrowded(resources: resources, labels: labels, keptMin: keptMin) {
+            requirements.stayedCrowdedIn = counters.turns
+        }
+        if inUse.retired.isEmpty { return }
+        for client in peers.allClients() { client.refinements.removeAll() }
+    }
+
+    /// The same for a worker that joins.
+    mutating func makeRoomForRequirements(of hello: Hello) {
+        let resources = hello.fields.map(\.name).filter { $0.hasPrefix(PlacementRequest.prefix) }
+        makeRoomForRequirements(
+            resources: resources.map { String($0.dropFirst(PlacementRequest.prefix.count)) },
+            labels: WorkerPeer.names(hello.fields["labels"]?.string))
+    }
+
     /// The number of a demand.
     mutating func intern(_ demand: Demand) throws(SubmitRefusal) -> RequirementID {
         if demand == Demand(base: demand.base) { return demand.base }
@@ -78,8 +105,8 @@ extension SchedulerLoop {
         guard let added = requirements.add(demand) else {
             throw SubmitRefusal(
                 reason: .limitExceeded,
-                message: "tasks ask for more than \(Limits.refinementsMax) different combinations of "
-                    + "resources and labels (refinementsMax); round the amounts")
+                message: "unfinished tasks ask for more than \(Limits.refinementsMax) different combinations "
+                    + "of resources and labels (refinementsMax); round the amounts, or wait for results")
         }
         core.refine(added, demand)
         return added
@@ -125,7 +152,7 @@ extension SchedulerLoop {
             guard let number = requirements.number(ofLabel: label) else {
                 throw SubmitRefusal(
                     reason: .limitExceeded,
-                    message: "more than \(Limits.labelsMax) different labels are known (labelsMax)")
+                    message: "more than \(Limits.labelsMax) different labels are in use (labelsMax)")
             }
             numbers.append(number)
         }

@@ -27,15 +27,26 @@ extension Requirement {
     }
 }
 
-/// Assigns numbers to requirements, from 0 in the order of their first use, and in the same way to the names
-/// of resources and to labels. There are few of them, and they are never removed.
+/// Assigns small numbers to requirements, to the names of resources and to labels. Bases are never removed.
+/// Refinements, names and labels are when nothing uses them; see `SchedulerLoop.makeRoomForRequirements`.
 struct RequirementTable {
-    private(set) var all: [Requirement] = []
+    private static let builtIn = ["cpu", "memory", "gpu"]
+
+    private var all: [Requirement] = []
     private var numbers: [Requirement: UInt32] = [:]
+    /// Only refinements get these again.
+    private var retired: [RequirementID] = []
     private(set) var refinements = 0
-    private(set) var resourceNames = ["cpu", "memory", "gpu"]
-    private(set) var labels: [String] = []
-    private var labelNumbers: [String: UInt32] = [:]
+    private var kinds = NameTable(builtIn, capacity: Limits.resourceKindsMax)
+    private var labelNumbers = NameTable([], capacity: Limits.labelsMax)
+    /// The number of refinements and labels that the last removal has left.
+    private var remained = 0
+    /// The last turn in which a removal has left it crowded.
+    var stayedCrowdedIn: UInt64?
+
+    /// By number. The name of a number that is not in use is empty.
+    var resourceNames: [String] { kinds.names }
+    var labels: [String] { labelNumbers.names }
 
     /// Nil if the table is full (`Limits.requirementsMax`).
     mutating func id(of requirement: Requirement) -> RequirementID? {
@@ -52,7 +63,9 @@ struct RequirementTable {
 
     /// Nil if there are too many (`Limits.refinementsMax`).
     mutating func add(_ demand: Demand) -> RequirementID? {
-        guard refinements < Limits.refinementsMax, let id = id(of: .refined(demand)) else { return nil }
+        guard refinements < Limits.refinementsMax, let id = retired.popLast() ?? id(of: .refined(demand))
+        else { return nil }
+        (all[Int(id.rawValue)], numbers[.refined(demand)]) = (.refined(demand), id.rawValue)
         refinements += 1
         return id
     }
@@ -66,21 +79,61 @@ struct RequirementTable {
     }
 
     /// Nil if there are too many kinds (`Limits.resourceKindsMax`).
-    mutating func kind(ofResource name: String) -> Int? {
-        if let kind = resourceNames.firstIndex(of: name) { return kind }
-        guard resourceNames.count < Limits.resourceKindsMax else { return nil }
-        resourceNames.append(name)
-        return resourceNames.count - 1
-    }
+    mutating func kind(ofResource name: String) -> Int? { kinds.number(of: name) }
 
     /// Nil if there are too many (`Limits.labelsMax`).
-    mutating func number(ofLabel label: String) -> UInt32? {
-        if let number = labelNumbers[label] { return number }
-        guard labels.count < Limits.labelsMax else { return nil }
-        let number = UInt32(labels.count)
-        labels.append(label)
-        labelNumbers[label] = number
+    mutating func number(ofLabel label: String) -> UInt32? { labelNumbers.number(of: label).map(UInt32.init) }
+
+    /// Whether one more task or worker with these resources and labels may not fit, or the table has doubled
+    /// since the last removal and has more than so many entries. With 0, it is always crowded.
+    func isCrowded(resources: [String], labels: [String], keptMin: Int) -> Bool {
+        // A task that asks for an engine has three refinements.
+        keptMin == 0 || refinements + 3 > Limits.refinementsMax || !kinds.hasRoom(for: resources)
+            || !labelNumbers.hasRoom(for: labels)
+            || refinements + labelNumbers.count > max(keptMin, 2 * remained)
+    }
+
+    mutating func keepOnly(_ inUse: RequirementsInUse) {
+        for id in inUse.retired { numbers[self[id]] = nil }
+        retired += inUse.retired.reversed()
+        refinements -= inUse.retired.count
+        kinds.keep { $0 < Self.builtIn.count || inUse.kinds.contains($0) }
+        labelNumbers.keep { inUse.labels.contains(UInt32($0)) }
+        remained = refinements + labelNumbers.count
+    }
+}
+
+/// Numbers for a limited number of names. Those of removed names are used again.
+private struct NameTable {
+    private(set) var names: [String] = []
+    private var numbers: [String: Int] = [:]
+    private var free: [Int] = []
+    private let capacity: Int
+
+    init(_ names: [String], capacity: Int) {
+        self.capacity = capacity
+        for name in names { _ = number(of: name) }
+    }
+
+    var count: Int { numbers.count }
+
+    func hasRoom(for names: [String]) -> Bool { count + names.count { numbers[$0] == nil } <= capacity }
+
+    mutating func number(of name: String) -> Int? {
+        if let number = numbers[name] { return number }
+        guard count < capacity else { return nil }
+        let number = free.popLast() ?? names.count
+        if number == names.count { names.append(name) } else { names[number] = name }
+        numbers[name] = number
         return number
+    }
+
+    mutating func keep(where isUsed: (Int) -> Bool) {
+        for number in numbers.values.sorted(by: >) where !isUsed(number) {
+            numbers[names[number]] = nil
+            names[number] = ""
+            free.append(number)
+        }
     }
 }
 

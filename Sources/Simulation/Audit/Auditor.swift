@@ -62,6 +62,8 @@ final class Auditor {
         /// The same, in the auditor's logical time.
         var cancelMoment = Int.max
         var exceptions = 0
+        /// How many of the last exceptions were load errors.
+        var loadErrors = 0
         var crashes = 0
         var losses = 0
         /// The workers that seem to have died while the task was certainly running on them, and while it may

@@ -65,6 +65,8 @@ extension Auditor {
     private func readySince(_ task: Task) -> Instant? {
         // A value may have to be converted first.
         if task.spec.kind == .swift, !task.dependencies.isEmpty { return nil }
+        // It may wait for another worker.
+        if task.loadErrors > 0 { return nil }
         var ready = task.changedAt
         if let holder = task.holder { ready = max(ready, holder.leftAt) }
         if task.exceptions > 0, task.spec.backoff > 0 {

@@ -72,10 +72,8 @@ extension Auditor {
                 task.mayHaveStarted = false
                 return
             }
-            if report.status == .exception, report.reason == .none {
-                task.exceptions += 1
-                task.lastException = world.now
-            }
+            task.isUnfit = false
+            noteException(of: &task, report)
             task.due = end(after: report, task)
         }
     }

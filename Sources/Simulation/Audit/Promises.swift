@@ -162,23 +162,6 @@ extension Auditor {
         return (world.now - task.arrival).nanoseconds / 94 * 100 >= Int64(task.spec.deadline) * 1_000_000
     }
 
-    /// The longest delay before the next attempt. It doubles with each attempt, and up to half of it may be
-    /// left out (jitter).
-    func longestBackoff(_ task: Task) -> Interval {
-        let limit = Int64(task.spec.backoffMax) * 1_000_000
-        let longest =
-            limit > 0 ? limit : max(Limits.backoffMax.nanoseconds, Int64(task.spec.backoff) * 1_000_000)
-        let doubled = Int64(task.spec.backoff) * 1_000_000 << Int64(task.exceptions - 1)
-        if limit > 0, doubled > limit { world.coverage.count(.longestDelay) }
-        return Interval(nanoseconds: min(doubled, longest))
-    }
-
-    private func checkBackoff(_ task: Task, _ id: TaskID) {
-        guard task.spec.backoff > 0, task.exceptions > 0 else { return }
-        let least = Interval(nanoseconds: longestBackoff(task).nanoseconds / 2).atLeast
-        if world.now - task.lastException < least { complain("a retry leaves before its delay is over", id) }
-    }
-
     /// Checks that an attempt receives the values of exactly its dependencies, from the attempts that count.
     func checkInputs(_ assignment: Assignment) {
         let id = assignment.attempt.task
@@ -304,9 +287,6 @@ extension Auditor {
                 complain("a report has a value that its attempt did not make", attempt.task)
             }
             switch (report.status, report.reason) {
-            case (.exception, .none):
-                task.exceptions += 1
-                task.lastException = world.now
             case (.lost, .executorCrashed), (.lost, .memoryLimit):
                 task.crashes += 1
                 if task.crashes > task.runsVanished {
@@ -326,6 +306,7 @@ extension Auditor {
             case _: break
             }
             noteEngine(&task, report)
+            noteException(of: &task, report)
             task.due = end(after: report, task)
             if task.cancel != .strong, hasExpired(task, at: world.scheduler.turnBefore) {
                 task.due = Due(
@@ -344,8 +325,10 @@ extension Auditor {
         switch (report.status, report.reason) {
         case _ where task.isUnfit:
             return task.cancel == .none ? nil : asReported
-        case (.exception, .none):
-            let isOver = task.exceptions > task.spec.retries || !task.spec.isRetryable
+        case (.exception, .none), (.exception, .functionNotLoadable):
+            // No value of `retry_on` names the class of a load error.
+            let isNamed = report.reason == .none ? task.spec.isRetryable : task.spec.retryOn == .everything
+            let isOver = task.exceptions > task.spec.retries || !isNamed
             return isOwedMore && !isOver ? nil : asReported
         case (.lost, .executorCrashed), (.lost, .memoryLimit):
             return isOwedMore && task.crashes <= Limits.executorCrashesMax ? nil : asReported
@@ -454,7 +437,8 @@ extension Auditor {
             isPossible =
                 if case .raises = task.spec.behaviour { true } else { false }
         case (.exception, .notSerializable): isPossible = task.spec.behaviour == .notSerializable
-        case (.exception, .functionNotLoadable): isPossible = task.engine > 0
+        case (.exception, .functionNotLoadable):
+            isPossible = if case .unloadable = task.spec.behaviour { true } else { task.engine > 0 }
         case (.cancelled, .clientRequest): isPossible = task.cancel != .none
         case (.timedOut, .executionTimeout): isPossible = task.spec.timeout != nil
         case (.lost, .executorCrashed): isPossible = task.runsVanished > task.memoryExceeded

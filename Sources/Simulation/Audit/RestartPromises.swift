@@ -87,6 +87,7 @@ extension Auditor.Task {
         startSeen = false
         isFollowed = false
         (exceptions, crashes, losses, returns, departures) = (0, 0, 0, 0, 0)
+        loadErrors = 0
         (deaths, possibleDeaths) = ([], [])
         concludedAt = .max
     }

@@ -93,6 +93,10 @@ extension ClientNode {
             world.auditor.runs(of: inner.attempt.task) <= times
         {
             status = .exception
+        } else if case .unloadable(let times) = spec.behaviour,
+            world.auditor.runs(of: inner.attempt.task) <= times
+        {
+            (status, reason) = (.exception, .functionNotLoadable)
         } else if spec.behaviour == .notSerializable {
             (status, reason) = (.exception, .notSerializable)
         }

@@ -11,6 +11,8 @@ enum Trial: UInt8, CaseIterable, BitwiseCopyable {
     case affinity, antiAffinity, unservable
     /// A deadline passed between two attempts. A delay before a retry reached its limit.
     case lateBetweenAttempts, longestDelay
+    /// A task was retried because it could not be loaded.
+    case loadedAgain
     // From contests; see `Contest.Kind`.
     case fairShares, sharesWithReturns, newcomer, aging, urgentFirst, largeTask, spread, catchUp
     /// A large value was sent by one of the possible routes.

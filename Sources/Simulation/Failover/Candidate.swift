@@ -33,7 +33,7 @@ final class Candidate {
         configuration.clockOrigin = Interval(nanoseconds: origin.nanoseconds - clock.offset.nanoseconds)
         configuration.core.unservableGrace = nil
         configuration.core.dropsPerTurnMax = world.random.element(of: [3, Limits.dropsPerTurnMax])
-        configuration.functionsRemovedMin = 1
+        (configuration.functionsRemovedMin, configuration.requirementsKeptMin) = (1, 0)
         configuration.workerLease = FailoverSetting.workerLease
         configuration.resultsRetention = world.setting.retention
         if world.setting.hasLittleRoom { configuration.resultsBytesMax = 2_000 }

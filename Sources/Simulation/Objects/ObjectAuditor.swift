@@ -228,7 +228,8 @@ final class ObjectAuditor {
         guard flags & Wire.Record.needsWholeValue == 0 else {
             world.count(.wholeValue)
             return world.expect(
-                task.isDurable && (!task.isIdempotent || mayLackLineage || abandoned.contains(id.session)),
+                task.isDurable
+                    && (!task.isIdempotent || mayLackLineage(task) || abandoned.contains(id.session)),
                 "a result may not be an object", id)
         }
         // A blocked link sends what was written in earlier turns.

@@ -167,12 +167,22 @@ final class ObjectClient {
         if world.random.happens(600) { for task in tasks[first...].dropLast() { release(task) } }
     }
 
+    /// Only the last step is kept, so a loss of its value needs the whole lineage.
+    func submitLongChain(steps: Int) {
+        var last = submit([])
+        for _ in 1..<steps {
+            let next = submit([last], isLarge: true)
+            release(last)
+            last = next
+        }
+    }
+
     func submitBroadcast(to count: Int) {
         let source = submit([])
         for _ in 0..<count { _ = submit([source]) }
     }
 
-    private func submit(_ inputs: [ObjectTask]) -> ObjectTask {
+    private func submit(_ inputs: [ObjectTask], isLarge: Bool = false) -> ObjectTask {
         let id = TaskID(session: line.session, sequence: UInt64(tasks.count + 1))
         let task = ObjectTask(number: world.auditor.ordered.count, id: id, inputs: inputs)
         var fields: [Field] = []
@@ -181,6 +191,7 @@ final class ObjectClient {
             fields = [Field("spread", .flag(true))]
         } else {
             fields = draw(task)
+            if isLarge { (task.resultBytes, task.laterResultBytes) = (7_000, 7_000) }
         }
         let function = UInt32(2 * world.random.number(1...2) - (task.kind == .python ? 1 : 0))
         (task.function, task.functionNumber) = (functions[function] ?? define(function), function)
@@ -223,8 +234,8 @@ final class ObjectClient {
         task.laterResultBytes = isOdd(2) ? size() : task.resultBytes
         var fields: [Field] = []
         if isOdd(2) {
-            task.replicas = 2
-            fields.append(Field("replicas", .unsigned(2)))
+            task.replicas = world.setting.replicas
+            fields.append(Field("replicas", .unsigned(UInt64(task.replicas))))
         }
         if task.isPut { return fields }
         (task.raises, task.raisesLater) = (isOdd() && world.random.happens(200), isOdd())

@@ -1,6 +1,7 @@
 // What the auditor knows after a change of the leader. It reads the store of the state without the
 // scheduler's code, and forgets what only the previous leader knew.
 
+import ObjectStore
 import SchedulerCore
 import TaskModel
 import Wire
@@ -55,6 +56,8 @@ extension ObjectAuditor {
             return world.expect(false, "a value is found that was not missing, or not announced", task.id)
         }
         world.count(!task.awaitsCopy ? .foundAfterLoss : isKept ? .broughtBack : .cachedCopyBroughtBack)
+        let store = world.workerLives[sender].flatMap { world.workers[$0 - 1].store }
+        if task.awaitsCopy, store?.local.isInMemory(id) == false { world.count(.spilledCopyBroughtBack) }
         (task.object, task.isMissing, task.awaitsCopy) = (id, false, false)
         // The store may evict a cached copy before it is told to keep it.
         if isKept { keepers[id] = [sender] } else { harmed.insert(id) }

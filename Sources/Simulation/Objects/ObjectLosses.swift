@@ -51,9 +51,9 @@ extension ObjectAuditor {
         world.count(.discarded)
         world.expect(task.isReleased, "a value is discarded that its client holds", task.id)
         (task.object, task.isMissing, task.wasMissing) = (nil, true, true)
-        guard roomLackedIn < turn, !mayLackLineage else { return }
+        guard roomLackedIn < turn else { return }
         let isMissed = task.consumers.map { ordered[$0] }.contains {
-            $0.isMissing && $0.lostIn < turn && $0.isIdempotent && !$0.isReleased
+            $0.isMissing && $0.lostIn < turn && $0.isIdempotent && !$0.isReleased && !mayLackLineage($0)
         }
         world.expect(!isMissed, "a value is discarded that a lost one needs", task.id)
     }
@@ -75,6 +75,11 @@ extension ObjectAuditor {
         let above = consumers.filter { $0.recomputedUntil == .max }.map(\.recomputationDepth).max() ?? 0
         (task.recomputedUntil, task.recomputedInWave, task.recomputationDepth) = (.max, world.wave, above + 1)
         world.count(above >= 2 ? .recomputedAtDepth3 : .recomputed)
+        if above == world.setting.lineageDepthMax - 1 { world.count(.recomputedAtDepthLimit) }
+        // In a durable session, attempts that are sent together may exceed the limit.
+        world.expect(
+            above < world.setting.lineageDepthMax || task.isDurable,
+            "a chain of \(above + 1) tasks runs again", task.id)
     }
 
     // MARK: Outcomes
@@ -149,11 +154,15 @@ extension ObjectAuditor {
         !task.isDurable && harmed.contains(ObjectID(task: task.id, number: 0))
     }
 
-    var mayLackLineage: Bool { world.setting.lineageBytesMax < Limits.lineageBytesMax }
+    private var mayLackRoomForLineage: Bool { world.setting.lineageBytesMax < Limits.lineageBytesMax }
+
+    func mayLackLineage(_ task: ObjectTask) -> Bool {
+        mayLackRoomForLineage || task.height > world.setting.lineageDepthMax
+    }
 
     private func mayLackConversion(_ task: ObjectTask) -> Bool {
         task.kind == .swift
-            && (isConversionLost && mayLackLineage && !task.isDurable
+            && (isConversionLost && mayLackRoomForLineage && !task.isDurable
                 || lostWorkers.count >= Limits.workerLossesMax
                 || task.inputs.contains { mayStayMissing($0) || $0.bytesMax == ObjectSetting.giantBytes })
     }
@@ -166,32 +175,49 @@ extension ObjectAuditor {
     private func mayStayMissing(_ task: ObjectTask) -> Bool {
         guard task.wasMissing else { return false }
         // In a durable session, a value that has no lineage is in its outcome.
-        let lacksLineage = !task.isDurable && (task.isPut || !task.isIdempotent || mayLackLineage)
+        let lacksLineage = !task.isDurable && (task.isPut || !task.isIdempotent || mayLackLineage(task))
         if task.wasLostBeyondProtection, lacksLineage { return true }
         // A recomputation that lacks an input may end before the observer hears of it.
         guard task.recomputedInWave >= 0 else { return mayLackInput(task) }
         return task.hasRaised || isTooLarge(task) || mayEndWithWorker(task) || mayLackInput(task)
     }
 
-    /// The second copy exists before the outcome is sent, if there was a store with room all the time.
+    /// The further copies exist before the outcome is sent, if there were stores with room all the time.
     private func checkCopies(of task: ObjectTask) {
         guard task.isProtected, let object = task.object, let bytes = sizes[object], !harmed.contains(object),
             !task.isCancelled, !task.hasDeadline, !task.wasMissing, !task.isReleased
         else { return }
+        checkCopies(of: object, bytes: bytes, task, joinedBefore: task.submittedIn, "the outcome is sent")
+    }
+
+    /// Copies that were lost or could not be made at first are made later.
+    func checkReplicasAtRest() {
+        for task in ordered where task.replicas > 1 && task.isProtected && !task.isReleased {
+            // What is put has its object from the start, even if it is refused or cancelled.
+            guard task.endedIn != nil, !task.hasFailed, let object = task.object, let bytes = sizes[object]
+            else { continue }
+            checkCopies(of: object, bytes: bytes, task, joinedBefore: .max, "the world rests")
+        }
+    }
+
+    private func checkCopies(
+        of object: ObjectID, bytes: Int, _ task: ObjectTask, joinedBefore: Int, _ moment: String
+    ) {
         let workers = world.workers.filter { worker in
             let session = worker.line.session
-            return joined[session] ?? .max < task.submittedIn && !worker.isGone && !draining.contains(session)
+            return joined[session] ?? .max < joinedBefore && !worker.isGone && !draining.contains(session)
                 && !lostWorkers.contains(session)
         }
         world.scheduler.store.noteTrouble()
         let possible =
             workers.compactMap(\.store) + (world.setting.hasEmbedded ? [] : [world.scheduler.store])
         let copies = (world.workers.compactMap(\.store) + [world.scheduler.store]).filter { $0.has(object) }
-        let needed = task.replicas == 1 && copies.contains(where: \.isSafe) ? 1 : 2
-        if needed == 2 { world.count(.secondCopyAwaited) }
+        let needed = task.replicas == 1 && copies.contains(where: \.isSafe) ? 1 : max(2, task.replicas)
         let withRoom = possible.count { $0.local.settings.memoryMax >= bytes && !$0.wasStuck }
+        if needed == 2 { world.count(.secondCopyAwaited) }
+        if min(needed, withRoom) > 2 { world.count(.thirdCopyAwaited) }
         world.expect(
-            copies.count >= min(needed, withRoom),
-            "the outcome is sent while \(object) has \(copies.count) copies", task.id)
+            copies.count >= min(needed, withRoom), "\(moment) while \(object) has \(copies.count) copies",
+            task.id)
     }
 }

@@ -48,13 +48,18 @@ final class ObjectScheduler {
         configuration.objects = settings
         // The budget for lineage is a share of this, and would be nothing with such small stores.
         configuration.objects.memoryMax = Limits.lineageBytesMax
-        configuration.core.lineageBytesMax = setting.lineageBytesMax
+        if setting.isLineageAShare {
+            configuration.objects.memoryMax = 16 * setting.lineageBytesMax
+        } else {
+            configuration.core.lineageBytesMax = setting.lineageBytesMax
+        }
+        configuration.core.lineageDepthMax = setting.lineageDepthMax
         configuration.core.smallLineagesBytesMax = 0
         configuration.core.strategy = setting.strategy
         configuration.core.unservableGrace = nil
         configuration.core.dropsPerTurnMax = world.random.element(of: [3, Limits.dropsPerTurnMax])
         configuration.core.sentValueBytesMax = world.random.element(of: [20_000, 1 << 20])
-        configuration.functionsRemovedMin = 1
+        (configuration.functionsRemovedMin, configuration.requirementsKeptMin) = (1, 0)
         configuration.workerLease = setting.workerLease
         configuration.resultsRetention = ObjectSetting.resultsRetention
         // Each entry is a commit then, so a crash can separate any two.

@@ -35,6 +35,13 @@ struct ObjectSetting {
     let hasEmbedded: Bool
     let hasStoreless: Bool
     let lineageBytesMax: Int
+    /// Whether that follows from the size of the scheduler's store, of which it is a sixteenth.
+    let isLineageAShare: Bool
+    let lineageDepthMax: Int
+    /// The number of steps of the first graph, if that is a chain about as long as a lineage may be; or 0.
+    let longChain: Int
+    /// How many copies tasks ask for, if they do.
+    let replicas: Int
     let strategy: PlacementStrategy
     let delayMax: Interval
     let diskDelayMax: Interval
@@ -70,6 +77,12 @@ struct ObjectSetting {
         runTimeMax = .microseconds(random.element(of: [50, 5_000, 200_000]))
         hasShortWindow = !isPlain && random.happens(150)
         oddness = random.element(of: [0, 40, 150])
+        isLineageAShare = apart.happens(500) && !isDurable && (1..<Limits.lineageBytesMax) ~= lineageBytesMax
+        let isQuick = !isTight && max(delayMax, diskDelayMax, runTimeMax) <= .milliseconds(5)
+        let hasLongChain = apart.happens(300) && isQuick && oddness == 0 && !hasGiants && !isPlain
+        longChain = hasLongChain ? Limits.lineageDepthMax + apart.number(-8...16) : 0
+        lineageDepthMax = apart.happens(200) && !hasLongChain ? apart.number(1...3) : Limits.lineageDepthMax
+        replicas = apart.element(of: [2, 2, 3, 4, Limits.replicasMax])
     }
 
     /// The time in which the clients and faults of a wave act.

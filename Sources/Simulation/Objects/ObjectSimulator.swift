@@ -3,14 +3,14 @@ enum ObjectSituation: UInt8, CaseIterable, BitwiseCopyable {
     case put, largeArguments, delivered, staged, converted, followed, functionForgotten, cancelled, clientLeft
     case shared, relayed, broadcast, fetchedAgain, replicated, secondCopyAwaited, drained, handedOver
     case spilled, readBack, boundExceeded, noRoom, tooLarge, refused, stalled, discarded
-    case wholeValue, chunkUploaded, deliveredInChunks, deliveryAbandoned, clientStalled
+    case wholeValue, chunkUploaded, deliveredInChunks, deliveryAbandoned, clientStalled, thirdCopyAwaited
     // From here on, they need faults.
     case killed, expelled, writeFailed, readPostponed, damaged, unavailable, lost, valueLost
     case recomputed, recomputedAtDepth3, recomputedSmall, recomputationFailed
     case failover, commitsLost, sessionLost, clientReturned, submissionRepeated, workerLate, outcomeRepeated
     case adopted, returnedToSameLeader, broughtBack, cachedCopyBroughtBack, foundAfterLoss, putStoredAgain
     case recomputedAfterFailover, recomputedFromSnapshot, recomputedWithReusedNumber
-    case clientCutOff
+    case clientCutOff, recomputedAtDepthLimit, spilledCopyBroughtBack
 }
 
 /// Runs the world of objects with one seed after the other. Equal options give equal runs.

@@ -8,6 +8,8 @@ final class ObjectTask {
     let inputs: [ObjectTask]
     /// The label of its value.
     let label: Int
+    /// The number of tasks in the longest chain that ends with it.
+    let height: Int
     var kind = ExecutorKind.python
     /// Identifies the definition of its function. The numbers on the wire are used again.
     var function = 0
@@ -75,6 +77,7 @@ final class ObjectTask {
         self.id = id
         self.inputs = inputs
         label = Contents.label(of: number, inputs: inputs.map(\.label))
+        height = 1 + (inputs.map(\.height).max() ?? 0)
     }
 
     var codec: Codec { kind == .swift ? .neutral : .pickle }

@@ -57,6 +57,10 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
             clients[0].flush()
             settle()
         } else {
+            if setting.longChain > 0 {
+                act { $0.submitLongChain(steps: setting.longChain) }
+                settle()
+            }
             for _ in 0..<random.number(2...3) where violation == nil { playWave() }
         }
         finish()
@@ -136,6 +140,7 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
         expect(isAtRest, "the world does not come to rest")
         for store in stores { store.checkAtRest() }
         for client in clients { client.checkAtRest() }
+        auditor.checkReplicasAtRest()
         (auditor.failures, hasDiskFailed) = (0, false)
         return !setting.isTight
     }

@@ -247,6 +247,7 @@ extension Setting {
     var scheduler: SchedulerConfiguration {
         var scheduler = SchedulerConfiguration(name: "", addresses: [])
         scheduler.functionsRemovedMin = functionsRemovedMin
+        if functionsRemovedMin == 0 { scheduler.requirementsKeptMin = 0 }
         scheduler.resultsRetention = .zero
         scheduler.workerLease = .zero
         scheduler.core.strategy = strategy

@@ -222,9 +222,11 @@ extension VirtualExecutor {
             worker.injectFault(isMemory: true, at: place)
         case .raises(let times) where ordinal <= times:
             finish(seat, .exception, .none, value: nil)
+        case .unloadable(let times) where ordinal <= times:
+            finish(seat, .exception, .functionNotLoadable, value: nil)
         case .notSerializable:
             finish(seat, .exception, .notSerializable, value: nil)
-        case .value, .raises, .kills, .killsWorker, .exceedsMemory, .endless, .parent:
+        case .value, .raises, .unloadable, .kills, .killsWorker, .exceedsMemory, .endless, .parent:
             let value = Token(of: running.attempt)
             finish(seat, .value, .none, value: value, codec: running.spec.codec)
         }

@@ -6,6 +6,8 @@ struct TaskSpec: BitwiseCopyable {
         case value
         /// Raises an exception in the first `times` runs, then returns a value.
         case raises(times: Int)
+        /// Cannot be loaded in the first `times` runs.
+        case unloadable(times: Int)
         /// Kills its executor in the first `times` runs.
         case kills(times: Int)
         /// Kills its worker in the first `times` runs.

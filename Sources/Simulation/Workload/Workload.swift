@@ -25,6 +25,10 @@ enum Workload {
         if setting.has(.failures), random.happens(150) {
             let times = random.element(of: [1, 2, 1_000])
             spec.behaviour = random.happens(100) ? .notSerializable : .raises(times: times)
+            // Where there are engines, these lack functions.
+            if setting.has(.retries), setting.engines.isEmpty, spec.function % 3 == 0 {
+                spec.behaviour = .unloadable(times: times)
+            }
         }
         if random.happens(faults.share(.poisonTask)) {
             spec.behaviour = .kills(times: random.element(of: [1, 2, 3, 1_000]))
