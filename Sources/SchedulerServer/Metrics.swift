@@ -144,7 +144,7 @@ extension SchedulerLoop {
         meters.report(
             total, unfinished: status.waiting + status.delayed + status.ready + status.held,
             outputBytesKept: outputs.bytes, workers: peers.workerCount,
-            clients: peers.clientCount, now: now)
+            clients: peers.presentCount, now: now)
         backendMeters.report(core.backendSnapshots(), backends)
         logFallbacks(status.counters.fellBack)
         let counts = taskCounts()

@@ -73,7 +73,7 @@ final class ClientPeer {
     /// Whether other records than `accepted` are sent in this turn, so that `accepted` is sent as well.
     var hasPendingRecords = false
     /// Whether the session has ended. Workers have then been told to forget everything about it.
-    var isClosed = false
+    fileprivate(set) var isClosed = false
     /// The number of backends whose names the client knows. It knows `native`.
     var backendsNamed = 1
     /// Outcomes that wait because the link is blocked.
@@ -94,6 +94,7 @@ final class ClientPeer {
     /// Whether it has left its session to the batch.
     var hasLeft = false
     var hasEverLeft = false
+    var membership = BatchMembership()
     /// Whether its session may outlive its client or its scheduler; see `LastingValues.swift`.
     var isLasting: Bool { isDurable || batch != nil }
     var isLoggedWithoutLineage = false
@@ -224,12 +225,22 @@ struct PeerTable: ~Copyable {
     private var workers: [WorkerPeer?] = []
     private(set) var clientCount = 0
     private(set) var workerCount = 0
+    /// The open sessions that belong to batches.
+    var directory = BatchDirectory()
+    /// The link of all clients that are away. Each link has a buffer.
+    let absentLink = OutgoingLink()
+
+    /// The number of clients that have not left their sessions to batches.
+    var presentCount: Int { clientCount - directory.leftCount - closedLeftCount }
+    /// Such sessions that were closed in this turn.
+    private var closedLeftCount = 0
 
     mutating func insert(_ client: ClientPeer) {
         Self.place(client, at: client.handle.index, in: &clients)
         if let transport = client.transport {
             Self.place(.client(client), at: transport.index, in: &byTransport)
         }
+        directory.insert(client)
         clientCount += 1
     }
 
@@ -243,7 +254,7 @@ struct PeerTable: ~Copyable {
     /// The client is away, and its session is kept.
     mutating func detach(_ client: ClientPeer) {
         disconnect(client)
-        client.link = OutgoingLink()
+        client.link = absentLink
     }
 
     mutating func insert(_ worker: WorkerPeer) {
@@ -260,7 +271,15 @@ struct PeerTable: ~Copyable {
 
     mutating func disconnect(_ worker: WorkerPeer) { byTransport[Int(worker.transport.index)] = nil }
 
+    /// The session has ended. Actions may refer to its client until `remove`.
+    mutating func close(_ client: ClientPeer) {
+        client.isClosed = true
+        directory.remove(client)
+        if client.hasLeft { closedLeftCount += 1 }
+    }
+
     mutating func remove(_ client: ClientPeer) {
+        if client.hasLeft { closedLeftCount -= 1 }
         clients[Int(client.handle.index)] = nil
         clientCount -= 1
     }

@@ -45,6 +45,12 @@ package struct SchedulerConfiguration: Sendable {
     /// Makes the services that stand beside the scheduler, and bounds what they keep together.
     package var services: @Sendable () -> [any HostedService] = { [] }
     package var serviceBytesMax = Limits.serviceBytesMax
+    /// How long results are kept that nobody fetches; nil for ever.
+    package var resultsExpiry: Interval? = Limits.resultsExpiry
+    /// The number of sessions that batches keep without their clients; nil for the default.
+    package var askedLeftSessionsMax: Int?
+    /// The bound of `MemoryBound.swift`; nil for one that follows from the other sizes.
+    package var askedKeptBytesMax: Int?
     /// Whether entries of the state that cannot be read are skipped.
     package var repairsState = false
     package var commitBytes = Limits.commitBytes

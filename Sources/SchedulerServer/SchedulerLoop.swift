@@ -47,6 +47,7 @@ package struct SchedulerLoop: ~Copyable {
     var batches = BatchTable()
     let hosting: ServiceHosting
     var tasks = TaskSlab()
+    var arguments: KeptArguments
     var functions: FunctionTable
     var requirements = RequirementTable()
     var backends = BackendTable()
@@ -99,6 +100,7 @@ package struct SchedulerLoop: ~Copyable {
         settings.lineageBytesMax = min(
             settings.lineageBytesMax, configuration.objects.memoryMax / Limits.lineageShare)
         objectBytesMin = configuration.objects.objectBytesMin
+        arguments = KeptArguments(objectBytesMin: objectBytesMin)
         core = Scheduler(settings)
         functions = FunctionTable(freedMin: configuration.functionsRemovedMin)
         self.configuration = configuration

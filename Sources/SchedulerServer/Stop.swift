@@ -55,7 +55,7 @@ extension SchedulerLoop {
             guard signal.isRaised else { return }
             logger.info(
                 "scheduler stops",
-                metadata: ["clients": "\(peers.clientCount)", "workers": "\(peers.workerCount)"])
+                metadata: ["clients": "\(peers.presentCount)", "workers": "\(peers.workerCount)"])
             publish(.stopping)
             stop = .finishing(until: now + configuration.stopTimeout)
             finishOrClose(until: now + configuration.stopTimeout)

@@ -1,5 +1,6 @@
 import Foundation
 import Isthmus
+import TestSupport
 import Testing
 
 /// `isthmus up --state`, which a test can kill and start again.
@@ -167,6 +168,22 @@ final class DurableCluster {
         }
         #expect(values == Array(0..<50))
         try await client.forget(detached.name)
+    }
+
+    @Test func `A batch that discards its results only has its unfinished tasks`() async throws {
+        let (client, gate) = (try await SharedCluster.client, Marker())
+        let detached = try await client.detached(discardResults: true)
+        #expect(try await detached.submit(Self.negate, 2, as: Int.self).value == -2)
+        _ = try await detached.submit(Self.gated, gate.path, 1, as: Int.self)
+        await detached.close()
+        try await eventually("only the second task is kept") {
+            let batch = try await client.batches().first { $0.name == detached.name }
+            return batch?.unfinished == 1 && batch?.finished == 0
+        }
+        try open(gate)
+        try await eventually("the batch is gone") {
+            try await !client.batches().contains { $0.name == detached.name }
+        }
     }
 
     @Test func `A task of a batch goes on when those who await it give up`() async throws {

@@ -149,15 +149,41 @@ import Wire
         try await cluster.stop()
     }
 
-    @Test func batchesLeaveSessionsForTheirReaders() async throws {
+    @Test func aClientThatHasLeftItsBatchTakesNoPlaceOfAClient() async throws {
         let cluster = try await TestCluster { $0.unservableGrace = nil }
-        for _ in 0..<3_584 { try TestClient(cluster, batch: "night").connected().leaveTask() }
-        let refusal = try TestClient(cluster, batch: "more").peer.refused()
-        #expect(refusal.code == "limit" && refusal.message.contains("--forget"))
+        for _ in 0...Limits.sessionsMax { try TestClient(cluster, batch: "night").connected().leaveTask() }
         try await eventually("the clients have left") { try await cluster.control.status().clients == 0 }
+        #expect(try await cluster.control.status().tasks.ready == Limits.sessionsMax + 1)
         _ = try TestClient(cluster).connected().ask(.forget, "night")
-        _ = try TestClient(cluster, batch: "more").connected()
+        #expect(try await cluster.control.status().tasks.ready == 0)
         try await cluster.stop()
+    }
+
+    @Test func aSessionThatIsOnlyKeptForItsResultsLosesItsFunctionsEverywhere() async throws {
+        let (state, definition) = (try TestState(), [UInt8](repeating: 0xAB, count: 64))
+        let first = try await TestCluster(state: state)
+        let worker = try TestWorker(first).connected()
+        let client = try TestClient(first, batch: "web").connected()
+        client.define(1, .pickle, definition)
+        client.submit(1, function: 1)
+        try client.peer.flush()
+        try client.peer.close()
+        worker.finish(try worker.assignment(), [1])
+        let forgotten = try worker.peer.next(.forgetSession)
+        #expect(
+            try forgotten.read { reader throws(WireError) in try reader.uint64("session") }
+                == client.session.rawValue)
+        try await first.stop()
+
+        // First from the commits, then from the snapshot of those.
+        for _ in 0..<2 {
+            let next = try await TestCluster(state: state)
+            try await eventually("the result") { try await next.control.status().tasks.kept == 1 }
+            state.change { $0.wantsSnapshot = true }
+            try await eventually("the snapshot") { !state.current.wantsSnapshot }
+            #expect(!state.current.commits.contains { $0.contains(definition) })
+            try await next.stop()
+        }
     }
 }
 

@@ -63,7 +63,12 @@ ROWS: dict[str, list[Row]] = {
             "batches",
             "Client.detached; Client.detached(name); Client.attach; Client.batches; Client.forget; Batch*; "
             "UnknownBatch",
-            "Client.detached*; Client.attach*; Client.batches; Client.forget; Batch*",
+            "Client.detached; Client.detached(name); Client.attach*; Client.batches; Client.forget; Batch*",
+        ),
+        Row(
+            "discarding the results of a batch",
+            "Client.detached(discard_results)",
+            "Client.detached(discardResults)",
         ),
         Row("control socket", "Client.control", "Client.control"),
         Row(

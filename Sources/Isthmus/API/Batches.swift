@@ -86,7 +86,19 @@ extension Client {
     /// - Parameter name: the name of the batch; nil: a random one. If the batch exists, tasks are added.
     /// - Throws: what `init(connecting:)` throws; `IsthmusError.invalidOptions` if the name is empty.
     public func detached(name: String? = nil) async throws -> Client {
+        try await detached(name: name, discardResults: false)
+    }
+
+    /// Like `detached(name:)`, for tasks whose results nobody else may need.
+    ///
+    /// - Parameters:
+    ///   - name: the name of the batch; nil: a random one.
+    ///   - discardResults: whether the scheduler drops each outcome, also a failure, as soon as the new
+    ///     client has released its task or has closed. The batch then only has the tasks that have not ended.
+    /// - Throws: what `detached(name:)` throws.
+    public func detached(name: String? = nil, discardResults: Bool) async throws -> Client {
         var settings = settings
+        settings.discardsResults = discardResults
         settings.name = try Self.checked(name ?? "batch-\(SessionID(randomUInt64()))")
         settings.purpose = .detached
         return try await Client(settings, cluster: nil, owner: control.isEmpty ? nil : self)
@@ -148,7 +160,8 @@ extension Client {
         guard !sessions.isEmpty else {
             throw IsthmusError.invalidOptions(
                 "the scheduler keeps no batch \"\(name)\". It may have been forgotten, or dropped after "
-                    + "--results-retention; `batches()` and `isthmus results` list those that it keeps")
+                    + "--results-retention or --results-expiry; `batches()` and `isthmus results` list those "
+                    + "that it keeps")
         }
         return sessions
     }

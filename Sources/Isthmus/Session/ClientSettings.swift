@@ -45,6 +45,8 @@ struct ClientSettings: Sendable {
     var lease: Duration?
     var durability: Client.Durability?
     var purpose = Purpose.program
+    /// Only for a detached client.
+    var discardsResults = false
 
     /// Whether the hello names a batch.
     var hasBatch: Bool { !name.isEmpty && purpose != .tasks }
@@ -86,6 +88,7 @@ struct ClientSettings: Sendable {
         if let durability { fields.append(Field("durability", .string(durability.rawValue), matters: true)) }
         if hasBatch { fields.append(Field("batch", .string(name))) }
         if purpose == .detached { fields.append(Field("detached", .flag(true), matters: true)) }
+        if discardsResults { fields.append(Field("discard", .flag(true), matters: true)) }
         if purpose == .tasks, let parent = TaskContext.current?.attemptID.task {
             fields.append(Field("parent", .string(parent.description)))
         }

@@ -53,6 +53,31 @@ struct StateOptions: ParsableArguments {
         transform: ByteCount.parse)
     var brokerMemory: ByteCount?
 
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
+            "How long the results of batches are kept if nobody fetches them: seconds, or never. Default: 30 "
+                + "days.", valueName: "seconds"),
+        transform: Grace.parse)
+    var resultsExpiry: Grace?
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
+            "How many sessions batches keep after their clients have left. Beyond it, the oldest finished "
+                + "ones are dropped. Default: \(Limits.leftSessionsMax), or fewer with little memory.",
+            valueName: "n"))
+    var resultsSessions: Int?
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
+            "Memory for the arguments, functions and results that the scheduler keeps outside of object "
+                + "stores. Beyond it, tasks are refused. Default: twice --object-memory plus "
+                + "--results-max, at least \(Limits.keptBytesDefaultMin >> 20)MiB.", valueName: "size"),
+        transform: StoreOptions.memorySize)
+    var schedulerMemory: ByteCount?
+
     static let passwordVariable = "ISTHMUS_REDIS_PASSWORD"
 
     private var isURL: Bool { state?.split(separator: "/").first?.hasSuffix(":") == true }
@@ -63,17 +88,25 @@ struct StateOptions: ParsableArguments {
         if leaderLease != nil, !isURL {
             throw ValidationError("--leader-lease is for --state redis://HOST:PORT; a journal has a lock")
         }
+        if let resultsSessions, resultsSessions < 1 {
+            throw ValidationError("--results-sessions \(resultsSessions): give a whole number from 1")
+        }
         if stateRepair, state == nil {
             throw ValidationError("--state-repair needs --state")
         }
     }
 
-    func apply(to configuration: inout SchedulerConfiguration) {
+    func apply(to configuration: inout SchedulerConfiguration) throws {
         configuration.repairsState = stateRepair
         configuration.services = { brokerServices() }
         if let brokerMemory { configuration.serviceBytesMax = Int(clamping: brokerMemory.bytes) }
         if let resultsRetention { configuration.resultsRetention = resultsRetention }
         if let resultsMax { configuration.resultsBytesMax = Int(clamping: resultsMax.bytes) }
+        if let resultsExpiry { configuration.resultsExpiry = resultsExpiry.interval }
+        configuration.askedLeftSessionsMax = resultsSessions
+        let memory =
+            try schedulerMemory ?? StoreOptions.variable("ISTHMUS_SCHEDULER_MEMORY", StoreOptions.memorySize)
+        configuration.askedKeptBytesMax = memory.map { Int(clamping: $0.bytes) }
     }
 
     /// Makes the store, when it is called on the scheduler's thread.

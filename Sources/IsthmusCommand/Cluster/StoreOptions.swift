@@ -32,7 +32,7 @@ struct StoreOptions: ParsableArguments {
 
     func validate() throws { try OptionChecks.text(spill, "--spill", "a folder") }
 
-    private static func memorySize(_ text: String) throws -> ByteCount {
+    static func memorySize(_ text: String) throws -> ByteCount {
         let size = try ByteCount.parse(text)
         guard size.bytes >= Limits.objectMemoryMin else {
             throw ValidationError("give at least \(Limits.objectMemoryMin >> 20)MiB")
@@ -45,7 +45,7 @@ struct StoreOptions: ParsableArguments {
     }
 
     /// An embedded cluster has no command line, so each option has an environment variable too.
-    private static func variable<Value>(_ name: String, _ parse: (String) throws -> Value) throws -> Value? {
+    static func variable<Value>(_ name: String, _ parse: (String) throws -> Value) throws -> Value? {
         guard let text = environmentVariable(name), !text.isEmpty else { return nil }
         do {
             return try parse(text)

@@ -28,7 +28,7 @@ struct Scheduler: AsyncParsableCommand {
         let directory = try scheduler.makeDirectory()
         var configuration = scheduler.configuration(directory: directory)
         configuration.objects = try store.settings()
-        state.apply(to: &configuration)
+        try state.apply(to: &configuration)
         let service = SchedulerService(
             configuration: configuration, context: Context(), logger: Logger(label: "scheduler"),
             openStore: try state.opener())

@@ -39,7 +39,7 @@ struct Up: AsyncParsableCommand {
         let context = Context()
         var configuration = scheduler.configuration(directory: directory, inproc: inproc)
         configuration.objects = try store.settings()
-        state.apply(to: &configuration)
+        try state.apply(to: &configuration)
         workerConfiguration.objects = configuration.objects
         configuration.expectedBackends = worker.backendNames
         let schedulerService = SchedulerService(

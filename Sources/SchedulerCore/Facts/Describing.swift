@@ -21,7 +21,7 @@ extension Scheduler {
         guard sessions.isCurrent(session) else { return [] }
         var (found, sequence) = ([TaskHandle](), first)
         while let candidate = sequences.firstInUse(from: sequence, in: sessions[session.row].directory),
-            candidate - first < count
+            candidate - first < count, candidate <= sessions[session.row].watermark
         {
             let task = sequences.row(candidate, in: sessions[session.row].directory)
             if task != .none { found.append(tasks.handle(task)) }

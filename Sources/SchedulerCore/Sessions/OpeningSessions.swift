@@ -3,8 +3,7 @@
 package import TaskModel
 
 extension Scheduler {
-    /// Opens the session of a client. There can be at most `Limits.sessionsMax` at once; the caller refuses
-    /// further ones.
+    /// Opens the session of a client. The caller limits their number.
     /// - Parameters:
     ///   - tasksMax: how many unfinished tasks the session may have at once (its credit).
     ///   - incarnation: a different number for each session with the same id. When a client reconnects to a

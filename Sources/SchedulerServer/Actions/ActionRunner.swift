@@ -105,6 +105,7 @@ extension SchedulerLoop {
     /// and its reference to the function.
     mutating func releaseArguments(of task: TaskHandle) {
         guard tasks.holds(task), tasks[task].dropArguments() else { return }
+        arguments.remove(task, counted: tasks[task].submissionBytes)
         if let client = peers.client(tasks[task].client) {
             client.payloadBytes -= Int(tasks[task].submissionBytes)
         }

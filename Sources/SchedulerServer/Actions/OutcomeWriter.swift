@@ -75,6 +75,7 @@ extension SchedulerLoop {
             let omitsValue = isReleased || omitsValue(outcome, objectBytes, of: tasks[task], to: client)
             tasks[task].omitsValue = omitsValue
             if !omitsValue, tasks[task].result.contains(.attached) { noteFetch(by: task) }
+            if !omitsValue, client.batch != nil { noteRead(task, of: client) }
             if quiet, outcome.head().status == .value {
                 Self.writeHead(of: outcome, tasks[task], omitsValue: omitsValue, over: client.link)
             } else if omitsValue {

@@ -37,10 +37,11 @@ extension SchedulerLoop {
     }
 
     mutating func attachRestored(of client: ClientPeer) {
-        if client.hasLeft { batches.shrunk.append(client) }
+        review(client)
         for task in core.tasks(of: client.handle) {
             if core.awaitsOriginal(task) { attach(task) }
             if tasks[task].result.contains(.ended) { retainIfDone(task, of: client) }
+            listRestored(task, of: client)
         }
     }
 
@@ -147,12 +148,13 @@ extension SchedulerLoop {
         else { return }
         tasks[original].result.insert(.fetched)
         retainIfDone(original, of: owner)
+        noteRead(original, of: owner)
     }
 
     mutating func finishWithoutOriginal(_ task: TaskHandle, _ original: TaskID) {
         let detail =
-            "no batch keeps the task \(original): its batch was dropped, or its result was fetched and "
-            + "kept for all of --results-retention"
+            "no batch keeps the task \(original): its batch was dropped, or its result was kept for all of "
+            + "--results-retention or --results-expiry, or other results needed its room"
         lose(task, .sessionClosed, detail)
     }
 

@@ -16,11 +16,14 @@ struct DelayedAnswer {
 
 extension SchedulerLoop {
     mutating func answer(_ request: BatchRequest, of client: ClientPeer) {
-        let members = peers.allClients()
-            .filter { $0.batch != nil && (request.verb == .list || $0.batch?.name == request.name) }
-            .sorted { $0.about.connectedAt < $1.about.connectedAt }
+        var members =
+            request.verb == .list
+            ? peers.allClients().filter { $0.batch != nil }
+            : peers.directory.sessions(named: request.name).compactMap { peers.client($0) }
+        members.sort { ($0.about.connectedAt, $0.handle.index) < ($1.about.connectedAt, $1.handle.index) }
         let sessions = members.map { describe($0, withTasks: request.verb == .describe) }
         var answer: [(String, NeutralValue)] = [("sessions", .array(sessions))]
+        if request.verb == .describe { answer.append(("batches", .int(Int64(peers.directory.nameCount)))) }
         if request.verb == .forget {
             if let user = members.first(where: { $0.transport != nil })?.about {
                 let text =
@@ -86,7 +89,7 @@ extension SchedulerLoop {
         }
         link.beginRecord(type)
         link.writer.uint64(request)
-        link.writer.inlinePayload(.neutral, answer.bytes)
+        link.appendPayload(.neutral, answer.bytes)
         link.endRecord()
     }
 }

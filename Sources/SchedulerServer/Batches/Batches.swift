@@ -8,8 +8,11 @@
 //
 // A session whose client has left ends with its last result. The other files of this folder:
 //
-//     Attaching.swift      other clients read the results
-//     BatchRequests.swift  they list and drop batches
+//     Attaching.swift        other clients read the results
+//     BatchRequests.swift    they list and drop batches
+//     BatchDirectory.swift   the sessions of each name
+//     DroppingResults.swift  when results go, also unread ones
+//     LeftSessions.swift     what a session keeps without its client, and how many do
 
 import Logging
 import ObjectStore
@@ -32,6 +35,8 @@ struct Batch {
 
     let name: String
     let kind: Kind
+    /// Whether its client has said that nobody else will read its results.
+    var discardsResults = false
 }
 
 extension Batch {
@@ -39,7 +44,8 @@ extension Batch {
     init?(_ hello: Hello, isDurable: Bool) {
         let isDetached = hello.fields["detached"]?.flag == true
         guard let name = hello.fields["batch"]?.string, isDurable || isDetached else { return nil }
-        self.init(name: name, kind: isDetached ? .detached : .named)
+        let discards = isDetached && hello.fields["discard"]?.flag == true
+        self.init(name: name, kind: isDetached ? .detached : .named, discardsResults: discards)
     }
 }
 
@@ -56,6 +62,8 @@ struct ResultFlags: OptionSet {
     static let attached = ResultFlags(rawValue: 1 << 4)
     /// Its size is part of `BatchTable.bytes`.
     static let counted = ResultFlags(rawValue: 1 << 5)
+    /// It is only kept for a reader who has not come yet.
+    static let unread = ResultFlags(rawValue: 1 << 6)
 }
 
 struct RetainedResult {
@@ -72,8 +80,12 @@ struct BatchTable {
     var attached: [TaskHandle: [TaskHandle]] = [:]
     /// The original of each attached task that has ended, until its value is sent.
     var unsentCopies: [TaskHandle: TaskHandle] = [:]
-    /// Sessions without a client that may have lost their last task.
-    var shrunk: [ClientPeer] = []
+    var unread = UnreadResults()
+    /// Results that the next turn drops.
+    var unwanted = LazyQueue<TaskHandle>()
+    /// Sessions without a client whose last task may have ended, been fetched, or gone.
+    var changed: [ClientPeer] = []
+    var resting = RestingSessions()
     var answers: [DelayedAnswer] = []
 
     /// Whether any batch or attached task has ever existed.
@@ -94,6 +106,7 @@ extension SchedulerLoop {
             return close(client, departure)
         }
         leaveToBatch(client)
+        client.membership.saidGoodbye = departure == .closed
         // If the session's opening is not stored yet, that entry will contain the change.
         let session = client.about.session
         if state.sessions.contains(session) { state.writer.write(.clientLeft, session) }
@@ -115,25 +128,34 @@ extension SchedulerLoop {
     }
 
     mutating func leaveToBatch(_ client: ClientPeer) {
+        let wasBatch = client.batch != nil
+        peers.directory.remove(client)
         (client.hasLeft, client.hasEverLeft) = (true, true)
+        if !wasBatch { client.batch = Batch(name: "\(client.about.session)", kind: .abandoned) }
+        peers.directory.insert(client)
         batches.isInUse = true
-        batches.shrunk.append(client)
-        guard client.batch == nil else { return }
-        client.batch = Batch(name: "\(client.about.session)", kind: .abandoned)
+        review(client)
+        if wasBatch { return }
         for task in core.tasks(of: client.handle) where core.snapshot(of: task)?.phase == .settled {
             addResult(of: task, client)
         }
     }
 
     mutating func takeFromBatch(_ client: ClientPeer) {
+        peers.directory.remove(client)
         client.hasLeft = false
+        client.membership.saidGoodbye = false
+        (client.membership.isResting, client.membership.isListedAsRead) = (false, false)
         for task in core.tasks(of: client.handle) {
             if client.batch?.kind != .detached { tasks[task].result.remove(.retained) }
             if client.batch?.kind == .abandoned { tasks[task].result.remove(.ended) }
             recount(task, of: client)
         }
         batches.retained = batches.retained.filter { isRetained($0) }[...]
+        sweepUnreadResults()
+        sweepRestingSessions()
         if client.batch?.kind == .abandoned { client.batch = nil }
+        peers.directory.insert(client)
     }
 
     /// Handles a `release` of a client whose session belongs to a batch.
@@ -150,33 +172,17 @@ extension SchedulerLoop {
         }
     }
 
-    /// Fetched results make room by themselves, so only others can reach the limit.
+    /// Fetched results and inner values make room by themselves, so only others can reach the limit.
     func checkRoom(inBatchOf client: ClientPeer) throws(SubmitRefusal) {
         guard client.batch?.kind == .detached, batches.bytes > configuration.resultsBytesMax,
-            batches.retained.isEmpty
+            client.batch?.discardsResults == false, !hasSpareResults
         else { return }
         throw SubmitRefusal(
             reason: .limitExceeded,
             message: "batches keep \(sizeText(batches.bytes)) of results that nobody has fetched; fetch "
-                + "them, drop some with `isthmus results NAME --forget`, or raise --results-max")
-    }
-
-    /// Batches must not take the sessions that are needed to fetch or drop them. Those whose results are all
-    /// fetched make room. Returns whether there is room for another one.
-    mutating func makeRoomForBatch() -> Bool {
-        let limit = Limits.sessionsMax - Limits.sessionsBesideBatches
-        guard peers.clientCount >= limit else { return true }
-        var clients = peers.allClients()
-        clients.sort { $0.about.connectedAt < $1.about.connectedAt }
-        var excess = clients.count - limit + 1
-        for client in clients where excess > 0 && client.hasLeft {
-            guard core.tasks(of: client.handle).allSatisfy({ tasks[$0].result.contains(.retained) }) else {
-                continue
-            }
-            close(client, .closed)
-            excess -= 1
-        }
-        return excess <= 0
+                + "them, drop some with `isthmus results NAME --forget`, or raise --results-max. They go by "
+                + "themselves after --results-expiry. A detached client that discards its results is not "
+                + "refused")
     }
 
     // MARK: Results
@@ -187,10 +193,12 @@ extension SchedulerLoop {
         if client.batch != nil { addResult(of: task, client) }
         serveAttached(to: task)
         retainIfDone(task, of: client)
+        review(client)
     }
 
     mutating func addResult(of task: TaskHandle, _ client: ClientPeer) {
         tasks[task].result.insert(.ended)
+        if isInner(task, of: client) { client.membership.hasInnerValues = true }
         batches.isInUse = true
         recount(task, of: client)
     }
@@ -198,14 +206,16 @@ extension SchedulerLoop {
     private mutating func recount(_ task: TaskHandle, of client: ClientPeer) {
         let flags = tasks[task].result
         // A released task only stays for the lineage of others, or for those that depend on it.
-        guard flags.contains(.ended), flags.contains(.retained) || !isHeld(flags, by: client),
+        guard flags.contains(.ended), flags.contains(.retained) || !isHeld(task, by: client),
             !core.isReleased(task)
         else { return uncount(task) }
+        setUnread(isOwed(flags, by: client), task)
         guard tasks[task].result.insert(.counted).inserted else { return }
         batches.bytes += resultBytes(of: task) + Limits.resultOverheadBytes
     }
 
-    private mutating func uncount(_ task: TaskHandle) {
+    mutating func uncount(_ task: TaskHandle) {
+        setUnread(false, task)
         guard tasks[task].result.remove(.counted) != nil else { return }
         batches.bytes -= resultBytes(of: task) + Limits.resultOverheadBytes
     }
@@ -216,20 +226,27 @@ extension SchedulerLoop {
     }
 
     /// Whether the client of a result may still ask for it.
-    private func isHeld(_ flags: ResultFlags, by client: ClientPeer) -> Bool {
-        // A detached client may stay for ever, and its releases do not survive a failover.
-        let isForOthers = client.batch?.kind == .detached && !flags.contains(.attached)
-        return !(flags.contains(.releasedByClient) || client.hasLeft || isForOthers)
+    private func isHeld(_ task: TaskHandle, by client: ClientPeer) -> Bool {
+        let flags = tasks[task].result
+        if flags.contains(.releasedByClient) || client.hasLeft { return false }
+        // A detached client may stay for ever, and its releases do not survive a failover. So it only holds
+        // what is not meant for others.
+        return client.batch?.kind != .detached || flags.contains(.attached)
+            || client.batch?.discardsResults == true || isInner(task, of: client)
+    }
+
+    private func isOwed(_ flags: ResultFlags, by client: ClientPeer) -> Bool {
+        flags.isDisjoint(with: [.fetched, .attached]) && client.batch?.kind != .abandoned
     }
 
     mutating func retainIfDone(_ task: TaskHandle, of client: ClientPeer) {
         recount(task, of: client)
+        if isUnwanted(task, of: client) { return batches.unwanted.append(task) }
         let flags = tasks[task].result
         guard flags.contains(.ended), !flags.contains(.retained), batches.attached[task] == nil else {
             return
         }
-        let isOwed = flags.isDisjoint(with: [.fetched, .attached]) && client.batch?.kind != .abandoned
-        guard !isOwed, !isHeld(flags, by: client) else { return }
+        guard !isOwed(flags, by: client), !isHeld(task, by: client) else { return }
         retain(task, from: now)
         if client.isDurable { writeFetch(RetainedResult(task: task, since: now), state.writer) }
     }
@@ -259,46 +276,6 @@ extension SchedulerLoop {
         for attached in batches.attached.removeValue(forKey: task) ?? [] {
             finishWithoutOriginal(attached, tasks[task].id)
         }
-        guard let client = peers.client(tasks[task].client), client.hasLeft else { return }
-        if batches.shrunk.last !== client { batches.shrunk.append(client) }
-    }
-
-    // MARK: Turns
-
-    var batchesDue: Instant {
-        guard batches.shrunk.isEmpty else { return .origin }
-        guard let first = batches.retained.first else { return .distantFuture }
-        return batches.bytes > configuration.resultsBytesMax
-            ? .origin : first.since + configuration.resultsRetention
-    }
-
-    /// Releases the results whose time is over, and closes the sessions that have nothing left.
-    mutating func tendBatches() {
-        for client in batches.shrunk where client.hasLeft && !client.isClosed {
-            if !core.hasTasks(client.handle) { close(client, .closed) }
-        }
-        batches.shrunk.removeAll()
-        for _ in 0..<Limits.dropsPerTurnMax {
-            guard let result = batches.retained.first else { return }
-            let isKept = isRetained(result)
-            if isKept, batches.bytes <= configuration.resultsBytesMax,
-                now < result.since + configuration.resultsRetention
-            {
-                return
-            }
-            batches.retained.removeFirst()
-            guard isKept else { continue }
-            // A task that depends on it may keep it for longer, and it must not be counted again.
-            tasks[result.task].result.remove(.ended)
-            uncount(result.task)
-            let entry = tasks[result.task]
-            absorb(.released(entry.client, first: entry.id.sequence, count: 1))
-        }
-    }
-
-    /// A standby drops nothing by itself. It learns from the store what the leader has dropped.
-    mutating func followBatches() {
-        batches.shrunk.removeAll()
-        while let result = batches.retained.first, !isRetained(result) { batches.retained.removeFirst() }
+        if let client = peers.client(tasks[task].client) { review(client) }
     }
 }

@@ -175,7 +175,8 @@ extension SchedulerLoop {
         } catch {
             try refuse(submission.sequence, error, named: functions.name(function), of: client)
             if upload != nil { client.link.write(.ended(submission.sequence)) }
-            return
+            // Other records of the frame may be kept for long.
+            return frame.dropAttachments(of: record)
         }
         let isPut = record.flags & Submission.isValue != 0
         let admission =
@@ -221,6 +222,7 @@ extension SchedulerLoop {
         functions[function].tasks += 1
         let counted = min(bytes, Limits.countedPayloadBytesMax)
         client.payloadBytes += counted
+        if !isObject(bytes: bytes, of: client) { arguments.add(bytes, of: task) }
         tasks.insert(
             TaskEntry(
                 id: core.id(of: task), client: client.handle, submission: submission,
@@ -312,6 +314,7 @@ extension SchedulerLoop {
                 message: "the arguments of unfinished tasks would exceed \(configuration.sessionBytes) bytes "
                     + "(sessionPayloadBytesMax); wait for some results first")
         }
+        try checkMemory(forArguments: size, of: client)
         return try client.options[options].get()
     }
 

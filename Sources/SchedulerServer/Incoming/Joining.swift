@@ -61,7 +61,7 @@ extension SchedulerLoop {
             hello,
             known: [
                 "python", "cloudpickle", "host", "pid", "name", "parent", "value_bytes", "lease_ms",
-                "transfers", "durability", "batch", "detached", "user",
+                "transfers", "durability", "batch", "detached", "discard", "user",
             ])
         let takesChunks = objects != nil && hello.fields["transfers"]?.flag == true
         if let client = client(hello.session), client.transport == nil, client.hello.keyName == hello.keyName
@@ -79,7 +79,7 @@ extension SchedulerLoop {
             hello.session, tasksMax: UInt32(configuration.sessionTasks),
             incarnation: UInt64(bitPattern: (now + configuration.clockOrigin).nanoseconds), into: &actions)
         observer?.accepted(hello.session, link)
-        let client = ClientPeer(hello, handle, transport, link, isDurable: isDurable, now: now)
+        let client = ClientPeer(hello.withExpiry, handle, transport, link, isDurable: isDurable, now: now)
         client.takesChunks = takesChunks
         peers.insert(client)
         if isDurable { returning.unwelcomed.append((client, nil)) } else { welcome(client, transport) }
@@ -94,7 +94,7 @@ extension SchedulerLoop {
             transport,
             fields: [
                 Field("tasks", .unsigned(UInt64(configuration.sessionTasks))),
-                Field("bytes", .unsigned(UInt64(configuration.sessionBytes))),
+                Field("bytes", .unsigned(UInt64(configuration.creditBytes))),
                 Field("incarnation", .unsigned(core.incarnation(of: client.handle))),
             ] + (uploads ? [Field("upload_bytes", .unsigned(UInt64(objectBytesMin)))] : [])
                 + stateFields(isDurable: client.isDurable) + serviceFields,
@@ -102,13 +102,8 @@ extension SchedulerLoop {
     }
 
     private mutating func checkRoom(forBatch isBatch: Bool) throws(HelloRefusal) {
-        guard makeRoomForBatch() || !isBatch else {
-            throw HelloRefusal(
-                code: .limit, field: "batch",
-                message: "there are \(peers.clientCount) sessions, so no further batch is kept; submit many "
-                    + "tasks through one client, fetch results, or use `isthmus results NAME --forget`")
-        }
-        guard peers.clientCount < Limits.sessionsMax else {
+        if isBatch { try checkRoomForBatch() }
+        guard peers.presentCount < Limits.sessionsMax else {
             throw HelloRefusal(
                 code: .limit, field: "",
                 message: "\(Limits.sessionsMax) clients are connected, which is the limit; close some of them"

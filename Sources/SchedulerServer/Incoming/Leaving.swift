@@ -65,7 +65,7 @@ extension SchedulerLoop {
 
     mutating func close(_ client: ClientPeer, _ departure: Departure) {
         observer?.closes(client.about.session, departure)
-        client.isClosed = true
+        peers.close(client)
         if hosting.isInUse { services.left(client.about.session) }
         if client.transport == nil { returning.absentClients.removeAll { $0.client === client } }
         absorb(.sessionClosed(client.handle))

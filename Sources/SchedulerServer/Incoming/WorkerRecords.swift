@@ -74,14 +74,15 @@ extension SchedulerLoop {
 
     /// - worker: nil if the client of the task ran it.
     /// - isHeld: whether the worker keeps the value, if there is one.
-    /// - Returns: the task, and whether it is known.
+    /// - Returns: the task, and whether its value is of use.
     private mutating func finish(
         _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame, by worker: WorkerHandle?, isHeld: Bool
     ) throws(WireError) -> (task: TaskID, isKnown: Bool) {
         var body = Self.body(record, bytes)
         let head = try OutcomeHead(decoding: &body)
         if record.attachments > 0, frame.missingBytes(of: record) > 0 {
-            return try fail(head, lacking: frame.missingBytes(of: record), frame.header, by: worker)
+            let detail = Self.lackOfMemory(frame.missingBytes(of: record), of: "its result")
+            return try fail(head, detail, frame.header, by: worker)
         }
         var attachments = 0
         var codec = Codec.raw
@@ -112,6 +113,11 @@ extension SchedulerLoop {
             if let stored, let holder { send(.command(.free(stored.object.id)), to: holder.about.session) }
             counters.unknownOutcomes &+= 1
             return (head.attempt.task, false)
+        }
+        if stored == nil, head.status == .value, let why = lackOfRoom(forResult: valueBytes, of: task) {
+            frame.dropAttachments(of: record)
+            // Its worker has to drop the value, as for an unknown task.
+            return (try fail(head, why, frame.header, by: worker).task, false)
         }
         let report = AttemptReport(
             task: task, attempt: head.attempt.number,
@@ -168,9 +174,8 @@ extension SchedulerLoop {
 
     /// Replaces an outcome whose attachments were dropped by a failure. Its value would be wrong.
     private mutating func fail(
-        _ received: OutcomeHead, lacking count: Int, _ header: FrameHeader, by worker: WorkerHandle?
+        _ received: OutcomeHead, _ detail: String, _ header: FrameHeader, by worker: WorkerHandle?
     ) throws(WireError) -> (task: TaskID, isKnown: Bool) {
-        let detail = Self.lackOfMemory(count, of: "its result")
         var head = OutcomeHead(
             attempt: received.attempt, status: .exception, reason: .limitExceeded, parts: 0,
             worker: received.worker)

@@ -59,7 +59,7 @@ extension SchedulerLoop {
         case .sessionOpened: try restoreOpening(of: session, &entry)
         case .sessionClosed:
             let client = try owner(session)
-            client.isClosed = true
+            peers.close(client)
             replay(.sessionClosed(session))
             // Before the client, whose functions they use.
             forgetReplayed()
@@ -116,7 +116,7 @@ extension SchedulerLoop {
         guard let handle = core.session(session) else { preconditionFailure("the session was just opened") }
         let hello = Hello(
             role: .client, session: session, fields: fields, keyName: keyName.isEmpty ? nil : keyName)
-        peers.insert(ClientPeer(hello, handle, nil, OutgoingLink(), isDurable: true, now: opened))
+        peers.insert(ClientPeer(hello, handle, nil, peers.absentLink, isDurable: true, now: opened))
         state.sessions.insert(session)
     }
 

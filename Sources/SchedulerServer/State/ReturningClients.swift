@@ -123,7 +123,7 @@ extension SchedulerLoop {
             let id = TaskID(session: client.about.session, sequence: sequence)
             let detail =
                 "task \(id) may have run, but its result is not kept any more: this client was away for "
-                + "longer than --results-retention, or other results needed the room of --results-max"
+                + "longer than --results-retention or --results-expiry, or other results needed the room"
             return sendLoss(id, .sessionClosed, detail, to: client)
         }
         let refusal = SubmitRefusal(

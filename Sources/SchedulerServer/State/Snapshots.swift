@@ -113,7 +113,7 @@ extension CommitWriter {
     }
 
     /// Writes a definition as its client has sent it.
-    fileprivate func write(_ type: RecordType, of session: SessionID, body: () -> Void) {
+    func write(_ type: RecordType, of session: SessionID, body: () -> Void) {
         write(.defined, session) {
             let start = bytes.beginRecord(type)
             body()

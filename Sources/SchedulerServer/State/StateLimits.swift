@@ -16,6 +16,16 @@ extension Limits {
     package static let resultsRetention = Interval.seconds(24 * 3_600)
     /// The default size of the results of all batches. They are in the scheduler's memory and in snapshots.
     package static let resultsBytesMax = 256 << 20
+    /// How long results that nobody fetches are kept by default: longer than a holiday.
+    package static let resultsExpiry = Interval.seconds(30 * 24 * 3_600)
+    /// The default number of sessions that batches keep without their clients.
+    package static let leftSessionsMax = 100_000
+    /// About what such a session takes beside its results.
+    static let leftSessionBytes = 4 << 10
+    /// How often the log says that unread results give way. It may happen with each request.
+    static let givingWayWarningInterval = Interval.seconds(60)
+    /// Smaller values of the inner nodes of a graph stay after its result was read, if there is room.
+    static let innerResultBytesKeptMax = 64 << 10
     /// The sessions that only clients without a batch can get.
     static let sessionsBesideBatches = 512
     /// What a kept result takes beside its outcome, in the tables of core and server.

@@ -35,11 +35,13 @@ struct FunctionTable: ~Copyable {
     private var freed: [UInt32] = []
     private var freedHead = 0
     private(set) var count = 0
+    private(set) var definitionBytes = 0
 
     init(freedMin: Int) { self.freedMin = freedMin }
 
     mutating func insert(_ entry: FunctionEntry, name: String) -> FunctionKey {
         count += 1
+        definitionBytes += entry.definition?.byteCount ?? 0
         if freed.count - freedHead > freedMin {
             let number = freed[freedHead]
             freedHead += 1
@@ -59,6 +61,7 @@ struct FunctionTable: ~Copyable {
     }
 
     mutating func remove(_ key: FunctionKey) {
+        definitionBytes -= rows[Int(key.rawValue)]?.definition?.byteCount ?? 0
         rows[Int(key.rawValue)] = nil
         freed.append(key.rawValue)
         count -= 1

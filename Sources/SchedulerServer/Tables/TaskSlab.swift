@@ -116,6 +116,15 @@ struct TaskEntry {
         isOutcome = true
     }
 
+    /// Keeps the outcome without the other records of its frame.
+    mutating func separateOutcome() {
+        guard let outcome,
+            outcome.frame.byteCount(of: 0) > 2 * outcome.whole.count
+                || outcome.frame.attachmentCount > outcome.attachments
+        else { return }
+        record = outcome.detached()
+    }
+
     fileprivate static var vacant: TaskEntry {
         TaskEntry(
             id: TaskID(session: SessionID(0), sequence: 0),
@@ -134,6 +143,8 @@ struct TaskSlab: ~Copyable {
     private var made: [UInt32: MadeOutcome] = [:]
     /// The total size of the outcomes that workers sent, including attachments.
     private(set) var outcomeBytes = 0
+    /// The part of it that attached tasks share with their originals.
+    private(set) var copiedBytes = 0
 
     mutating func insert(_ entry: TaskEntry, at handle: TaskHandle) {
         let index = Int(handle.index)
@@ -157,6 +168,7 @@ struct TaskSlab: ~Copyable {
     mutating func keep(_ outcome: StoredRecord, for handle: TaskHandle, waitedMicroseconds: UInt32) {
         let counted = UInt32(clamping: outcome.byteCount)
         outcomeBytes += Int(counted)
+        if self[handle].result.contains(.attached) { copiedBytes += Int(counted) }
         self[handle].take(outcome: outcome)
         self[handle].outcomeBytes = counted
         self[handle].waitedMicroseconds = waitedMicroseconds
@@ -176,6 +188,7 @@ struct TaskSlab: ~Copyable {
         guard holds(handle) else { return }
         let index = Int(handle.index)
         outcomeBytes -= Int(rows[index].outcomeBytes)
+        if rows[index].result.contains(.attached) { copiedBytes -= Int(rows[index].outcomeBytes) }
         if rows[index].isMade { made[handle.index] = nil }
         rows[index] = .vacant
         count -= 1

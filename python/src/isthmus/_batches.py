@@ -54,7 +54,7 @@ def check_name(name: object) -> None:
 def listed(engine: Engine, submitter: Submitter) -> list[Batch]:
     """See `Client.batches`."""
     by_name: dict[str, list[dict[str, Any]]] = {}
-    for session in _ask(engine, submitter, wire.LIST_BATCHES, ""):
+    for session in _ask(engine, submitter, wire.LIST_BATCHES, "")["sessions"]:
         by_name.setdefault(session["name"], []).append(session)
     return [_summed(sessions) for sessions in by_name.values()]
 
@@ -97,25 +97,33 @@ def forget(engine: Engine, submitter: Submitter, name: str) -> None:
 
 def _describe(engine: Engine, submitter: Submitter, name: str) -> list[dict[str, Any]]:
     check_name(name)
-    sessions = _ask(engine, submitter, wire.DESCRIBE_BATCH, name)
+    answer = _ask(engine, submitter, wire.DESCRIBE_BATCH, name)
+    sessions: list[dict[str, Any]] = answer["sessions"]
     if sessions:
         return sessions
+    raise UnknownBatch(
+        f"the scheduler keeps no batch {name!r}. It may have been forgotten, or dropped after "
+        f"--results-retention or --results-expiry. Known batches: {_known(engine, submitter, answer)}"
+    )
+
+
+def _known(engine: Engine, submitter: Submitter, answer: dict[str, Any]) -> str:
+    if answer.get("batches", 0) > limits.BATCHES_SEARCHED_MAX:
+        return f"{answer['batches']} (`client.batches()`)"
     names = [repr(batch.name) for batch in reversed(listed(engine, submitter))]
     known = ", ".join(names[: limits.BATCH_NAMES_SHOWN_MAX]) or "none"
     if len(names) > limits.BATCH_NAMES_SHOWN_MAX:
         known += f" and {len(names) - limits.BATCH_NAMES_SHOWN_MAX} more (`client.batches()`)"
-    raise UnknownBatch(
-        f"the scheduler keeps no batch {name!r}. It may have been forgotten, or dropped after "
-        f"--results-retention. Known batches: {known}"
+    return known
+
+
+def _ask(engine: Engine, submitter: Submitter, verb: int, name: str) -> dict[str, Any]:
+    answer: dict[str, Any] = questions.ask(
+        engine, submitter, partial(wire.batches, verb=verb, name=name), None
     )
-
-
-def _ask(engine: Engine, submitter: Submitter, verb: int, name: str) -> list[dict[str, Any]]:
-    answer = questions.ask(engine, submitter, partial(wire.batches, verb=verb, name=name), None)
     if answer.get("error"):
         raise ClusterError(answer["error"])
-    sessions: list[dict[str, Any]] = answer["sessions"]
-    return sessions
+    return answer
 
 
 def map_calls(

@@ -221,6 +221,8 @@ OLD_EPOCH_SECONDS: Final = 10.0
 CANCELLATIONS_KEPT_MIN: Final = 1_024
 #: The error for an unknown batch names this many known ones, which fit into a line or two.
 BATCH_NAMES_SHOWN_MAX: Final = 5
+#: Among more batches than this it names none, because the scheduler would have to list them all.
+BATCHES_SEARCHED_MAX: Final = 1_000
 #: A task that waits longer than this for tasks that it submitted lends its slot to others.
 LEND_AFTER_SECONDS: Final = 0.002
 #: A task that still waits after this time repeats its report. The interval doubles up to the maximum.

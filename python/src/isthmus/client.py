@@ -156,15 +156,15 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
         self.control: str = cluster.control if cluster is not None else ""
         #: Its name in listings, and that of its batch.
         self.name: str = name
-        self._make_detached = partial(
-            _DetachedClient, address, keys=keys, initializer=initializer, initargs=initargs,
-            durability=durability, forward_output=forward_output, reconnect_timeout=reconnect_timeout,
-            lease=lease,
-        )  # fmt: skip
+        self._detached_arguments: dict[str, Any] = {
+            "keys": keys, "initializer": initializer, "initargs": initargs, "durability": durability,
+            "forward_output": forward_output, "reconnect_timeout": reconnect_timeout, "lease": lease,
+        }  # fmt: skip
         new_session = partial(
             _new_session, address, loaded, name=name, lease=lease, durability=durability,
-            is_detached=isinstance(self, _DetachedClient), reconnect_timeout=reconnect_timeout,
-            forward_output=forward_output, initializer=initializer, initargs=initargs,
+            is_detached=isinstance(self, _DetachedClient), discards=isinstance(self, _DiscardingClient),
+            reconnect_timeout=reconnect_timeout, forward_output=forward_output, initializer=initializer,
+            initargs=initargs,
         )  # fmt: skip
         #: For forked children. An embedded cluster would end under them whenever their parent is done.
         self._new_session = new_session if cluster is None else None
@@ -262,16 +262,22 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
         self._leave_parent()
         _questions.flush(self._engine, self._submitter, timeout)
 
-    def detached(self, name: str | None = None) -> Client:
+    def detached(self, name: str | None = None, *, discard_results: bool = False) -> Client:
         """A new client of the same cluster, whose tasks outlive it. `attach(name)` finds them later.
 
         It has the settings and the initializer of this client. Without a name, one is generated; see `name`.
         Its `shutdown`, the end of its `with` block and the end of the program only wait until its tasks are
         accepted. Ctrl-C does not cancel them.
+
+        With `discard_results`, the scheduler drops each outcome, also a failure, as soon as the new client
+        has dropped its future or has left. The batch then only has the tasks that have not ended.
         """
         name = f"batch-{secrets.token_hex(4)}" if name is None else name
         _batches.check_name(name)
-        client = self._make_detached(name=name)
+        if not isinstance(discard_results, bool):
+            raise TypeError(f"discard_results is True or False, not {discard_results!r}")
+        kind = _DiscardingClient if discard_results else _DetachedClient
+        client = kind(self.address, name=name, **self._detached_arguments)
         watch = self._engine.outbox.folder
         if watch is not None:
             client._engine.outbox.folder = FolderWatch(watch.folder, client._engine.later)
@@ -383,6 +389,10 @@ class _DetachedClient(Client):
             _questions.raise_if_batch_lacks_task(self._engine)
 
 
+class _DiscardingClient(_DetachedClient):
+    """See `discard_results` of `Client.detached`."""
+
+
 def _new_session(
     address: str,
     keys: Keys | None,
@@ -391,6 +401,7 @@ def _new_session(
     lease: float | None,
     durability: Durability | None,
     is_detached: bool,
+    discards: bool,
     reconnect_timeout: Timeout,
     forward_output: bool,
     initializer: Callable[..., object] | None,
@@ -399,6 +410,8 @@ def _new_session(
     """The parts of a client for one session, which is not connected yet."""
     check_address(address, keys)
     hello = introduction(address, name, lease, durability, is_detached)
+    if discards:
+        hello["discard"] = True
     engine = Engine(search_at(address, keys), secrets.randbits(64) | 1, hello, reconnect_timeout)
     submitter = Submitter(engine)
     if forward_output:

@@ -27,7 +27,7 @@ from .outage import Outage
 _logger: Final = logging.getLogger("isthmus")
 
 #: A scheduler that does not know these fields of a hello must refuse it.
-_MANDATORY: Final = ("durability", "detached")
+_MANDATORY: Final = ("durability", "detached", "discard")
 
 
 class Joining(Ending):

@@ -1,0 +1,26 @@
+import SchedulerCore
+
+/// Finds the sessions of a batch. There may be one for each request of a web application, so nothing that
+/// happens for each request may look at all of them.
+struct BatchDirectory {
+    private var sessions: [String: Set<SessionHandle>] = [:]
+    /// The number of sessions whose clients have left.
+    private(set) var leftCount = 0
+
+    var nameCount: Int { sessions.count }
+
+    func sessions(named name: String) -> Set<SessionHandle> { sessions[name] ?? [] }
+
+    /// Call `remove` before the client's `batch` or `hasLeft` changes, and this afterwards.
+    mutating func insert(_ client: ClientPeer) {
+        guard let name = client.batch?.name else { return }
+        sessions[name, default: []].insert(client.handle)
+        if client.hasLeft { leftCount += 1 }
+    }
+
+    mutating func remove(_ client: ClientPeer) {
+        guard let name = client.batch?.name, sessions[name]?.remove(client.handle) != nil else { return }
+        if sessions[name]?.isEmpty == true { sessions[name] = nil }
+        if client.hasLeft { leftCount -= 1 }
+    }
+}
