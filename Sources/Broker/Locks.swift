@@ -66,6 +66,12 @@ final class Locks: HostedService {
         }
     }
 
+    /// A client that was given up may return, and must not learn then of a lock that others have got since.
+    func stands(_ reply: NeutralValue, to verb: String) -> Bool {
+        guard verb == "acquire", case .int(let token) = reply else { return true }
+        return holders[token] != nil
+    }
+
     func changed(_ call: Call, _ host: ServiceHost) {
         if call.isOpen { return }
         waiting[call.name]?.removeAll { !$0.isOpen }

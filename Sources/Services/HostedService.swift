@@ -25,6 +25,8 @@ package protocol HostedService: AnyObject {
 
     /// Answers the call, or keeps it for later. Throw before recording anything.
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure)
+    /// Whether the reply in a receipt is still true. If it is not, the repeated call is taken as a new one.
+    func stands(_ reply: NeutralValue, to verb: String) -> Bool
     /// A call that was kept has more credit, or is no longer open.
     func changed(_ call: Call, _ host: ServiceHost)
     /// Throws if the change does not fit the state, which only a damaged store can cause.
@@ -44,6 +46,7 @@ package protocol HostedService: AnyObject {
 extension HostedService {
     package var jobs: [Job] { [] }
     package var wakeUp: Microseconds { .max }
+    package func stands(_ reply: NeutralValue, to verb: String) -> Bool { true }
     package func leads(_ host: ServiceHost) {}
     package func ownerLeft(_ owner: Owner, _ host: ServiceHost) {}
     package func taskEnded(_ task: TaskID, _ end: TaskEnd, _ host: ServiceHost) {}

@@ -27,8 +27,12 @@ struct Receipts {
                 replies[first.request] = nil
                 order.removeFirst()
             }
-            order.append((receipt.call.request, receipt.latest))
-            replies[receipt.call.request] = receipt.reply
+            let request = receipt.call.request
+            // A call has a second receipt if the reply of its first did not stand.
+            if replies.updateValue(receipt.reply, forKey: request) != nil {
+                order.removeAll { $0.request == request }
+            }
+            order.append((request, receipt.latest))
         }
     }
 

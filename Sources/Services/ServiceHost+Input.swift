@@ -22,7 +22,9 @@ extension ServiceHost {
             throw WireError("the request \(record.request) follows the request \(caller.latest)")
         }
         caller.note(record)
-        if caller.kind == .durableClient, let value = receipts.reply(to: record.request, of: session) {
+        if caller.kind == .durableClient, let value = receipts.reply(to: record.request, of: session),
+            (try? service(record.service))?.stands(value, to: record.verb) != false
+        {
             return hold(.reply(ServiceReply(request: record.request, value: value), to: caller))
         }
         do throws(ServiceFailure) {

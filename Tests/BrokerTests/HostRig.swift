@@ -37,6 +37,13 @@ final class HostRig {
         return try #require(replies[request])
     }
 
+    /// The client is given up and returns. The reply to its last call was lost, so the next has its number.
+    func loseLastReply() {
+        replies[request] = nil
+        request -= 1
+        host.left(SessionID(1))
+    }
+
     /// Lets time pass, with a turn only when the host asks for one. Each comes a little late.
     func pass(_ time: Microseconds, endingTasks: Bool = true) {
         let end = host.now + time
