@@ -279,6 +279,7 @@ final class QueueState {
 
     private func unserve(_ queue: Queue) {
         guard let job = queue.job.take() else { return }
+        queue.concurrency = 0
         jobs.retire(job)
         if jobs[job.session] == nil { served[job.session] = nil }
     }
