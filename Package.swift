@@ -105,7 +105,8 @@ let package = Package(
             "Simulation",
             [
                 "SchedulerServer", "SchedulerCore", "WorkerCore", "SessionCore", "SessionTransport",
-                "StateStore", "ObjectCore", "ObjectStore", "Wire", "TaskModel", "ZeroMQ",
+                "StateStore", "ObjectCore", "ObjectStore", "Services", "Broker", "Wire", "TaskModel",
+                "ZeroMQ",
             ]),
         standalone(
             "SimulatorCommand",
@@ -252,7 +253,7 @@ let package = Package(
             "WireTests", ["Wire", "TaskModel"],
             exclude: [
                 "Vectors", "assign_vectors.py", "column_vectors.py", "make_vectors.py",
-                "malformed_vectors.py", "store_vectors.py", "vector_bytes.py",
+                "malformed_vectors.py", "service_vectors.py", "store_vectors.py", "vector_bytes.py",
             ]),
         tests(
             "IsthmusTests",

@@ -13,8 +13,8 @@ package struct ServiceEntry {
     static let version: UInt8 = 1
 
     var receipt: Receipt?
-    var service = ""
-    var change: Change?
+    package var service = ""
+    package var change: Change?
 
     package func encode(into writer: inout ByteWriter) {
         writer.uint8(Self.version)

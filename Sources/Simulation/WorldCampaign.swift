@@ -25,12 +25,17 @@ package struct CampaignTotals {
         situationsWithoutFaults = Int(first.rawValue)
     }
 
-    mutating func add<Situation>(_ world: SmallWorld<Situation>, tasks: Int) {
+    /// - Parameter situations: counts in place of those of the world.
+    mutating func add<Situation>(
+        _ world: SmallWorld<Situation>, tasks: Int, situations: [(name: String, count: UInt64)]? = nil
+    ) {
         seeds += 1
         steps += world.steps
         self.tasks += tasks
         hash.add(world.hash.value)
-        for (place, row) in world.situations.table.enumerated() { table[place].count += row.count }
+        for (place, row) in (situations ?? world.situations.table).enumerated() {
+            table[place].count += row.count
+        }
     }
 }
 

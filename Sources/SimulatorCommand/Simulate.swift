@@ -31,6 +31,8 @@ struct Simulate: ParsableCommand {
     @Flag(help: "Simulate large values instead: stores, transfers, spilling and lineage.") var objects = false
     @Flag(help: "Simulate failovers instead: several schedulers, one store, and peers that return.")
     var failover = false
+    @Flag(help: "Simulate services instead: queues, topics, locks, counters and schedules, with failovers.")
+    var services = false
     @Option(help: "Printed with a failure: which build this is.") var commit = ProductVersion.text
 
     func validate() throws {
@@ -42,6 +44,9 @@ struct Simulate: ParsableCommand {
         if objects, steps != nil { throw ValidationError("--steps: a run with --objects has no such length") }
         if failover, objects || steps != nil {
             throw ValidationError("--failover: it goes with neither --objects nor --steps")
+        }
+        if services, objects || failover || steps != nil {
+            throw ValidationError("--services: it goes with none of --objects, --failover and --steps")
         }
         if let trace, trace.allSatisfy(\.isWhitespace) {
             throw ValidationError("--trace \"\(trace)\" is empty: give a file")
@@ -72,6 +77,7 @@ struct Simulate: ParsableCommand {
     }
 
     private var world: (any WorldCampaign.Type)? {
+        if services { return ServiceCampaign.self }
         if failover { return FailoverCampaign.self }
         return objects ? ObjectCampaign.self : nil
     }

@@ -38,6 +38,7 @@ final class Candidate {
         configuration.resultsRetention = world.setting.retention
         if world.setting.hasLittleRoom { configuration.resultsBytesMax = 2_000 }
         if world.setting.splitsCommits { configuration.commitBytes = 0 }
+        world.configure(&configuration)
         self.clock = clock
         self.configuration = configuration
         let (store, acceptor) = (LeasedStore(clock: clock, world: world), Self.acceptor(channel))
@@ -75,7 +76,7 @@ final class Candidate {
     private var localNow: Instant { clock.reading(at: world.now) }
 
     private func start() {
-        loop.observer = world.auditor
+        loop.observer = world.witness
         store.onEvent = { [unowned self] in wake(at: world.now) }
         store.tend(at: max(world.now, downUntil))
     }
@@ -123,7 +124,7 @@ final class Candidate {
         if crashes { return crash(for: world.upTo(.seconds(6))) }
         if loop.isRetired {
             loop = Self.loop(configuration, acceptor, store, localNow)
-            loop.observer = world.auditor
+            loop.observer = world.witness
         } else if loop.isLeader, world.random.happens(100) {
             checkInvariants()
             if world.random.happens(200) { compareWithReplay() }
@@ -196,17 +197,24 @@ final class Candidate {
         }
     }
 
+    var serviceBytes: Int { loop.serviceBytes }
+
+    /// The snapshot of a standby that has read these commits.
+    func replay(_ commits: [[UInt8]]) throws(TransportError) -> [[UInt8]] {
+        try FinishedStore.replay(commits, configuration, Self.acceptor(QueuedChannel()), now: localNow)
+    }
+
     func compareWithReplay() {
         guard store.isSettled, store.epoch == world.redis.epoch else { return }
-        let (auditor, acceptor) = (world.auditor, Self.acceptor(QueuedChannel()))
+        let auditor = world.auditor
         let replayed: [[UInt8]]
         do {
-            replayed = try FinishedStore.replay(world.redis.state, configuration, acceptor, now: localNow)
+            replayed = try replay(world.redis.state)
         } catch {
             return world.expect(false, "\(error)")
         }
         world.count(.replayCompared)
-        if let difference = StoredState(replayed).difference(from: auditor.state) {
+        if let difference = StoredState(replayed).difference(from: world.witness.state) {
             world.expect(false, "a standby \(difference.what)", difference.task)
         }
         let difference = StoredEntry.difference(live: loop.snapshot(), replayed: replayed) {

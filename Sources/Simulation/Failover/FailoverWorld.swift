@@ -4,9 +4,10 @@
 // its peers return. Then the faults end, and every task must end. At last the clients leave and the batches
 // are dropped, and nothing may be left.
 
+import SchedulerServer
 import TaskModel
 
-final class FailoverWorld: SmallWorld<FailoverSituation> {
+class FailoverWorld: SmallWorld<FailoverSituation> {
     /// Far more events than a run has that ends.
     private static let stepsMax = 300_000
 
@@ -32,6 +33,9 @@ final class FailoverWorld: SmallWorld<FailoverSituation> {
 
     // MARK: For the nodes
 
+    var witness: any FailoverWitness { auditor }
+    func configure(_ configuration: inout SchedulerConfiguration) {}
+
     func plan(within time: Interval, _ event: @escaping () -> Void) { plan(after: upTo(time), event) }
     func upTo(_ time: Interval) -> Interval { random.interval(.microseconds(1), time) }
     func isOdd() -> Bool { random.happens(setting.oddness) }
@@ -48,7 +52,7 @@ final class FailoverWorld: SmallWorld<FailoverSituation> {
     func tookOver() {
         guard redis.epoch > 1 else { return }
         count(.takeover)
-        plan(within: setting.waveLength) { [unowned self] in act { $0.submitGraph() } }
+        plan(within: setting.waveLength) { [unowned self] in addWork() }
         guard aftershocks > 0 else { return }
         aftershocks -= 1
         let time = random.element(of: [.milliseconds(400), setting.waveLength, .seconds(6)])
@@ -71,9 +75,13 @@ final class FailoverWorld: SmallWorld<FailoverSituation> {
 
     // MARK: The run
 
-    func play() {
+    func startNodes() {
         schedulers = (0..<setting.schedulers).map { Candidate($0, world: self) }
         workers = (0..<setting.workers).map { _ in ReturningWorker(world: self) }
+    }
+
+    func play() {
+        startNodes()
         for _ in 0..<random.number(1...3) { addClient() }
         run(for: .seconds(2))
         for _ in 0..<random.number(2...3) { playWave() }
@@ -102,15 +110,7 @@ final class FailoverWorld: SmallWorld<FailoverSituation> {
         for _ in 0..<random.number(0...12) {
             plan(within: length) { [unowned self] in act { $0.interfere() } }
         }
-        let faults = options.faults == .none ? 0 : options.faults == .light ? 1 : random.number(1...4)
-        for _ in 0..<faults { plan(within: length) { [unowned self] in injectFault() } }
-        aftershocks = options.faults == .heavy ? random.below(4) : 0
-        isAiming = options.faults == .heavy && random.happens(500)
-        run(for: length)
-        isAiming = false
-        run(for: .seconds(30))
-        aftershocks = 0
-        run(for: length + .seconds(30))
+        runWithFaults()
         // One slot may have to run all tasks.
         for _ in 0..<50 where auditor.openTask != nil { run(for: .seconds(20)) }
         let open = auditor.openTask
@@ -121,6 +121,23 @@ final class FailoverWorld: SmallWorld<FailoverSituation> {
     }
 
     // MARK: What happens in a wave
+
+    /// Lets the faults of a wave happen, and end.
+    func runWithFaults() {
+        let length = setting.waveLength
+        let faults = options.faults == .none ? 0 : options.faults == .light ? 1 : random.number(1...4)
+        for _ in 0..<faults { plan(within: length) { [unowned self] in injectFault() } }
+        aftershocks = options.faults == .heavy ? random.below(4) : 0
+        isAiming = options.faults == .heavy && random.happens(500)
+        run(for: length)
+        isAiming = false
+        run(for: .seconds(30))
+        aftershocks = 0
+        run(for: length + .seconds(30))
+    }
+
+    func addWork() { act { $0.submitGraph() } }
+    func cutOffClient() { act { $0.cutOff(for: random.happens(700) ? upTo(.seconds(10)) : nil) } }
 
     @discardableResult private func addClient() -> DurableClient {
         let kinds: [DurableClient.Kind] = [
@@ -149,7 +166,7 @@ final class FailoverWorld: SmallWorld<FailoverSituation> {
             if random.happens(500) {
                 plan(within: setting.waveLength) { [unowned self] in if let leader { hit(leader) } }
             }
-        case _: act { $0.cutOff(for: random.happens(700) ? upTo(.seconds(10)) : nil) }
+        case _: cutOffClient()
         }
     }
 
@@ -158,7 +175,7 @@ final class FailoverWorld: SmallWorld<FailoverSituation> {
         workers.append(ReturningWorker(world: self))
     }
 
-    private func hit(_ scheduler: Candidate) {
+    func hit(_ scheduler: Candidate) {
         let time = upTo(.seconds(6))
         switch random.below(7) {
         case 0, 1: scheduler.crash(for: time)

@@ -48,7 +48,7 @@ final class PeerConnection {
         guard header.kind == .data else { return }
         let frame = ReceivedFrame(header: header, frame: message.copied(), attachments: [])
         let records = try LineRecord.all(in: frame)
-        for record in records { try world.auditor.sends(record, to: session, epoch: header.epoch.rawValue) }
+        for record in records { try world.witness.sends(record, to: session, epoch: header.epoch.rawValue) }
         down { $0.take(records, number: header.number) }
     }
 

@@ -55,6 +55,10 @@ final class ReturningWorker: FailoverPeer {
         link.isOpen && !awaitsAdoption && link.epoch == epoch && attempts.contains { $0.id.task == task }
     }
 
+    var epoch: UInt64 { link.epoch.rawValue }
+
+    func runs(_ id: AttemptID) -> Bool { attempts.contains { $0.id == id && $0.isRunning } }
+
     // MARK: Sessions
 
     func hello() -> (session: SessionID, fields: [Field]) {
@@ -163,7 +167,7 @@ final class ReturningWorker: FailoverPeer {
                 let payload = try body.payload()
                 values.append(payload.inlineCount == 8 ? bytes.copied(payload.inline).number(at: 0) : nil)
             }
-            guard values[0] == world.auditor.tasks[head.attempt.task]?.label else {
+            guard world.witness.isRight(values[0], for: head.attempt, on: self) else {
                 throw WireError("\(head.attempt) has the wrong arguments")
             }
             return Attempt(head, inputs: Array(values[1...]))
@@ -213,7 +217,7 @@ final class ReturningWorker: FailoverPeer {
         {
             attempt.isRunning = true
             world.note("worker \(life) starts \(attempt.id)")
-            let value = world.auditor.starts(attempt.head, inputs: attempt.inputs.compactMap { $0 })
+            let value = world.witness.starts(attempt.head, inputs: attempt.inputs.compactMap { $0 })
             if world.auditor.tasks[attempt.id.task]?.isIdempotent == false {
                 world.startsUnrepeatable(on: self)
             }

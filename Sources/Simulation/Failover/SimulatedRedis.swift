@@ -23,7 +23,7 @@ final class SimulatedRedis {
         guard world.now >= leaseEnd else { return nil }
         epoch += 1
         leaseEnd = world.now + FailoverSetting.lease
-        world.auditor.begins(epoch)
+        world.witness.begins(epoch)
         return epoch
     }
 
@@ -41,14 +41,14 @@ final class SimulatedRedis {
             return false
         }
         commits.append(commit)
-        for entry in StoredEntry.all(in: commit) { world.auditor.stored(entry) }
+        for entry in StoredEntry.all(in: commit) { world.witness.stored(entry) }
         return true
     }
 
     func replace(with snapshot: [[UInt8]], _ epoch: UInt64) {
         guard epoch == self.epoch else { return }
         world.count(.snapshot)
-        world.auditor.stored(snapshot: snapshot)
+        world.witness.stored(snapshot: snapshot)
         self.snapshot = (snapshot, commits.count)
     }
 }

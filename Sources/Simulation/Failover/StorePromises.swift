@@ -35,7 +35,8 @@ extension FailoverAuditor {
         case .fetched: if let task = task(at: 0) { task.retainedAt = task.retainedAt ?? world.now }
         case .clientLeft: world.note("the store has that client \(client.session) has left")
         case .clientReturned: world.count(.takenFromBatch)
-        case .defined, .cancelled, .watermark, .restarted, .snapshot, .workerJoined, .workerLeft: return
+        case .defined, .cancelled, .watermark, .restarted, .snapshot, .workerJoined, .workerLeft, .service:
+            return
         }
     }
 

@@ -8,7 +8,7 @@ struct StoredEntry: Hashable {
         case sessionOpened = 1
         case sessionClosed, defined, submitted, submittedAndEnded, dispatched, cancelled, ended, released
         case watermark, clientLeft, clientReturned, fetched, restarted, snapshot, workerJoined, workerLeft
-        case endedWithObject
+        case endedWithObject, service
     }
 
     let kind: Kind

@@ -1,0 +1,92 @@
+// One schedule with an interval, which is put again and again. Each tick is skipped or has exactly one task,
+// and runs overlap only if that is allowed.
+
+import Services
+import TaskModel
+import Wire
+
+final class ScheduleWorkload: ServiceWorkload {
+    private unowned let world: ServiceWorld
+    private let interval: Int64
+    private let overlap: String
+    /// The labels of all puts, and whether their runs fail.
+    private var fails: [UInt64: Bool] = [:]
+    private var firstTick: Int64?
+    /// Those that have started or were refused, and those of them whose end the store has.
+    private var (tasks, ended) = (Set<TaskID>(), Set<TaskID>())
+    /// What the schedule said of itself when it was removed; null if there was none.
+    private var status: NeutralValue?
+    private var isConfirmed = false
+
+    init(_ world: ServiceWorld) {
+        self.world = world
+        // One slot must be able to keep up.
+        interval =
+            world.setting.runTimeMax.nanoseconds / 2_000 + 1_000_000 * Int64(world.random.number(1...5))
+        overlap = world.random.element(of: ["allow", "skip", "wait"])
+    }
+
+    func act(as user: ServiceUser) {
+        guard fails.isEmpty || world.random.happens(300) else { return }
+        let label = world.newNumber()
+        fails[label] = world.isOdd()
+        user.call(
+            "schedules", "put", "tick",
+            [
+                "kind": .int(1), "digest": EncodedValue.digest, "options": world.jobOptions(),
+                "every_us": .int(interval),
+                "missed": .string("all"),
+                "overlap": .string(overlap),
+            ], values: [.function, EncodedValue(.neutral, [0x91] + EncodedValue(label: label).bytes)]
+        ) { [self] _, reply in
+            if reply.isError { return }
+            if isConfirmed { world.met(.putAgain) }
+            isConfirmed = true
+        }
+    }
+
+    func stored(_ change: Change, of service: String) {
+        guard service == "schedules" else { return }
+        if change.kind == "put", firstTick == nil { firstTick = change.numbers[1] }
+        guard change.kind == "end" else { return }
+        let task = TaskID(session: change.numbers[0], sequence: change.numbers[1])
+        world.expect(
+            ended.insert(task).inserted && change.texts.isEmpty == world.referee.succeeded.contains(task),
+            "the run \(task) ends twice, or otherwise than its task")
+        tasks.insert(task)
+    }
+
+    func starts(_ task: TaskID, argument: UInt64) -> Bool? {
+        guard let fails = fails[EncodedValue.label(ofArgument: argument)] else { return nil }
+        if tasks.contains(task) { return !fails }
+        world.met(.tickRan)
+        world.expect(overlap == "allow" || tasks == ended, "the run \(task) overlaps another")
+        tasks.insert(task)
+        return !fails
+    }
+
+    /// Both calls are in one frame, so no tick comes between them.
+    func collect(as user: ServiceUser) {
+        user.call("schedules", "list", "tick") { [self] _, reply in
+            let row = reply.value.elements.first
+            status = row ?? .null
+            world.expect(row != nil || !isConfirmed, "a confirmed schedule is lost")
+            guard let next = row?["next"]?.number, let runs = row?["runs"]?.number,
+                let skipped = row?["skipped"]?.number
+            else { return }
+            if skipped > 0 { world.met(.tickSkipped) }
+            world.expect(skipped == 0 || overlap == "skip", "ticks are skipped without a reason")
+            // Clocks that differ by more than a minute make a schedule begin anew.
+            if world.setting.hasBrokenClock || world.now > .origin + .seconds(550) { return }
+            world.expect(runs > 0, "a schedule never runs")
+            world.expect(firstTick == next - (runs + skipped) * interval, "a tick is lost or counted twice")
+        }
+        user.call("schedules", "remove", "tick")
+    }
+
+    var debt: String? {
+        guard let status else { return "the schedule is never listed" }
+        let runs = status["runs"]?.number ?? 0
+        return tasks.count == runs ? nil : "\(runs) ticks have \(tasks.count) tasks"
+    }
+}
