@@ -85,13 +85,18 @@ final class Dispatcher {
         let all = consumers[call.name] ?? Consumers()
         consumers[call.name] = all
         all.isOnce[call.id] = isOnce
-        changed(call)
+        changed(call, for: service, host)
+    }
+
+    func changed(_ call: Call, for service: Queues, _ host: ServiceHost) {
+        relist(call)
+        guard call.isOpen else { return }
         // At once, because its cancellation may follow in the same frame.
         promote(host)
         feedConsumers(of: call.name, for: service, host)
     }
 
-    func changed(_ call: Call) {
+    private func relist(_ call: Call) {
         guard let all = consumers[call.name] else { return }
         guard call.isOpen else {
             if call.isListed { all.withCredit.removeAll { $0 === call } }
@@ -139,7 +144,7 @@ final class Dispatcher {
             }
             host.record(change, of: service)
             host.send(deliveries.count, deliveries.value, values: deliveries.values, to: call, isLast: isOnce)
-            changed(call)
+            relist(call)
         }
     }
 

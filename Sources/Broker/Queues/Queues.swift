@@ -59,7 +59,7 @@ final class Queues: HostedService {
     }
 
     func changed(_ call: Call, _ host: ServiceHost) {
-        guard call.verb == "put" else { return dispatcher.changed(call) }
+        guard call.verb == "put" else { return dispatcher.changed(call, for: self, host) }
         waiting[call.name]?.removeAll { !$0.call.isOpen }
     }
 
