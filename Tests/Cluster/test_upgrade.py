@@ -16,6 +16,7 @@ import pytest
 from cluster_kit import BINARY, DEADLINE_SECONDS, RELEASE, Cluster, eventually
 from state_kit import lines, up
 from write_journal import JOURNALS
+from write_services import PREFIXES, SERVICES
 
 import isthmus
 
@@ -92,3 +93,32 @@ def test_the_journal_of_each_release_is_read(cluster: Cluster, release: str) -> 
     first, second, cancelled = client.attach("waiting")
     assert [first.result(DEADLINE_SECONDS), second.result(DEADLINE_SECONDS)] == [2, 3]
     eventually(cancelled.cancelled, "the cancelled task stays so")
+
+
+@pytest.mark.parametrize("version", sorted(path.name for path in SERVICES.iterdir()))
+def test_the_entries_of_services_of_each_version_are_read(cluster: Cluster, version: str) -> None:
+    shutil.copytree(SERVICES / version, cluster.directory / "state").chmod(0o700)
+    up(cluster, "--swift", str(RELEASE / "TestFunctions"))
+    client = cluster.client()
+    for prefix in PREFIXES:
+        jobs, served = client.queue(f"{prefix}-jobs"), client.queue(f"{prefix}-served")
+        status = jobs.status()
+        assert (status.ready, status.delayed, status.held, status.max_deliveries) == (2, 1, 1, 3)
+        assert [(each.value, each.deliveries) for each in jobs.peek()] == [
+            (("pickled", 1), 1),
+            ("returned", 2),
+            ("later", 1),
+        ]
+        assert [(each.value, each.reason) for each in jobs.dead_letters.peek()] == [
+            ("rejected", "no such order")
+        ]
+        assert served.dead_letters.get(DEADLINE_SECONDS).value == "no number"
+        assert (served.status().ready, served.status().held) == (0, 0)
+        assert client.topic(f"{prefix}-prices").publish(1).result(DEADLINE_SECONDS) == 1
+        assert client.event(f"{prefix}-go").is_set()
+        assert client.counter(f"{prefix}-hits").get() == 7
+        client.lock(f"{prefix}-free").acquire(timeout=0).release()
+        with pytest.raises(TimeoutError):
+            client.lock(f"{prefix}-ledger").acquire(timeout=0)
+    schedules = [(each.name, each.cron, each.timezone) for each in client.schedules()]
+    assert schedules == [(f"{prefix}-yearly", "0 3 1 1 *", "Europe/Berlin") for prefix in sorted(PREFIXES)]
