@@ -22,10 +22,10 @@ extension Limits {
     /// How far a subscriber may fall behind: seconds of the fastest publisher.
     static let topicMessagesMax = 100_000
     static let topicBytesMax = 64 << 20
-    /// A served queue has this many unfinished tasks for each slot, and at least the minimum. Workers then
-    /// need not wait for the store, and a message with a high priority waits behind few others.
-    static let servedPerSlot = 4
-    static let servedMin = 64
+    /// A served queue has this many unfinished tasks for each slot, and as many more as it ends in this time.
+    /// Short tasks then need not wait for the store, and an urgent message waits behind few long ones.
+    static let servedPerSlot = 2
+    static let servedAhead: Microseconds = 100_000
     /// Half of what a session may have unfinished.
     static let servedMax: Int64 = 100_000
     /// The arguments of its unfinished tasks. They are copies of the messages.

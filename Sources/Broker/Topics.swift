@@ -57,7 +57,7 @@ final class Topics: HostedService {
         case "publish":
             _ = try call.arguments()
             guard let topic = topics[call.name] else { return host.finish(call, .int(0), recording: nil) }
-            guard host.canEverKeep(call.countedBytes) else { throw host.lackOfRoom }
+            try host.checkSize(call.countedBytes)
             if !topic.waiting.isEmpty || !publish(call, topic, host) { topic.waiting.append(call) }
             active.insert(call.name)
         case "subscribe": try subscribe(call, host)

@@ -156,9 +156,10 @@ package final class ServiceHost {
         hold(.run(job, sequence: sequence, arguments: arguments))
     }
 
-    /// Logs a warning, at most once a minute for each subject. There must be few subjects.
+    /// Logs a warning, at most once a minute for each subject.
     package func warn(_ subject: String, _ text: @autoclosure () -> String) {
         if let last = warnings[subject], (last..<last + 60_000_000).contains(now) { return }
+        warnings = warnings.filter { now < $0.value + 60_000_000 }
         warnings[subject] = now
         hold(.warn(text()))
     }
@@ -168,8 +169,12 @@ package final class ServiceHost {
 
     package func hasRoom(for count: Int) -> Bool { bytes + count <= bytesMax }
 
-    /// Whether so much would fit if the services kept nothing else.
-    package func canEverKeep(_ count: Int) -> Bool { count <= bytesMax }
+    /// Refuses what would not fit even if the services kept nothing else.
+    package func checkSize(_ count: Int) throws(ServiceFailure) {
+        if count <= bytesMax { return }
+        throw ServiceFailure(
+            .limit, "it needs \(count) bytes, and all services may keep \(bytesMax); raise --broker-memory")
+    }
 
     package func checkRoom(for count: Int) throws(ServiceFailure) {
         if !hasRoom(for: count) { throw lackOfRoom }

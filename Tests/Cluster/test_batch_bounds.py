@@ -10,6 +10,7 @@ from cluster_kit import DEADLINE_SECONDS, Cluster, eventually
 from state_kit import lines, up
 
 import isthmus
+from isthmus import _batches
 
 
 def names(client: isthmus.Client) -> list[str]:
@@ -143,3 +144,25 @@ def test_inner_values_never_keep_later_batches_out(cluster: Cluster) -> None:
     eventually(lambda: settled(client), "the graph ends")
     request(client, "later")
     assert client.attach("graph")[-1].result(DEADLINE_SECONDS) == 3_000_000
+
+
+def test_inner_values_do_not_give_way_while_a_reader_attaches(cluster, monkeypatch):
+    cluster.scheduler("--results-max", "1MiB")
+    cluster.worker()
+    client, gate = cluster.client(), cluster.directory / "gate"
+    gate.touch()
+    with client.detached("graph") as batch:
+        batch.compute(graph(10, 50_000, gate))
+    eventually(lambda: settled(client), "the graph ends")
+    describe = _batches._describe
+
+    def describe_and_take_the_room(*arguments):
+        sessions = describe(*arguments)
+        later.submit(bytes, 900_000).result(DEADLINE_SECONDS)
+        later.submit(abs, 1).exception(DEADLINE_SECONDS)
+        return sessions
+
+    monkeypatch.setattr(_batches, "_describe", describe_and_take_the_room)
+    with client.detached("later") as later:
+        futures = client.attach("graph")
+    assert {future.exception(DEADLINE_SECONDS) for future in futures} == {None}

@@ -14,7 +14,34 @@ final class Dispatcher {
         var withCredit: Deque<Call> = []
     }
 
+    /// How the job of a queue has fared lately.
+    private struct Progress {
+        /// The tasks that have ended in the present period of `Limits.servedAhead`, and in the one before.
+        private var (period, current, previous) = (Microseconds(0), 0, 0)
+        /// Why its last task could not be run.
+        var trouble: String?
+
+        mutating func count(at now: Microseconds) {
+            advance(to: now)
+            current += 1
+            trouble = nil
+        }
+
+        mutating func ended(before now: Microseconds) -> Int {
+            advance(to: now)
+            return max(current, previous)
+        }
+
+        private mutating func advance(to now: Microseconds) {
+            let present = now / Limits.servedAhead
+            if present != period {
+                (period, current, previous) = (present, 0, present == period + 1 ? current : 0)
+            }
+        }
+    }
+
     private let state: QueueState
+    private var progress: [String: Progress] = [:]
     private var consumers: [String: Consumers] = [:]
     /// Until when the jobs of these queues get no messages.
     private var pauses: [String: Microseconds] = [:]
@@ -27,6 +54,10 @@ final class Dispatcher {
     }
 
     func consumers(of name: String) -> Int { consumers[name]?.isOnce.count ?? 0 }
+
+    func trouble(of name: String) -> String? {
+        state.queues[name]?.job == nil ? nil : progress[name]?.trouble
+    }
 
     func leads(_ host: ServiceHost) {
         state.lead()
@@ -155,8 +186,11 @@ final class Dispatcher {
             let id = state.jobs[task.session]?.runs[task.sequence]
         else { return }
         switch end {
-        case .succeeded: host.record(Change("remove", name, [id]), of: service)
+        case .succeeded:
+            progress[name, default: Progress()].count(at: host.now)
+            host.record(Change("remove", name, [id]), of: service)
         case .failed(let why):
+            progress[name, default: Progress()].count(at: host.now)
             // A dead letter stays in its queue, and must not be tried again and again without a pause.
             let due = host.now + Limits.servingPause
             let change = Change(
@@ -165,13 +199,18 @@ final class Dispatcher {
         case .notRun(let why):
             host.record(Change(returning: [id], to: name, .unread), of: service)
             pauses[name] = host.now + Limits.servingPause
-            host.warn("serve", "the messages of the served queue \(name) wait: \(why)")
+            if progress[name]?.trouble == nil {
+                host.warn("serve \(name)", "the messages of the served queue \(name) wait: \(why)")
+            }
+            progress[name, default: Progress()].trouble = why
         }
     }
 
     private func feedJob(of name: String, for service: Queues, _ host: ServiceHost) {
-        guard let queue = state.queues[name], let job = queue.job, pauses[name] == nil else { return }
-        let usual = min(max(Limits.servedMin, Limits.servedPerSlot * host.slots), Int(Limits.servedMax))
+        guard let queue = state.queues[name], let job = queue.job else { return progress[name] = nil }
+        guard pauses[name] == nil else { return }
+        let ahead = progress[name]?.ended(before: host.now) ?? 0
+        let usual = min(Limits.servedPerSlot * max(host.slots, 1) + ahead, Int(Limits.servedMax))
         let room = (queue.concurrency > 0 ? Int(queue.concurrency) : usual) - queue.taken
         let (first, readsPickles) = (job.nextSequence, job.kind == .python && !job.python.isEmpty)
         var bytes = state.served[job.session]?.bytes ?? 0

@@ -92,7 +92,7 @@ final class Queues: HostedService {
                 .tooLarge, "the queue \(call.name) keeps at most \(settings.bytes) bytes; raise its max_bytes"
             )
         }
-        guard host.canEverKeep(call.countedBytes + Limits.serviceRowBytes) else { throw host.lackOfRoom }
+        try host.checkSize(call.countedBytes + Limits.serviceRowBytes)
         // An acknowledgement in the same frame may have made room for those before it.
         if waiting[call.name] != nil { admitWaiting(in: call.name, host) }
         if waiting[call.name] == nil, fits(call, mayExceed: mayWait), hasRoom(call, host) {
@@ -233,7 +233,7 @@ final class Queues: HostedService {
     /// A queue is also listed for its consumers and for its dead letters.
     private var listedNames: [String] {
         let sources = state.queues.keys.filter { $0.hasSuffix(Queue.deadSuffix) && $0 != Queue.deadSuffix }
-        return Array(state.queues.keys) + dispatcher.names
+        return Array(state.queues.keys) + Array(waiting.keys) + dispatcher.names
             + sources.map { String($0.dropLast(Queue.deadSuffix.count)) }
     }
 
@@ -247,6 +247,7 @@ final class Queues: HostedService {
             "bytes": NeutralValue(queue.bytes), "consumers": NeutralValue(dispatcher.consumers(of: name)),
             "waiting_puts": NeutralValue(waiting[name]?.count ?? 0),
             "served_by": queue.job.map { NeutralValue.string($0.function) } ?? .null,
+            "trouble": dispatcher.trouble(of: name).map { NeutralValue.string($0) } ?? .null,
             "max_deliveries": .int(queue.settings.deliveries), "max_messages": .int(queue.settings.messages),
             "max_bytes": .int(queue.settings.bytes),
         ])

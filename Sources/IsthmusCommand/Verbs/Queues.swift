@@ -32,6 +32,9 @@ struct Queues: AsyncParsableCommand {
         if watch.watch, purge || refill {
             throw ValidationError("--watch and \(actions[0]) exclude each other: give one")
         }
+        if refill, name?.hasSuffix(".dead") == true {
+            throw ValidationError("--refill takes the name of the queue itself, without .dead")
+        }
         if let peek, peek < 1 { throw ValidationError("--peek \(peek): give a number of at least 1") }
     }
 
@@ -74,6 +77,9 @@ struct Queues: AsyncParsableCommand {
             ])
         }
         try Table.show([queueTable, topicTable], or: "no queue or topic is in use")
+        for queue in queues where !queue["trouble"].isEmpty {
+            try Screen.show("\nthe messages of \(queue["name"]) wait: \(queue["trouble"])\n")
+        }
     }
 
     private func showMessages(of name: String) async throws {

@@ -24,6 +24,9 @@ extension SchedulerLoop {
         let sessions = members.map { describe($0, withTasks: request.verb == .describe) }
         var answer: [(String, NeutralValue)] = [("sessions", .array(sessions))]
         if request.verb == .describe { answer.append(("batches", .int(Int64(peers.directory.nameCount)))) }
+        if request.verb == .describe, members.contains(where: \.membership.hasInnerValues) {
+            batches.unread.innerPromisedUntil = now + Limits.attachTime
+        }
         if request.verb == .forget {
             if let user = members.first(where: { $0.transport != nil })?.about {
                 let text =

@@ -20,6 +20,8 @@ struct UnreadResults {
     var needsSorting = false
     /// Those of inner nodes.
     var inner = LazyQueue<TaskHandle>()
+    /// A reader that was told of them attaches to them next, so they do not give way before this time.
+    var innerPromisedUntil = Instant.origin
 }
 
 extension Hello {
@@ -108,10 +110,19 @@ extension SchedulerLoop {
         guard batches.changed.isEmpty, batches.unwanted.isEmpty, !batches.unread.needsSorting else {
             return .origin
         }
-        if hasSpareResults, surplusBytes > 0 { return .origin }
+        var inner = Instant.distantFuture
+        if hasSpareResults, surplusBytes > 0 {
+            guard batches.retained.isEmpty, keepsInnerValues else { return .origin }
+            inner = batches.unread.innerPromisedUntil
+        }
         let fetched = batches.retained.first.map { $0.since + configuration.resultsRetention }
         let unread = batches.unread.all.first.flatMap { expiry(of: $0) }
-        return min(fetched ?? .distantFuture, unread ?? .distantFuture)
+        return min(inner, fetched ?? .distantFuture, unread ?? .distantFuture)
+    }
+
+    /// Readers that come again and again must not fill the scheduler's memory.
+    private var keepsInnerValues: Bool {
+        now < batches.unread.innerPromisedUntil && keptBytes <= configuration.admittedBytesMax
     }
 
     private func expiry(of result: RetainedResult) -> Instant? {
@@ -155,7 +166,7 @@ extension SchedulerLoop {
             batches.retained.removeFirst()
             if isKept { return result.task }
         }
-        while needsRoom, let task = batches.unread.inner.popFirst() {
+        while needsRoom, !keepsInnerValues, let task = batches.unread.inner.popFirst() {
             if isUnread(task) { return task }
         }
         while let result = batches.unread.all.first {

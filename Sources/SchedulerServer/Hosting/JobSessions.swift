@@ -64,7 +64,9 @@ extension SchedulerLoop {
     /// The outcome of a job's task has been recorded.
     func reportEnd(of task: TaskHandle) {
         guard let ended = core.snapshot(of: task) else { return }
-        guard ended.status != .value else { return services.taskEnded(ended.id, .succeeded) }
+        // Nobody reads the value, so it does not matter whether it could be encoded.
+        let hasReturned = ended.status == .value || ended.reason == .notSerializable
+        if hasReturned { return services.taskEnded(ended.id, .succeeded) }
         let message = firstCause(of: task).message
         services.taskEnded(ended.id, ended.reason == .unservable ? .notRun(message) : .failed(message))
     }

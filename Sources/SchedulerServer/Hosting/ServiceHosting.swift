@@ -28,6 +28,8 @@ final class ServiceHosting {
     fileprivate var workers = 0
     fileprivate var attemptsCheckedAt = Instant.origin
     fileprivate var attemptsDue = Instant.distantFuture
+    /// When the leases of the restored clients end, the latest first.
+    fileprivate var leases: [(session: SessionID, end: Instant)] = []
 
     init(_ configuration: SchedulerConfiguration, _ state: StateLog) {
         let writer = state.writer
@@ -90,6 +92,17 @@ extension SchedulerLoop {
         let host = services
         host.leads(isOpen: { client($0) != nil }, isAwaited: { client($0)?.hasLeft == false })
         dropLeftovers(besides: host.jobs)
+        // Their tasks wait for them for longer, but that keeps nobody else from working.
+        let leases = returning.absentClients.map { ($0.client.about.session, now + lease(of: $0.client)) }
+        hosting.leases = leases.sorted { $0.1 > $1.1 }.map { (session: $0.0, end: $0.1) }
+    }
+
+    private func lease(of client: ClientPeer) -> Interval {
+        let asked = client.hello.fields["lease_ms"]?.unsigned.map {
+            Interval.milliseconds(Int64(clamping: $0))
+        }
+        let granted = asked.map { min($0, configuration.clientLeaseMax) } ?? configuration.clientLease
+        return max(granted, Limits.restoredLeaseMin)
     }
 
     /// Call it after the input of a turn, when no actions are pending.
@@ -99,6 +112,10 @@ extension SchedulerLoop {
             (hosting.workers, host.slots) = (peers.workerCount, core.status().slots)
         }
         checkAttempts(host)
+        while let lease = hosting.leases.last, lease.end <= now {
+            hosting.leases.removeLast()
+            if client(lease.session)?.hasReturned == false { host.left(lease.session) }
+        }
         host.decide()
         settle()
         guard !isRetired else { return }
@@ -111,9 +128,10 @@ extension SchedulerLoop {
         let host = hosting.host
         if host.hasEffects || hosting.isBehind(state) { return .origin }
         let wakeUp = host.wakeUp
-        guard wakeUp < .max, let toldAt = hosting.toldAt else { return hosting.attemptsDue }
+        let due = min(hosting.attemptsDue, hosting.leases.last?.end ?? .distantFuture)
+        guard wakeUp < .max, let toldAt = hosting.toldAt else { return due }
         // The time of day may jump, so it is read again every second.
-        return min(hosting.attemptsDue, toldAt + .microseconds(min(max(wakeUp - host.now, 0), 1_000_000)))
+        return min(due, toldAt + .microseconds(min(max(wakeUp - host.now, 0), 1_000_000)))
     }
 
     /// An attempt only ends in a turn, so an idle scheduler need not look.

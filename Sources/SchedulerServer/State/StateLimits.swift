@@ -26,6 +26,11 @@ extension Limits {
     static let givingWayWarningInterval = Interval.seconds(60)
     /// Smaller values of the inner nodes of a graph stay after its result was read, if there is room.
     static let innerResultBytesKeptMax = 64 << 10
+    /// A client keeps its messages and locks for at least this long after a takeover, while it looks for the
+    /// new leader. Its attempts to connect are up to two seconds apart.
+    static let restoredLeaseMin = Interval.seconds(10)
+    /// How long a reader may take from the list of a batch's tasks until it has attached to all of them.
+    static let attachTime = Interval.seconds(5)
     /// The sessions that only clients without a batch can get.
     static let sessionsBesideBatches = 512
     /// What a kept result takes beside its outcome, in the tables of core and server.

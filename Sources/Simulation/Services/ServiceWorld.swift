@@ -78,6 +78,8 @@ final class ServiceWorld: FailoverWorld {
 
     override func configure(_ configuration: inout SchedulerConfiguration) {
         configuration.services = { brokerServices() }
+        // As for the links of this world, where only the end of a connection stands for that of a lease.
+        configuration.clientLease = Limits.returnTimeMax * 2
         if refusesTasks {
             configuration.core.unservableGrace = options.seed % 8 == 0 ? .zero : .seconds(1)
             configuration.core.restoredGrace = .seconds(5)

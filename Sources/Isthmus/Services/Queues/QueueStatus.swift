@@ -18,6 +18,8 @@ public struct QueueStatus: Sendable, Hashable, Decodable {
     public let waitingPuts: Int
     /// The function that the cluster runs for each message; nil if there is none.
     public let servedBy: String?
+    /// Why the tasks of that function cannot run now, for example for lack of a worker.
+    public let trouble: String?
     /// After so many deliveries, a message becomes a dead letter.
     public let maxDeliveries: Int
     /// The bound on the number of messages.
@@ -26,7 +28,7 @@ public struct QueueStatus: Sendable, Hashable, Decodable {
     public let maxBytes: Int
 
     private enum CodingKeys: String, CodingKey {
-        case name, ready, delayed, held, dead, bytes, consumers
+        case name, ready, delayed, held, dead, bytes, consumers, trouble
         case waitingPuts = "waiting_puts"
         case servedBy = "served_by"
         case maxDeliveries = "max_deliveries"

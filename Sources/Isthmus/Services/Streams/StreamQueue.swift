@@ -100,7 +100,8 @@ struct StreamQueue: QueueTransport {
         }
         return QueueStatus(
             name: port.name, ready: told[0], delayed: told[1], held: told[2], dead: told[3], bytes: told[4],
-            consumers: told[5], waitingPuts: 0, servedBy: nil, maxDeliveries: told[6], maxMessages: told[7],
+            consumers: told[5], waitingPuts: 0, servedBy: nil, trouble: nil, maxDeliveries: told[6],
+            maxMessages: told[7],
             maxBytes: told[8])
     }
 
