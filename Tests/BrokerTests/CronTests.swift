@@ -1,7 +1,6 @@
+import Broker
 import Foundation
 import Testing
-
-@testable import Broker
 
 /// Seconds since 1970 of a text such as "2027-03-28T03:00+02:00" or "2027-03-28T01:00Z".
 func seconds(_ text: String) throws -> Int64 {

@@ -1,20 +1,20 @@
 // A cron expression, and the times at which it fires. Times are seconds since 1970. A *local* time is what a
 // clock on the wall shows, counted in the same way.
 
-struct Cron: Equatable {
+package struct Cron: Equatable {
     /// A bit for each value that matches. Sunday is 0.
-    let minutes, hours, days, months, weekdays: UInt64
+    package let minutes, hours, days, months, weekdays: UInt64
     /// Whether a day matches if its number or its weekday does. Otherwise both must.
-    let takesEitherDay: Bool
+    package let takesEitherDay: Bool
     /// Whether it fires whenever the clock shows a matching time, however often that is on a day on which the
     /// clock is changed. Otherwise it fires when the clock first reaches or passes that time.
-    var followsRealTime: Bool
+    package var followsRealTime: Bool
 
     /// The rarest day is a 29 February on a given weekday, which may be 40 years away.
     private static let searchSeconds: Int64 = 41 * 366 * Zone.day
 
     /// The first tick after `time`; nil if there will never be one.
-    func next(after time: Int64, in zone: Zone) -> Int64? {
+    package func next(after time: Int64, in zone: Zone) -> Int64? {
         let end = time + Self.searchSeconds
         var (position, offset) = (time, zone.offset(at: time))
         var earliest = time + offset + 1

@@ -1,14 +1,14 @@
 // Reads the syntax of crontab(5).
 
-struct CronError: Error, Equatable, CustomStringConvertible {
+package struct CronError: Error, Equatable, CustomStringConvertible {
     /// Counts characters from 1.
-    let position: Int
-    let problem: String
+    package let position: Int
+    package let problem: String
 
-    var description: String { "at position \(position): \(problem)" }
+    package var description: String { "at position \(position): \(problem)" }
 }
 
-struct CronParser {
+package struct CronParser {
     private struct Field {
         let noun: String
         let values: ClosedRange<Int>
@@ -42,7 +42,7 @@ struct CronParser {
     private let text: [Character]
     private var index = 0
 
-    static func parse(_ text: String) throws(CronError) -> Cron {
+    package static func parse(_ text: String) throws(CronError) -> Cron {
         var parser = CronParser(text: Array(text))
         parser.skipBlanks()
         let cron = parser.current == "@" ? try parser.abbreviation() : try parser.fields()

@@ -2,7 +2,7 @@ import FoundationEssentials
 
 /// A time zone. Foundation knows those with names only in a program that links
 /// `FoundationInternationalization`, whose data is so large that the simulator does without.
-struct Zone {
+package struct Zone: Sendable {
     static let day: Int64 = 86_400
 
     /// Nil for UTC, so that the data is not loaded for it.
@@ -12,7 +12,7 @@ struct Zone {
 
     private init(rules: TimeZone?) { self.rules = rules }
 
-    init?(named name: String) {
+    package init?(named name: String) {
         rules = name == "UTC" ? nil : TimeZone(identifier: name)
         if rules == nil, name != "UTC" { return nil }
     }
