@@ -185,7 +185,7 @@ def test_asyncio(client, server, jobs, name):
     async def program():
         with pytest.raises(asyncio.TimeoutError):
             await asyncio.wait_for(jobs.get_async(), 0.05)
-        assert await jobs.put_many("ab") == 2
+        assert await jobs.put_many(["a", "b"]) == 2
         got = []
         async with jobs.consume(timeout=0) as consumer:
             async for message in consumer:
@@ -348,7 +348,7 @@ def test_tls_checks_the_certificate(client, tmp_path):
 def test_a_full_redis_can_be_drained_and_an_absent_one_ends_the_waits(client, tmp_path):
     with RedisServer(tmp_path) as small, small.plain() as plain:
         jobs = client.queue("jobs", broker=f"{small.url}?reconnect_timeout=0.5")
-        jobs.put_many("ab").result(SECONDS)
+        jobs.put_many(["a", "b"]).result(SECONDS)
         plain.config_set("maxmemory", 1)
         with pytest.raises(isthmus.ServiceError, match="out of memory"):
             jobs.put("c").result(SECONDS)
@@ -409,3 +409,34 @@ def test_a_forked_child_has_a_lane_of_its_own(cluster, server, jobs, name):
     """
     subprocess.run([sys.executable, "-c", program], check=True, timeout=SECONDS)
     assert [message.value for message in jobs.peek()] == ["child"]
+
+
+def test_a_stream_with_another_group_is_refused(client, server, plain, name):
+    plain.xadd(name, {"json": "1"})
+    plain.xgroup_create(name, "billing", "0")
+    with pytest.raises(isthmus.ServiceError, match=r"consumer group 'billing'.*another name"):
+        client.queue(name, broker=server.url)
+    assert [group["name"] for group in plain.xinfo_groups(name)] == [b"billing"]
+
+
+def test_a_group_that_is_added_later_loses_nothing(jobs, plain, name):
+    plain.xgroup_create(name, "billing", "0")
+    jobs.put_many([1, 2]).result(SECONDS)
+    plain.xack(name, "isthmus", read_plainly(plain, name, 1)[0][0])
+    for removal in (lambda: jobs.get(SECONDS), jobs.purge, jobs.delete):
+        with pytest.raises(isthmus.ServiceError, match="consumer group 'billing'"):
+            removal()
+    assert len(plain.xreadgroup("billing", "clerk", {name: ">"})[0][1]) == 2
+    plain.xgroup_destroy(name, "billing")
+    assert jobs.get(SECONDS).value == 2
+
+
+def test_arguments_are_those_of_the_scheduler_s_queues(client, server, name):
+    jobs, moment = client.queue(name, broker=server.url, max_bytes="1MiB"), dt.timedelta(milliseconds=10)
+    for send in (jobs.put_many, client.topic(name, broker=server.url).publish_many):
+        with pytest.raises(TypeError, match="list of the messages"):
+            send("abc")
+    assert list(jobs.consume(timeout=moment)) == []
+    jobs.put(1, delay=moment)
+    jobs.get(dt.timedelta(seconds=SECONDS)).nack(moment).result(SECONDS)
+    assert (jobs.status().max_bytes, jobs.status().trouble) == (1 << 20, None)

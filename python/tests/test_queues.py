@@ -311,7 +311,7 @@ def test_a_failure_that_nobody_sees_is_logged(cluster, caplog):
 
 
 def test_a_confirmation_is_a_future(queue):
-    futures = [queue.put(number) for number in range(3)] + [queue.put_many("ab")]
+    futures = [queue.put(number) for number in range(3)] + [queue.put_many(["a", "b"])]
     called = threading.Event()
     futures[0].add_done_callback(lambda _: called.set())
     assert not futures[0].cancel()

@@ -75,7 +75,7 @@ def test_the_end_of_the_session_ends_every_wait(is_lost, monkeypatch, caplog):
         if is_lost:
             owner.shutdown()
         else:
-            client.shutdown()
+            client.shutdown(wait=False)
         for future in (*waiting, unconfirmed):
             error = future.exception(PATIENCE)
             assert isinstance(error, isthmus.SessionLost if is_lost else isthmus.ClusterError)

@@ -55,7 +55,7 @@ def test_an_idle_subscriber_lets_the_scheduler_free_its_messages(topic):
 def test_a_coroutine_subscribes(topic):
     async def main():
         async with topic.subscribe(timeout=PATIENCE) as values:
-            asyncio.get_running_loop().call_soon(topic.publish_many, "abc")
+            asyncio.get_running_loop().call_soon(topic.publish_many, ["a", "b", "c"])
             seen = ""
             async for value in values:
                 seen += value

@@ -190,6 +190,15 @@ enum BrokerScripts {
           return '0-0', 0
         end
 
+        -- The name of another group of the stream. It would lose the entries that the queue deletes.
+        local function other_group(key)
+          if call('EXISTS', key) == 0 then return nil end
+          for _, group in ipairs(call('XINFO', 'GROUPS', key)) do
+            local name = map(group).name
+            if name ~= GROUP then return name end
+          end
+        end
+
         local function pending(key, consumer, count)
           return call('XPENDING', key, GROUP, '-', '+', count, consumer)
         end
@@ -331,7 +340,7 @@ enum BrokerScripts {
         -- reads only the gaps between pending entries. Returns whether it has come to the end.
         local function sweep(key, its_meta)
           local last = position(key, its_meta)
-          if not last then return true end
+          if not last or other_group(key) then return true end
           local start = call('HGET', its_meta, 'swept')
           local at, more = start or '0-0', budget()
           local rows = call('XPENDING', key, GROUP, '(' .. at, '+', STEP_MESSAGES)
@@ -546,6 +555,14 @@ enum BrokerScripts {
             is_exact and 'ok' or 'more', ready, call('ZCARD', due), held_count, dead, setting('bytes'), consumers,
             setting('max_deliveries'), setting('max_messages'), setting('max_bytes'),
           }
+        end
+
+        local emptied = ({open = stream, take = stream, purge = stream, delete = stream, refill = dead_stream})[verb]
+        local other = emptied and other_group(emptied)
+        if other then
+          return redis.error_reply(string.format(
+            "ERR the stream '%s' has the consumer group '%s', so it cannot be a queue, which deletes entries that " ..
+            'this group has not read. Choose another name, or remove the group with XGROUP DESTROY', emptied, other))
         end
 
         return run(verbs, again)

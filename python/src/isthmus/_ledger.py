@@ -214,8 +214,11 @@ class OpenCalls(Protocol):
     def look(self) -> float:
         """Called by the background thread. Returns the number of seconds until the next look."""
 
-    def may_close(self, patience: float) -> bool:
-        """End the streams. True if all changes are confirmed, or none was for `patience` seconds."""
+    def may_close(self, patience: float, waits_for_room: bool) -> bool:
+        """End the streams. True if all changes are confirmed, or none was for `patience` seconds.
+
+        With `waits_for_room`, it is false as long as a put or a publish is unconfirmed.
+        """
 
 
 class Ledger:

@@ -191,8 +191,11 @@ CONFIRM_SECONDS: Final = 0.05
 #: After its timeout, a call waits so long for the scheduler to say whether it has succeeded after all.
 CANCEL_SECONDS: Final = 5.0
 CANCEL_UNCONNECTED_SECONDS: Final = 0.5
-#: A closing client waits for its puts and acks until none has been confirmed for this long.
+#: A closing client waits for its puts and acks until none has been confirmed for this long. One that waits
+#: for room without a limit says so after this time.
 CLOSE_CALLS_SECONDS: Final = 10.0
+#: How often it checks whether that time is up.
+CLOSE_LOOK_SECONDS: Final = 0.1
 
 # Timeouts and intervals.
 CONNECT_SECONDS: Final = 10.0
@@ -310,7 +313,7 @@ REDIS_REPLY_SECONDS: Final = 10.0
 REDIS_RETRY_SECONDS: Final = 0.05
 #: Failures that nobody looks at are logged at most this often, because they come in thousands.
 REDIS_WARNING_SECONDS: Final = 1.0
-#: How long a client that shuts down waits for Redis, or for room in a full queue.
+#: How long a client that shuts down waits for Redis, or for room in a full queue, if its wait is bounded.
 REDIS_CLOSE_SECONDS: Final = 5.0
 #: How long one blocking read waits. Well below the time for a reply.
 REDIS_WATCH_SECONDS: Final = 1.0

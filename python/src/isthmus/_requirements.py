@@ -58,9 +58,14 @@ def _bytes(amount: Any) -> int:
         return amount
     if not isinstance(amount, str):
         raise TypeError(f'the resource memory is a number of bytes or a text like "2GiB", not {amount!r}')
-    found = _SIZE.fullmatch(amount.strip())
+    return parse_size("the resource memory", amount)
+
+
+def parse_size(what: str, text: str) -> int:
+    """The bytes of a text like "2GiB". Raises `ValueError`, which names `what`."""
+    found = _SIZE.fullmatch(text.strip())
     if found is None:
-        raise ValueError(f'the resource memory is a number of bytes or a text like "2GiB", not {amount!r}')
+        raise ValueError(f'{what} is a number of bytes or a text like "2GiB", not {text!r}')
     return int(float(found[1]) * _UNITS[(found[2] or "").capitalize()])
 
 

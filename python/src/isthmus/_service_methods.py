@@ -9,9 +9,10 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 from ._engine.engine import Engine
+from ._requirements import parse_size
 
 if TYPE_CHECKING:
-    from datetime import timedelta
+    from datetime import timedelta, tzinfo
 
     from typing_extensions import Unpack
 
@@ -41,7 +42,7 @@ class ServiceMethods:
         codec: Codec | Literal["json"] = None,
         max_deliveries: int | None = None,
         max_messages: int | None = None,
-        max_bytes: int | None = None,
+        max_bytes: int | str | None = None,
     ) -> Queue[Any]:
         """The queue with this name.
 
@@ -51,11 +52,13 @@ class ServiceMethods:
                 str, bytes, and lists and dicts of these; pickle for everything else. Redis also has "json",
                 and refuses a value that needs pickle unless this says "pickle".
             max_deliveries: after so many deliveries without an `ack`, a message becomes a dead letter.
-            max_messages, max_bytes: the bound at which `put` waits or fails.
+            max_messages, max_bytes: the bound at which `put` waits or fails. Bytes may be a text like "1MiB".
 
         A setting applies to all users of the queue, and None leaves it as it is. At first they are 5
         deliveries, 10,000,000 messages and 256 MiB.
         """
+        if isinstance(max_bytes, str):
+            max_bytes = parse_size("max_bytes", max_bytes)
         settings = {"max_deliveries": max_deliveries, "max_messages": max_messages, "max_bytes": max_bytes}
         if broker is not None:
             from ._redis_broker.queues import RedisQueue
@@ -77,11 +80,11 @@ class ServiceMethods:
 
         return Topic(self, name, cast("Codec", codec))
 
-    def lock(self, name: str, timeout: float | None = None) -> Lock:
+    def lock(self, name: str, timeout: float | timedelta | None = None) -> Lock:
         """The lock with this name. `with` raises `TimeoutError` if it is taken for `timeout` seconds."""
         return self.semaphore(name, 1, timeout)
 
-    def semaphore(self, name: str, limit: int, timeout: float | None = None) -> Lock:
+    def semaphore(self, name: str, limit: int, timeout: float | timedelta | None = None) -> Lock:
         """Like `lock`, for up to `limit` holders at once. All its users must give the same limit."""
         from ._services.locks import Lock
 
@@ -106,7 +109,7 @@ class ServiceMethods:
         fn: Callable[..., object],
         /,
         *args: Any,
-        timezone: str = "UTC",
+        timezone: str | tzinfo = "UTC",
         missed: Literal["once", "skip", "all"] = "once",
         overlap: Literal["allow", "skip", "wait"] = "allow",
         kwargs: Mapping[str, Any] | None = None,
@@ -119,7 +122,7 @@ class ServiceMethods:
 
         Args:
             when: a cron expression, or an interval in seconds or as a `timedelta`.
-            timezone: the zone of the cron expression, for example "Europe/Berlin".
+            timezone: the zone of the cron expression, for example "Europe/Berlin", or a `ZoneInfo`.
             missed: what ticks get that have passed while no scheduler ran: one task for all of them, none, or
                 one each.
             overlap: what a tick does while the last task has not ended: start another, nothing, or wait.

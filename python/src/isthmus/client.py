@@ -312,6 +312,8 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
         are cancelled. An interrupt of this wait in a notebook or at a prompt cancels all tasks, including
         running ones.
         """
+        if not wait:
+            self._engine.limit_patience()
         try:
             self._engine.close(wait, cancel_futures)
         except KeyboardInterrupt:
@@ -342,6 +344,8 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
         if kind is not None and issubclass(kind, _INTERRUPTS):
             self._engine.interrupt(wait=True)
             return False
+        if error is not None and not (isinstance(error, SystemExit) and not error.code):
+            self._engine.limit_patience()
         try:
             self.shutdown(wait=True)
         except _INTERRUPTS:
@@ -449,6 +453,11 @@ def _finish_at_exit() -> None:
     # Detached clients come first, because their cluster may end with another client.
     engines = sorted(_live, key=lambda engine: not engine.ledger.detached)
     has_threads = _has_own_threads()
+    # The exception that has ended a script. At a prompt, it may be that of any earlier input.
+    error = None if is_interactive() else getattr(sys, "last_value", None)
+    if error is not None:
+        for engine in engines:
+            engine.limit_patience(is_interrupted=isinstance(error, KeyboardInterrupt))
     try:
         for engine in engines:
             # Only callbacks and other threads can still read results.
@@ -461,6 +470,10 @@ def _finish_at_exit() -> None:
             signal.signal(signal.SIGINT, signal.SIG_IGN)
         for engine in engines:
             engine.interrupt(wait=False)
+        for engine in engines:
+            if engine.ledger.calls is not None:
+                # Its thread logs the puts that are lost.
+                engine.lead.closed.wait(2 * engine.patience)
 
 
 def _forked() -> None:

@@ -177,7 +177,8 @@ _NAMES: Final = tuple(field.name for field in fields(TaskOptions) if field.name 
 
 def _instead_of(name: str) -> str:
     """Suggest a similar option, or list all of them."""
-    near = difflib.get_close_matches(name, _NAMES, 1)
+    # By its letters, `retry` is nearer to `retry_on`.
+    near = ["retries"] if name == "retry" else difflib.get_close_matches(name, _NAMES, 1)
     return f"; did you mean {near[0]!r}?" if near else f"; there are {', '.join(_NAMES)}"
 
 

@@ -20,7 +20,7 @@ from functools import partial
 from typing import Any
 
 from .. import _limits as limits
-from .._ledger import Callbacks, Ledger
+from .._ledger import Callbacks, Ledger, OpenCalls
 from .._link import authkey
 from .._link.link import Link
 from .._link.outage import Outage, Timeout
@@ -70,7 +70,9 @@ class Engine(Cancelling):
         self.is_inherited = False
         self._closing = False
         #: How long the end of the session waits for the confirmation of a put or an ack.
-        self._patience = limits.CLOSE_CALLS_SECONDS
+        self.patience = limits.CLOSE_CALLS_SECONDS
+        #: Whether it waits without this limit for puts to a broker that outlives the client.
+        self.waits_for_room = True
         #: Inside a task: tells the scheduler when the task waits for others.
         self.blocked: BlockedTask | None = None
         self._interrupted = set()
@@ -261,7 +263,7 @@ class Engine(Cancelling):
             self._run_callbacks()
             is_done = self._closing and self._has_no_tasks() and (not self.feeds or ledger.has_failed)
             calls = ledger.calls
-            if is_done and not link.unfetched.fetch_all() and (not calls or calls.may_close(self._patience)):
+            if is_done and not link.unfetched.fetch_all() and (not calls or self._may_close(calls)):
                 break
             if self._closing and self.table:
                 room.tend(may_submit=bool(self.feeds))
@@ -301,6 +303,16 @@ class Engine(Cancelling):
                     poller = lead.make_poller(self._waker)
                 lead.sleep(poller[2], self._waker, min(wait, look))
             self._thread_sleeps = False
+
+    def _may_close(self, calls: OpenCalls) -> bool:
+        # The messages in an embedded cluster end with this client anyway.
+        return calls.may_close(self.patience, self.waits_for_room and self._say_why is None)
+
+    def limit_patience(self, *, is_interrupted: bool = False) -> None:
+        """The program is in a hurry, so the end of the session may give up on puts at a full queue."""
+        self.waits_for_room = False
+        if is_interrupted:
+            self.patience = limits.CANCEL_UNCONNECTED_SECONDS
 
     def _run_callbacks(self) -> None:
         while self._callbacks:
@@ -403,7 +415,7 @@ class Engine(Cancelling):
         self.cancel_own(list(self.table))
         self.let_go()
         self.link.unfetched.wanted = "none"
-        self._patience = limits.CANCEL_UNCONNECTED_SECONDS
+        self.limit_patience(is_interrupted=True)
         # An embedded cluster has to end together with its client.
         self.close(wait=wait or self._say_why is not None)
 

@@ -23,6 +23,7 @@ from .. import _limits as limits
 from .._engine.engine import Engine
 from .._engine.subtasks import Attempt, current_attempt
 from .._locks import plain_lock
+from .._services.calls import warn_of_waiting
 from ..errors import ClusterError, ForkedClientError, ServiceError
 from .address import Address
 from .answer import Answer
@@ -42,7 +43,7 @@ class Lane:
     def __init__(self, engine: Engine, address: Address, kind: str, name: str) -> None:
         self.key = (engine, address, kind, name)
         self.users: weakref.WeakSet[Any] = weakref.WeakSet()
-        self._blocked = engine.blocked
+        self._engine, self._blocked = engine, engine.blocked
         self._address, self._kind, self._name = address, kind, name
         self._caller = Caller(address, kind, name, self._during_outage)
         self._sender, self._receiver = Sender(self._caller, name), Receiver(self._caller, name)
@@ -54,6 +55,8 @@ class Lane:
         self._is_watching = self._should_take = self._is_closing = False
         self._scopes: dict[Attempt, Scope] = {}
         self._tidy_at = self._used_at = time.monotonic()
+        #: When to say that the shutdown still waits for room.
+        self._warn_at: float | None = None
         #: Why no more requests are accepted.
         self._end: Exception | None = None
         self._thread = threading.Thread(target=self._run, name="isthmus-redis", daemon=True)
@@ -129,9 +132,12 @@ class Lane:
         return self._weight - self._sender.ended > limits.REDIS_UNSENT_BYTES_MAX
 
     def close(self) -> None:
-        """Send what can be sent, give back what is held, and end."""
+        """Let the thread send what can be sent, give back what is held, and end."""
         self._is_closing = True
         self._inbox.put(_CLOSE)
+
+    def join(self) -> None:
+        """Wait for the end after `close`."""
         if threading.current_thread() is not self._thread:
             self._thread.join()
 
@@ -289,8 +295,21 @@ class Lane:
                 if request is _CLOSE:
                     self._inbox.put(_CLOSE)
         self._receiver.expire()
-        if self._is_closing and waited > limits.REDIS_CLOSE_SECONDS:
+        if self._is_closing and self._gives_up(waited):
             raise ServiceError(f"Redis at {self._address} cannot be reached at the shutdown", "unreachable")
+
+    def _gives_up(self, waited: float) -> bool:
+        """Whether the shutdown ends after so many seconds without progress. Warns once of a long wait."""
+        engine, now = self._engine, time.monotonic()
+        if not (engine.waits_for_room and self._sender.puts):
+            return waited > min(limits.REDIS_CLOSE_SECONDS, engine.patience)
+        if self._warn_at is None:
+            self._warn_at = now + limits.CLOSE_CALLS_SECONDS
+        elif now >= self._warn_at:
+            self._warn_at = float("inf")
+            count = sum(put.count for put in self._sender.puts)
+            warn_of_waiting(f"{count} messages to the {self._kind} {self._name!r} on Redis")
+        return False
 
     def _retires(self) -> bool:
         receiver = self._receiver
@@ -305,16 +324,20 @@ class Lane:
         return True
 
     def _leave(self) -> None:
-        self._receiver.give_back(lambda _: True)
+        subscriptions = self._receiver.give_back(lambda _: True)
+        if self._sender.puts:
+            # Its own subscriptions must not hold it back.
+            self._calls[:0] = [Call("unsubscribe", (number,), False, None) for number in subscriptions]
         self._flush()
         # Consumers may still make room.
-        end = time.monotonic() + limits.REDIS_CLOSE_SECONDS
-        while self._sender.puts and time.monotonic() < end:
+        since = time.monotonic()
+        while self._sender.puts and not self._gives_up(time.monotonic() - since):
             time.sleep(limits.REDIS_RETRY_SECONDS)
             before = self._sender.ended
+            self._tidy()
             self._flush()
             if self._sender.ended > before:
-                end = time.monotonic() + limits.REDIS_CLOSE_SECONDS
+                since = time.monotonic()
         if self._sender.puts:
             count = sum(put.count for put in self._sender.puts)
             _logger.warning("%d messages were not put, because %r is full at the shutdown", count, self._name)
@@ -335,7 +358,13 @@ class _Registry:
         with self.lock:
             lanes = [lane for key, lane in self.lanes.items() if engine in (None, key[0])]
         for lane in lanes:
+            if engine is None:
+                # Programs and tasks have waited for their puts by now.
+                lane.key[0].limit_patience()
             lane.close()
+        # One may wait for room, while the others give back what they hold.
+        for lane in lanes:
+            lane.join()
 
     def forked(self) -> None:
         for lane in self.lanes.values():

@@ -7,7 +7,7 @@ from typing import Any
 
 from .. import _current
 from .. import _limits as limits
-from .._services.handle import Owner, engine_of
+from .._services.handle import Owner, check_many, engine_of
 from .address import parse
 from .answer import Answer
 from .lane import Lane, lane_for
@@ -62,6 +62,7 @@ class Port:
 
     def send_many(self, values: Iterable[Any], delay_ms: int = 0, waits: bool = True) -> Answer[int]:
         """Send messages in parts. If a value cannot be encoded, those before it are still sent."""
+        check_many(values)
         lane = self.lane()
         future: Answer[int] = lane.answer()
         part = Put([], 0, delay_ms, waits, future, lane.scope(), counts=True)

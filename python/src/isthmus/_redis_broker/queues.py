@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Iterable
+from datetime import timedelta
 from typing import Any, Final, NoReturn, TypeVar
 
 from .. import _limits as limits
@@ -25,7 +26,7 @@ T = TypeVar("T")
 _DEAD: Final = ".dead"
 
 
-def _milliseconds(delay: float) -> int:
+def _milliseconds(delay: float | timedelta) -> int:
     return math.ceil(microseconds("delay", delay) / 1000)
 
 
@@ -46,7 +47,7 @@ class _Settler:
     def ack(self, message_id: Any) -> Confirmation[None]:
         return self._settle("ack", 0, "")
 
-    def nack(self, message_id: Any, delay: float, reason: str, dead: bool) -> Confirmation[None]:
+    def nack(self, message_id: Any, delay: float | timedelta, reason: str, dead: bool) -> Confirmation[None]:
         if not isinstance(reason, str):
             raise TypeError(f"reason is a string, not {reason!r}")
         return self._settle("dead" if dead else "nack", _milliseconds(delay), reason)
@@ -63,7 +64,7 @@ class _Settler:
 class _Messages(Reader):
     """Without a `prefetch`, it asks for as many messages as the program handles in a short time."""
 
-    def __init__(self, port: Port, prefetch: int | None, timeout: float | None) -> None:
+    def __init__(self, port: Port, prefetch: int | None, timeout: float | timedelta | None) -> None:
         super().__init__(port, timeout)
         self.is_adaptive = prefetch is None
         self._prefetch = prefetch or 1
@@ -138,18 +139,18 @@ class RedisQueue(Queue[T]):
         return self
 
     def put(
-        self, value: T, delay: float = 0, priority: int = 0, when_full: str = "wait"
+        self, value: T, delay: float | timedelta = 0, priority: int = 0, when_full: str = "wait"
     ) -> Confirmation[Any]:
         """See `Queue`."""
         return self._port.send(value, *self._options(delay, priority, when_full))
 
     def put_many(
-        self, values: Iterable[T], delay: float = 0, priority: int = 0, when_full: str = "wait"
+        self, values: Iterable[T], delay: float | timedelta = 0, priority: int = 0, when_full: str = "wait"
     ) -> Confirmation[int]:
         """See `Queue`."""
         return self._port.send_many(values, *self._options(delay, priority, when_full))
 
-    def _options(self, delay: float, priority: int, when_full: str) -> tuple[int, bool]:
+    def _options(self, delay: float | timedelta, priority: int, when_full: str) -> tuple[int, bool]:
         if priority != 0:
             self._refuse("priority", "use one queue for each priority, or the scheduler's queues")
         if when_full not in ("wait", "fail"):
@@ -161,20 +162,20 @@ class RedisQueue(Queue[T]):
             f"the queue {self.name!r} is on Redis, which has no {what}: {advice}", "unsupported"
         )
 
-    def get(self, timeout: float | None = None) -> Message[T]:
+    def get(self, timeout: float | timedelta | None = None) -> Message[T]:
         """See `Queue`."""
         return self._got(_Messages(self._port, 1, timeout).next(), timeout)
 
-    async def get_async(self, timeout: float | None = None) -> Message[T]:
+    async def get_async(self, timeout: float | timedelta | None = None) -> Message[T]:
         """See `Queue`."""
         return self._got(await _Messages(self._port, 1, timeout).next_async(), timeout)
 
-    def _got(self, message: Message[T], timeout: float | None) -> Message[T]:
+    def _got(self, message: Message[T], timeout: float | timedelta | None) -> Message[T]:
         if message is NOTHING:
             raise TimeoutError(f"the queue {self.name!r} had no message within {timeout} seconds")
         return message
 
-    def consume(self, prefetch: int | None = None, timeout: float | None = None) -> Consumer[T]:
+    def consume(self, prefetch: int | None = None, timeout: float | timedelta | None = None) -> Consumer[T]:
         """See `Queue`."""
         if prefetch is not None:
             check_integer("prefetch", prefetch, 1, limits.PREFETCH_ASKED_MAX)

@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import math
 import time
+from datetime import timedelta
 from typing import Any, Final
 
-from .._services.steps import check_timeout
+from .._services.steps import checked_timeout
 from .lane import Lane
 from .port import Port
 from .requests import Hold, Row, Take, Withdrawal
@@ -23,8 +24,8 @@ class Reader:
     subscription = 0
     _take: Take | None = None
 
-    def __init__(self, port: Port, timeout: float | None) -> None:
-        check_timeout(timeout)
+    def __init__(self, port: Port, timeout: float | timedelta | None) -> None:
+        timeout = checked_timeout(timeout)
         self.port = port
         self.lane: Lane = port.lane()
         self.is_closed = False

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import logging
 from collections.abc import Iterable
+from datetime import timedelta
 from typing import Any, Final, TypeVar
 
 from .. import _limits as limits
@@ -23,7 +24,7 @@ _numbers: Final = itertools.count(1)
 
 
 class _Values(Reader):
-    def __init__(self, port: Port, timeout: float | None) -> None:
+    def __init__(self, port: Port, timeout: float | timedelta | None) -> None:
         super().__init__(port, timeout)
         self.subscription = next(_numbers)
         self.missed = 0
@@ -95,7 +96,7 @@ class RedisTopic(Topic[T]):
         """See `Topic`."""
         return self._port.send_many(values)
 
-    def subscribe(self, when_slow: str = "drop", timeout: float | None = None) -> Subscription[T]:
+    def subscribe(self, when_slow: str = "drop", timeout: float | timedelta | None = None) -> Subscription[T]:
         """See `Topic`."""
         if when_slow not in ("drop", "wait"):
             raise ValueError(f'when_slow is "drop" or "wait", not {when_slow!r}')

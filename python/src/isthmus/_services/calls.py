@@ -64,6 +64,8 @@ class Calls:
         self._look_at = 0.0
         #: While the client closes: how many calls it waits for, and since when.
         self._awaited: tuple[int, float] | None = None
+        #: When to say that it still waits for room.
+        self._warn_at = math.inf
 
     # Sending.
 
@@ -343,6 +345,8 @@ class Calls:
 
     def look(self) -> float:
         """See `OpenCalls`."""
+        if self._awaited is not None:
+            return limits.CLOSE_LOOK_SECONDS
         if not self._streams:
             return math.inf
         now = _monotonic()
@@ -355,7 +359,7 @@ class Calls:
                     stream.look()
         return self._look_at - now
 
-    def may_close(self, patience: float) -> bool:
+    def may_close(self, patience: float, waits_for_room: bool) -> bool:
         """See `OpenCalls`."""
         if self.error is not None:
             return True
@@ -363,11 +367,30 @@ class Calls:
             if isinstance(call, Stream):
                 self.give_up(call)
         self.catch_up()
-        count = len(self.unwanted) + sum(1 for call in self._open.copy().values() if call.what)
-        now = _monotonic()
+        changes = [call for call in self._open.copy().values() if call.what]
+        count, now = len(self.unwanted) + len(changes), _monotonic()
+        if self._awaited is None:
+            self._warn_at = now + limits.CLOSE_CALLS_SECONDS
         if self._awaited is None or count < self._awaited[0]:
             self._awaited = count, now
+        # What the client of tasks still has is from attempts that have failed.
+        if waits_for_room and not self.is_of_task:
+            puts = {call.what for call in changes if call.window is not None}
+            if puts and now >= self._warn_at:
+                self._warn_at = math.inf
+                warn_of_waiting(" and ".join(sorted(puts)))
+            if puts:
+                return False
         return not count or now >= self._awaited[1] + patience
+
+
+def warn_of_waiting(what: str) -> None:
+    """Say why a client does not end."""
+    _logger.warning(
+        "the client is closing, and still waits for %s: there is no room until messages are consumed, or the "
+        "broker is away. Ctrl-C gives up, and drops the messages that are not confirmed",
+        what,
+    )
 
 
 def _take(

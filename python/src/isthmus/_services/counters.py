@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 from .handle import Handle, check_integer
-from .steps import Steps, check_timeout, run, run_async
+from .steps import Steps, checked_timeout, run, run_async
 
 
 class Counter(Handle):
@@ -28,17 +30,17 @@ class Counter(Handle):
         check_integer("value", value)
         return int(self._ask("set", value=value))
 
-    def wait(self, at_least: int, timeout: float | None = None) -> int:
+    def wait(self, at_least: int, timeout: float | timedelta | None = None) -> int:
         """Wait until the value is at least this large, and return it. Raises `TimeoutError`."""
         return run(self._reach(at_least, timeout))
 
-    async def wait_async(self, at_least: int, timeout: float | None = None) -> int:
+    async def wait_async(self, at_least: int, timeout: float | timedelta | None = None) -> int:
         """Like `wait`, without blocking the event loop."""
         return await run_async(self._reach(at_least, timeout))
 
-    def _reach(self, at_least: int, timeout: float | None) -> Steps[int]:
+    def _reach(self, at_least: int, timeout: float | timedelta | None) -> Steps[int]:
         check_integer("at_least", at_least)
-        check_timeout(timeout)
+        timeout = checked_timeout(timeout)
         call = yield from self._wait("wait", timeout, at_least=at_least)
         if call is None:
             raise TimeoutError(f"the counter {self.name!r} did not reach {at_least} within {timeout} seconds")
@@ -65,12 +67,12 @@ class Event(Handle):
         """Whether the flag is set."""
         return bool(self._ask("get"))
 
-    def wait(self, timeout: float | None = None) -> bool:
+    def wait(self, timeout: float | timedelta | None = None) -> bool:
         """Wait until the flag is set. Returns false after `timeout` seconds."""
-        check_timeout(timeout)
+        timeout = checked_timeout(timeout)
         return run(self._wait("wait", timeout)) is not None
 
-    async def wait_async(self, timeout: float | None = None) -> bool:
+    async def wait_async(self, timeout: float | timedelta | None = None) -> bool:
         """Like `wait`, without blocking the event loop."""
-        check_timeout(timeout)
+        timeout = checked_timeout(timeout)
         return await run_async(self._wait("wait", timeout)) is not None

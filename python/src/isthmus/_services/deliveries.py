@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import timedelta
 from functools import partial
 from struct import Struct
 from typing import Any, Final, TypeAlias
@@ -88,7 +89,7 @@ class Holder:
             group.include(call)
             self.calls.send(call)
 
-    def nack(self, message_id: int, delay: float, reason: str, dead: bool) -> Confirmation[None]:
+    def nack(self, message_id: int, delay: float | timedelta, reason: str, dead: bool) -> Confirmation[None]:
         """See `Settler`."""
         delay_us = microseconds("delay", delay)
         if not isinstance(reason, str):

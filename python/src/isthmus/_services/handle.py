@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import timedelta
 from functools import lru_cache
 from typing import Any, ClassVar, Final, Protocol, TypeVar
 
@@ -77,10 +78,24 @@ def check_integer(name: str, value: object, lowest: int = -(2**63), highest: int
         raise ValueError(f"{name} is between {lowest} and {highest}, not {value}")
 
 
+def check_many(values: object) -> None:
+    """Raise `TypeError` for an iterable that is most likely meant as one message."""
+    if isinstance(values, (str, bytes, bytearray, memoryview, Mapping)):
+        parts = (
+            "keys" if isinstance(values, Mapping) else "characters" if isinstance(values, str) else "bytes"
+        )
+        raise TypeError(
+            f"the values are a {type(values).__name__}, each of whose {parts} would become a message. "
+            "Send it as one with put or publish, or pass a list of the messages"
+        )
+
+
 def microseconds(name: str, seconds: object) -> int:
     """A duration for the protocol. Raises `TypeError` and `ValueError`."""
+    if isinstance(seconds, timedelta):
+        seconds = seconds.total_seconds()
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
-        raise TypeError(f"{name} is a number of seconds, not {seconds!r}")
+        raise TypeError(f"{name} is a number of seconds or a timedelta, not {seconds!r}")
     if not 0 <= seconds <= limits.DELAY_SECONDS_MAX:
         raise ValueError(f"{name} is between 0 and {limits.DELAY_SECONDS_MAX} seconds, not {seconds!r}")
     return round(seconds * 1e6)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable
 from dataclasses import replace
 from hashlib import blake2b
@@ -31,6 +32,11 @@ def describe(
     """The arguments and the payloads of a call that defines a job. `asked` is the user's method."""
     if not callable(function):
         raise TypeError(f"{asked}() needs a function or swift(name), not {function!r}")
+    if _is_generator(function):
+        raise TypeError(
+            f"{asked}() cannot use the generator function {_name_of(function)}: its value is dropped, so its "
+            "body would never run. Pass a function without yield"
+        )
     options = TaskOptions().changed(task_options, asked)
     if isinstance(function, SwiftFunction):
         kind, codec, name = wire.KIND_SWIFT, wire.NEUTRAL, function.name
@@ -58,6 +64,15 @@ def describe(
         "function": name,
     }
     return arguments, b"".join(records.payload(codec, part) for part in parts)
+
+
+def _is_generator(function: Callable[..., Any]) -> bool:
+    # Other decorators may consume the generator that they wrap.
+    inner = function._function if isinstance(function, TaskFunction) else function
+    return any(
+        inspect.isgeneratorfunction(one) or inspect.isasyncgenfunction(one)
+        for one in (inner, type(inner).__call__)
+    )
 
 
 def _name_of(function: object) -> str:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from datetime import timedelta
 from typing import Any, Final
 
 from ..errors import NotHeld
 from .call import Call
 from .calls import Calls
 from .handle import Handle, Owner, check_integer, packed, usual_body
-from .steps import Steps, ask, check_timeout, run, run_async
+from .steps import Steps, ask, checked_timeout, run, run_async
 
 _SERVICE: Final = "locks"
 #: The neutral form of `{"token": token}`, with a token of 64 bits at its end.
@@ -81,10 +82,12 @@ class Lock(Handle):
 
     _service = _SERVICE
 
-    def __init__(self, client: Owner | None, name: str, limit: int = 1, timeout: float | None = None) -> None:
+    def __init__(
+        self, client: Owner | None, name: str, limit: int = 1, timeout: float | timedelta | None = None
+    ) -> None:
         super().__init__(client, name)
         check_integer("limit", limit, 1)
-        check_timeout(timeout)
+        timeout = checked_timeout(timeout)
         self._limit, self._timeout = limit, timeout
         self._arguments = b"" if limit == 1 else packed({"limit": limit})
         #: What the open `with` blocks hold, each with its thread or asyncio task.
@@ -93,19 +96,19 @@ class Lock(Handle):
     def _settings(self) -> tuple[Any, ...]:
         return self._limit, self._timeout
 
-    def acquire(self, timeout: float | None = None) -> Held:
+    def acquire(self, timeout: float | timedelta | None = None) -> Held:
         """Wait for its turn. Raises `TimeoutError` after `timeout` seconds; with 0, it only tries.
 
         The default is the timeout that the lock was made with.
         """
         return run(self._acquire(timeout, None))
 
-    async def acquire_async(self, timeout: float | None = None) -> Held:
+    async def acquire_async(self, timeout: float | timedelta | None = None) -> Held:
         """Like `acquire`, without blocking the event loop."""
         return await run_async(self._acquire(timeout, None))
 
-    def _acquire(self, timeout: float | None, block: object) -> Steps[Held]:
-        check_timeout(timeout)
+    def _acquire(self, timeout: float | timedelta | None, block: object) -> Steps[Held]:
+        timeout = checked_timeout(timeout)
         timeout = self._timeout if timeout is None else timeout
         calls = self._calls()
         call = self._own(calls, _Acquisition(calls, self.name), "acquire", self._arguments)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Any, Generic, Protocol, TypeVar
 
 from ..errors import NotHeld
@@ -16,7 +17,7 @@ class Settler(Protocol):
     def ack(self, message_id: Any) -> Confirmation[None]:
         """Acknowledge a message."""
 
-    def nack(self, message_id: Any, delay: float, reason: str, dead: bool) -> Confirmation[None]:
+    def nack(self, message_id: Any, delay: float | timedelta, reason: str, dead: bool) -> Confirmation[None]:
         """Give a message back."""
 
     def abandon(self, message_id: Any) -> None:
@@ -70,7 +71,7 @@ class Message(Generic[T]):
         self.settler = None
         return confirmation
 
-    def nack(self, delay: float = 0, reason: str = "", dead: bool = False) -> Confirmation[None]:
+    def nack(self, delay: float | timedelta = 0, reason: str = "", dead: bool = False) -> Confirmation[None]:
         """Give the message back, to be delivered again after `delay` seconds. Returns like `ack`.
 
         After its last delivery, or at once with `dead`, it becomes a dead letter with this `reason`.
@@ -90,7 +91,8 @@ class Message(Generic[T]):
         raise TypeError(f"{self!r} cannot be pickled, because it stays with its consumer: pass its value")
 
     def __repr__(self) -> str:
-        return f"<Message {self.id}, delivery {self.deliveries}>"
+        reason = "" if self.reason is None else f", dead letter: {self.reason!r}"
+        return f"<Message {self.id}, delivery {self.deliveries}{reason}>"
 
     def __del__(self) -> None:
         try:

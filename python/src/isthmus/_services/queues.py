@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, fields
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
 
 from .. import _limits as limits
@@ -18,7 +19,7 @@ from .deliveries import Deliveries, Holder
 from .handle import Owner, check_integer, microseconds, packed
 from .message import Message
 from .sending import Sender
-from .steps import Steps, ask, check_timeout, deadline_of, left_until, run, run_async
+from .steps import Steps, ask, checked_timeout, deadline_of, left_until, run, run_async
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -50,6 +51,8 @@ class QueueStatus:
     max_deliveries: int = limits.QUEUE_DELIVERIES_DEFAULT
     max_messages: int = limits.QUEUE_MESSAGES_DEFAULT
     max_bytes: int = limits.QUEUE_BYTES_DEFAULT
+    #: Why the tasks of `serve` cannot run now.
+    trouble: str | None = None
 
 
 class Queue(Sender, Generic[T]):
@@ -85,7 +88,11 @@ class Queue(Sender, Generic[T]):
         self._ask("configure", b"", **settings)
 
     def put(
-        self, value: T, delay: float = 0, priority: int = 0, when_full: Literal["wait", "fail"] = "wait"
+        self,
+        value: T,
+        delay: float | timedelta = 0,
+        priority: int = 0,
+        when_full: Literal["wait", "fail"] = "wait",
     ) -> Confirmation[int]:
         """Add a message. Returns at once, with a future whose result is the id of the message.
 
@@ -100,7 +107,7 @@ class Queue(Sender, Generic[T]):
     def put_many(
         self,
         values: Iterable[T],
-        delay: float = 0,
+        delay: float | timedelta = 0,
         priority: int = 0,
         when_full: Literal["wait", "fail"] = "wait",
     ) -> Confirmation[int]:
@@ -110,7 +117,7 @@ class Queue(Sender, Generic[T]):
         """
         return self._send_many(self._head(delay, priority, when_full), values, in_turn=when_full == "fail")
 
-    def _head(self, delay: float, priority: int, when_full: str) -> bytes:
+    def _head(self, delay: float | timedelta, priority: int, when_full: str) -> bytes:
         check_integer("priority", priority, -(2**31), 2**31 - 1)
         if when_full not in ("wait", "fail"):
             raise ValueError(f'when_full is "wait" or "fail", not {when_full!r}')
@@ -121,16 +128,16 @@ class Queue(Sender, Generic[T]):
         }
         return records.call_body(self._service, "put", self.name, packed(arguments))
 
-    def get(self, timeout: float | None = None) -> Message[T]:
+    def get(self, timeout: float | timedelta | None = None) -> Message[T]:
         """Take one message. Raises `TimeoutError` after `timeout` seconds; with 0, it only tries."""
         return run(self._get(timeout))
 
-    async def get_async(self, timeout: float | None = None) -> Message[T]:
+    async def get_async(self, timeout: float | timedelta | None = None) -> Message[T]:
         """Like `get`, without blocking the event loop."""
         return await run_async(self._get(timeout))
 
-    def _get(self, timeout: float | None) -> Steps[Message[T]]:
-        check_timeout(timeout)
+    def _get(self, timeout: float | timedelta | None) -> Steps[Message[T]]:
+        timeout = checked_timeout(timeout)
         deadline = deadline_of(timeout)
         while True:
             stream, holder = self._prepare(1, _ONCE)
@@ -145,7 +152,7 @@ class Queue(Sender, Generic[T]):
                     stream.calls.give_up(stream)
                 raise
 
-    def consume(self, prefetch: int | None = None, timeout: float | None = None) -> Consumer[T]:
+    def consume(self, prefetch: int | None = None, timeout: float | timedelta | None = None) -> Consumer[T]:
         """An iterator over the messages, for `for` and `async for`. Each needs its `ack` or `nack`.
 
         It has at most `prefetch` messages on their way or in its buffer. By default it adapts this number to
@@ -155,7 +162,7 @@ class Queue(Sender, Generic[T]):
         """
         if prefetch is not None:
             check_integer("prefetch", prefetch, 1, limits.PREFETCH_ASKED_MAX)
-        check_timeout(timeout)
+        timeout = checked_timeout(timeout)
         return Consumer(self._prepare, prefetch, timeout)
 
     def _prepare(self, limit: int, arguments: bytes = b"") -> tuple[Deliveries, Holder]:
@@ -188,8 +195,8 @@ class Queue(Sender, Generic[T]):
         """Let the cluster run `fn(value)` as a task for each message, also after this client has ended.
 
         `fn` may be `swift(name)`, and replaces the function of an earlier `serve`. At most `concurrency` of
-        its tasks exist at once. The options are those of `Client.options`. If a task fails for good, its
-        message becomes a dead letter.
+        its tasks are unfinished, and their values are dropped. The options are those of `Client.options`. If
+        a task fails for good, its message becomes a dead letter.
         """
         if concurrency is not None:
             check_integer("concurrency", concurrency, 1)
@@ -226,7 +233,8 @@ class Queue(Sender, Generic[T]):
     def status(self) -> QueueStatus:
         """How many messages it has, and its settings."""
         for told in self._ask("list"):
-            return QueueStatus(**{field.name: told[field.name] for field in fields(QueueStatus)})
+            names = (field.name for field in fields(QueueStatus))
+            return QueueStatus(**{name: told[name] for name in names if name in told})
         return QueueStatus(self.name)
 
 

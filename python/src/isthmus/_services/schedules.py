@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from typing import Any, Final
+from zoneinfo import ZoneInfo
 
 from .._protocol import service_records as records
 from ..errors import ServiceError
@@ -47,6 +48,14 @@ def _time(since_epoch: int) -> datetime:
     return _EPOCH + timedelta(microseconds=since_epoch)
 
 
+def _zone_name(zone: object) -> str:
+    # The scheduler has its own rules for the zones, so only a name can be sent.
+    name = "UTC" if zone is timezone.utc else zone.key if isinstance(zone, ZoneInfo) else zone
+    if not isinstance(name, str):
+        raise TypeError(f'timezone is a name like "Europe/Berlin", or a ZoneInfo with a key, not {zone!r}')
+    return name
+
+
 def _status(told: dict[str, Any]) -> ScheduleStatus:
     same = "name cron timezone missed overlap function running runs failures skipped last_task last_error"
     return ScheduleStatus(
@@ -85,16 +94,16 @@ class Schedule(Handle):
         rules: dict[str, object],
         task_options: dict[str, Any],
     ) -> None:
+        rules = {**rules, "timezone": _zone_name(rules["timezone"])}
         for name, rule in rules.items():
             if not isinstance(rule, str):
                 raise TypeError(f"{name} is a string, not {rule!r}")
         if isinstance(when, str):
             rules = {**rules, "cron": when}
         elif isinstance(when, (int, float, timedelta)):
-            seconds = when.total_seconds() if isinstance(when, timedelta) else when
             if rules["timezone"] != "UTC":
                 raise ValueError("timezone is for a cron expression: an interval is the same everywhere")
-            rules = {**rules, "timezone": None, "every_us": microseconds("the interval", seconds)}
+            rules = {**rules, "timezone": None, "every_us": microseconds("the interval", when)}
         else:
             raise TypeError(f"when is a cron expression, a number of seconds or a timedelta, not {when!r}")
         job, payloads = jobs.describe(self._calls().engine, "schedule", function, task_options, call)

@@ -13,7 +13,7 @@ from ..errors import MessageTooLarge
 from .call import Call, Group, Reply, Window, wait_for_confirmation
 from .calls import Calls
 from .codec import Codec, check_codec, encode
-from .handle import Handle, Owner
+from .handle import Handle, Owner, check_many
 
 _pack_payload: Final = records.PAYLOAD_HEAD.pack
 
@@ -48,6 +48,7 @@ class Sender(Handle):
 
     def _send_many(self, head: bytes, values: Iterable[Any], *, in_turn: bool = False) -> Call[int]:
         """Send messages in chunks. With `in_turn`, a chunk is only sent if the one before was accepted."""
+        check_many(values)
         calls, window = self._wait_for_room()
         group = Group(calls, self._what, window, calls.scope())
         count = 0

@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Generator
+from datetime import timedelta
 from typing import Any, TypeAlias, TypeVar
 
 from .. import _limits as limits
@@ -55,14 +56,17 @@ async def run_async(steps: Steps[T]) -> T:
         raise
 
 
-def check_timeout(timeout: object) -> None:
-    """Raise `TypeError` or `ValueError` unless this is None or a number of seconds."""
+def checked_timeout(timeout: object) -> float | None:
+    """A timeout in seconds, or None. Raises `TypeError` and `ValueError`."""
     if timeout is None:
-        return
+        return None
+    if isinstance(timeout, timedelta):
+        timeout = timeout.total_seconds()
     if isinstance(timeout, bool) or not isinstance(timeout, (int, float)):
-        raise TypeError(f"timeout is a number of seconds or None, not {timeout!r}")
+        raise TypeError(f"timeout is a number of seconds, a timedelta or None, not {timeout!r}")
     if not timeout >= 0:
         raise ValueError(f"timeout is at least 0 seconds, not {timeout!r}")
+    return timeout
 
 
 def deadline_of(timeout: float | None) -> float | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Iterable
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
 
 from .. import _limits as limits
@@ -17,7 +18,7 @@ from .codec import Codec, decode
 from .confirmation import Confirmation
 from .handle import Owner, packed
 from .sending import Sender
-from .steps import Steps, catch_up, check_timeout, deadline_of, left_until, run, run_async
+from .steps import Steps, catch_up, checked_timeout, deadline_of, left_until, run, run_async
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -201,7 +202,7 @@ class Topic(Sender, Generic[T]):
         return self._send_many(self._plain_head, values)
 
     def subscribe(
-        self, when_slow: Literal["drop", "wait"] = "drop", timeout: float | None = None
+        self, when_slow: Literal["drop", "wait"] = "drop", timeout: float | timedelta | None = None
     ) -> Subscription[T]:
         """An iterator over the values that are published after this returns.
 
@@ -210,7 +211,7 @@ class Topic(Sender, Generic[T]):
         """
         if when_slow not in ("drop", "wait"):
             raise ValueError(f'when_slow is "drop" or "wait", not {when_slow!r}')
-        check_timeout(timeout)
+        timeout = checked_timeout(timeout)
         calls = self._calls()
         stream = self._own(calls, _Published(calls), "subscribe", packed({"when_slow": when_slow}))
         # If this is interrupted, the subscription is dropped, and ends.
