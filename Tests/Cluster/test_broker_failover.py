@@ -31,7 +31,7 @@ def test_nothing_confirmed_is_lost_and_nothing_is_put_twice(cluster: Cluster, tm
     futures, quarter = [], MESSAGES // 4
     with ThreadPoolExecutor() as pool:
         for turn in range(4):
-            # A consumer that died without a scheduler would keep its messages for three minutes.
+            # A consumer that died without a scheduler would keep its messages for ten seconds.
             eventually(lambda: jobs.status().consumers == 2, "both consumers are there")
             producer = pool.submit(list, map(jobs.put, range(turn * quarter, (turn + 1) * quarter)))
             passed = b"got %d " % (turn * quarter + 2_000)

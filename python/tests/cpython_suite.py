@@ -164,6 +164,8 @@ def main() -> None:
     outcomes: dict[str, str] = {}
     # Enable the tests that CPython marks as expensive. There are only a few.
     importlib.import_module("test.support").use_resources = ["walltime", "cpu"]
+    # It only warns, and on Python 3.10 it collects garbage 300 times for a thread that has ended.
+    vars(importlib.import_module("test.support.threading_helper"))["threading_cleanup"] = lambda *_: None
     for test in suite():
         assert isinstance(test, unittest.TestCase)
         name = test.id().rpartition(".")[2]
