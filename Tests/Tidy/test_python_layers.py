@@ -14,7 +14,7 @@ BRIDGE = Path(__file__).resolve().parents[2] / "bridge" / "src" / "isthmus_bridg
 
 #: All modules from the lowest layer up. A module may only import earlier ones, even for type checkers.
 LAYERS = {
-    "basics": "errors _limits _locks _interrupts _import_guard _source_lines _folder",
+    "basics": "errors _limits _locks _interrupts _import_guard _source_lines _folder _backend_check",
     "protocol": "_protocol.wire_fields _protocol.wire _protocol.small_submit _protocol.attempt_records "
     "_protocol.transfer_records _protocol.service_records _protocol.session _wire_fields",
     "values": "_segments _pickling.packing _pickling.conditions _pickling.captured _pickling.diagnosis "

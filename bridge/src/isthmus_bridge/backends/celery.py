@@ -14,18 +14,15 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import os
 import pickle
 import threading
 import time
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any
 
-from celery.app.utils import find_app
-from celery.backends.redis import RedisBackend
 from celery.exceptions import NotRegistered
 
-from isthmus_bridge.backends import base
+from isthmus_bridge.backends import base, celery_settings
 from isthmus_bridge.backends.base import BackendError, Call, Health, Options, Outcome
 from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.celery_registered import RegisteredTasks
@@ -48,6 +45,8 @@ WAIT_SECONDS = 0.25
 """How often failures are checked while there are no registered tasks."""
 CLOSE_SECONDS = 2.0
 """How long the last requests to Redis may delay the end of the process."""
+CHECK_SECONDS = 5.0
+"""How long the start waits for Redis and the broker to accept or refuse the settings."""
 _LOAD_TASK = "start every worker with -I isthmus_bridge.backends.celery_task"
 REGISTERED_AHEAD = 64
 """Registered tasks per slot that are sent ahead. Each one is a separate message."""
@@ -61,7 +60,7 @@ class CeleryBackend(GroupingBackend):
 
     def __init__(self, app: Any, queue: str | None = None) -> None:
         super().__init__(f"Celery app {app.main}")
-        if problem := _settings_problem(app):
+        if problem := celery_settings.problem(app):
             raise BackendError(f"{self._title}: {problem}")
         self.app = app
         self._prefix += ATTENDED
@@ -70,6 +69,10 @@ class CeleryBackend(GroupingBackend):
         self.send_options: dict[str, Any] = {"retry": False, **({"queue": queue} if queue else {})}
         self._needs_queue = bool(queue)
         self._looked = 0.0
+        self._was_admitted = False
+        self._was_tried = threading.Event()
+        self._refusal = ""
+        """Why Redis or the broker has refused the settings."""
         self._replies = f"{self._prefix}-replies"
         self._release = f"isthmus:release:{carried().digest}"
         self._requests: SimpleQueue[Callable[[], object] | None] = SimpleQueue()
@@ -87,15 +90,37 @@ class CeleryBackend(GroupingBackend):
         return self.app.backend.client
 
     def connect(self) -> None:
-        self.store.ping()
+        self._log_in()
         self._subscribe()
-        with self.app.connection_for_write() as connection:
-            connection.ensure_connection(max_retries=1, timeout=3)
         self.store.set(self._release, pickle.dumps((boot_text(), tuple(carried())), 5), ex=30 * KEPT_SECONDS)
         if not self.workers.look():
             raise RuntimeError("none of its workers answers")
         # The broker may have restarted without its messages.
         self.workers.note_loss()
+
+    def _log_in(self) -> None:
+        """Reach Redis and the broker. Until both have accepted the settings once, a refusal is final."""
+        setting = "result_backend"
+        try:
+            self.store.ping()
+            setting = "broker_url"
+            with self.app.connection_for_write() as connection:
+                connection.ensure_connection(max_retries=0, timeout=3)
+            self._was_admitted = True
+        except Exception as error:
+            if not self._was_admitted and (words := celery_settings.refusal(error, setting)):
+                self._refusal = words
+                raise BackendError(words) from error
+            raise
+        finally:
+            self._was_tried.set()
+
+    def check_settings(self) -> None:
+        """Wait for the first try to connect. If it is refused, close the backend and raise `BackendError`."""
+        self._was_tried.wait(CHECK_SECONDS)
+        if self._refusal:
+            self.close()
+            raise BackendError(f"{self._title}: {self._refusal}")
 
     def _subscribe(self) -> None:
         presence = self.store.pubsub()
@@ -335,34 +360,9 @@ class CeleryBackend(GroupingBackend):
         self._sender.join(CLOSE_SECONDS)
 
 
-def _settings_problem(app: Any) -> str:
-    """Why this app cannot be used however long one waits; empty if it can. Nothing is connected for this."""
-    try:
-        backend = app.backend
-        with app.connection_for_write() as connection:
-            broker, can_broadcast = connection.transport_cls, connection.supports_exchange_type("fanout")
-    except Exception as error:
-        return f"its broker or result backend cannot be loaded: {type(error).__name__}: {error}"
-    if not isinstance(backend, RedisBackend):
-        kind = type(backend).__name__
-        return f"its result backend is {kind}, but Isthmus needs Redis: set result_backend to redis://..."
-    need = "Isthmus needs remote control to find the workers"
-    if not can_broadcast:
-        return f"{need}, but the broker {broker!r} has none: use a broker such as Redis or RabbitMQ"
-    if not app.conf.worker_enable_remote_control:
-        return f"{need}: set worker_enable_remote_control to True"
-    return ""
-
-
 def make(address: Address) -> CeleryBackend:
     """Create a backend for `celery://module:app` or `celery://module:app?queue=name`."""
     address.check("queue")
-    if not address.place:
-        raise BackendError(f"{address.text}: name the app, as in celery://module:app")
-    try:
-        app = find_app(address.place)
-    except Exception as error:
-        raise BackendError(
-            f"{address.text}: the app cannot be imported in {os.getcwd()}: {type(error).__name__}: {error}"
-        ) from error
-    return CeleryBackend(app, address.options.get("queue"))
+    backend = CeleryBackend(celery_settings.app_at(address), address.options.get("queue"))
+    backend.check_settings()
+    return backend

@@ -25,7 +25,7 @@ import distributed
 from distributed.diagnostics.plugin import SchedulerPlugin, WorkerPlugin
 
 from isthmus_bridge import references
-from isthmus_bridge.backends import base, dask_local, dask_tls, demands
+from isthmus_bridge.backends import base, dask_local, dask_port, dask_tls, demands
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.dask_local import CLUSTER_DEFAULTS
@@ -40,6 +40,8 @@ if TYPE_CHECKING:
 __all__ = ["CLUSTER_DEFAULTS", "DaskBackend", "make"]
 
 CONNECT_SECONDS = 5.0
+CHECK_SECONDS = 1.0
+"""How long the start waits to see what listens at the address."""
 LOOK_SECONDS = 2.0
 """The longest time between two questions to the scheduler."""
 SCATTER_BYTES_MIN = 1 << 20
@@ -469,7 +471,7 @@ def make(address: Address) -> DaskBackend:
     """Create a backend for `dask?slots=2`, `dask://host:8786` or `dask://host:8786?resources=GPU:1`."""
     resources = address.amounts("resources")
     if not address.place:
-        address.check("slots")
+        address.check("slots", hint="dask://HOST:PORT knows resources")
         return DaskBackend(None, address.slots())
     address.check("resources")
     match = re.fullmatch(r"(?:tcp://|tls://)?[^/]+:(\d+)", address.place)
@@ -478,4 +480,7 @@ def make(address: Address) -> DaskBackend:
             f"{address.text}: write dask://HOST:PORT with the port of the scheduler, usually 8786, "
             "or dask://tls://HOST:PORT"
         )
-    return DaskBackend(dask_tls.complete(address.place), resources=resources)
+    place = dask_tls.complete(address.place)
+    if problem := dask_port.stranger(dask_port.first_words(place, CHECK_SECONDS)):
+        raise BackendError(f"{address.text}: {problem}")
+    return DaskBackend(place, resources=resources)

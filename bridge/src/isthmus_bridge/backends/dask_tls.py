@@ -10,6 +10,7 @@ from typing import Any
 import distributed
 from distributed.comm.addressing import get_address_host_port
 
+from isthmus_bridge.backends import dask_port
 from isthmus_bridge.backends.base import BackendError
 
 __all__ = ["complete", "connect"]
@@ -34,11 +35,17 @@ def complete(place: str) -> str:
 
 def connect(address: str, *, is_first: bool, **how: Any) -> Any:
     """A client of the scheduler. Until it has answered once, a failure of TLS is a wrong setting."""
+    words = dask_port.first_words(address, how["timeout"])
+    if problem := dask_port.stranger(words):
+        raise (BackendError if is_first else OSError)(problem)
+    if words == b"":
+        if _speaks_tls(address):
+            return connect(complete(address.replace("tcp", "tls", 1)), is_first=is_first, **how)
+        # A blocked scheduler does the same, and so does a tunnel without its other end.
+        raise OSError("something listens there, but does not greet as a scheduler of Dask: check the port")
     try:
         return distributed.Client(address, **how)
     except OSError as error:
-        if address.startswith("tcp://") and _speaks_tls(address):
-            return connect(complete(address.replace("tcp", "tls", 1)), is_first=is_first, **how)
         if is_first and (cause := _tls_error(error)):
             raise BackendError(
                 f"TLS with {address} failed ({cause}): check that the scheduler uses TLS, and {_KEYS}"

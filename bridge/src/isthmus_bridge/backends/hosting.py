@@ -5,6 +5,7 @@ It also recognises the failures that are caused by the remaining differences.
 
 from __future__ import annotations
 
+import builtins
 import functools
 import multiprocessing
 import os
@@ -12,16 +13,21 @@ import signal
 import threading
 from multiprocessing.process import AuthenticationString  # type: ignore[attr-defined]
 from types import CodeType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.engine_calls import ONLY_NATIVE
 
-__all__ = ["Shutdown", "children", "foreseen_limit", "limit_behind"]
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+__all__ = ["Shutdown", "causes", "children", "foreseen_limit", "limit_behind"]
 
 _ENDING_SIGNALS = (signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGINT)
 _NEEDS_MAIN_THREAD = ("only works in main thread", "There is no current event loop in thread 'isthmus-call'")
 """Parts of the messages of `signal` and `asyncio`, which have no exception classes for this."""
 _CLIENT_FUNCTIONS = frozenset({"current", "get_client", "dask_get"})
+_GROUP: Any = getattr(builtins, "BaseExceptionGroup", ())
+"""Python 3.10 has none."""
 
 
 class _Children:
@@ -101,8 +107,26 @@ class Shutdown:
             raise
 
 
+def causes(error: BaseException) -> Iterator[BaseException]:
+    """An exception and all that it wraps, each once: causes, contexts and the members of groups."""
+    waiting: list[Any] = [error]
+    seen = set()
+    while waiting:
+        one = waiting.pop()
+        if one is not None and id(one) not in seen:
+            seen.add(id(one))
+            yield one
+            waiting += [one.__context__, one.__cause__]
+            if isinstance(one, _GROUP):
+                waiting += one.exceptions
+
+
 def limit_behind(error: BaseException) -> str:
     """The limit of the engine that may have caused this exception of a call; empty if there is none."""
+    return next(filter(None, map(_limit_of, causes(error))), "")
+
+
+def _limit_of(error: BaseException) -> str:
     if isinstance(error, ImportError):
         return f"a worker of the engine cannot import what this task needs: {error}"
     text = error.args[0] if len(error.args) == 1 and isinstance(error.args[0], str) else ""

@@ -77,11 +77,12 @@ class Address(NamedTuple):
             raise BackendError(f"{self.text}: {text!r} in {name} is not a finite number of at least 0")
         return number
 
-    def check(self, *known: str) -> None:
-        """Raise `BackendError` if there are unknown options."""
+    def check(self, *known: str, hint: str = "") -> None:
+        """Raise `BackendError` if there are unknown options. `hint` is added to its message."""
         for name in self.options:
             if name not in known:
-                words = f"it knows {', '.join(known)}" if known else "it has none"
+                # The backend worker has taken `python` out of the address.
+                words = f"it knows {', '.join([*known, 'python'])}" + f"; {hint}" * bool(hint)
                 raise BackendError(f"{self.text}: there is no option {name!r}; {words}")
 
 

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from isthmus_bridge import calls, engine_calls, references, results
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.backends import base, capture, hosting, kept
+from isthmus_bridge.backends.process_settings import keeper
 from isthmus_bridge.backends.sessions import sessions
 from isthmus_bridge.cancellation import CANCELLED, TIMED_OUT, TaskCancelled
 from isthmus_bridge.namespaces import loading
@@ -164,7 +165,7 @@ def run(
     elif name in _orders:
         here.order = _orders.pop(name)
     try:
-        with hosting.children:
+        with hosting.children, keeper:
             if threading.current_thread() is threading.main_thread():
                 with here.shutdown:
                     here.run_on_main(signals, (lambda: ask(name)) if ask else None)
@@ -252,10 +253,10 @@ class _Run:
             for number, handler in before.items():
                 signal.signal(number, handler if handler is not None else signal.SIG_DFL)
 
-    def run_all(self, *, has_alarm: bool = False) -> None:
+    def run_all(self, *, has_alarm: bool = False, is_alone: bool = True) -> None:
         """Run the calls one after the other."""
         references.given.values = self.given
-        results = self.results
+        results, thread = self.results, threading.get_ident()
         session = sessions.get(self.head.session)
         for index, work in enumerate(self.work):
             # A group is killed if it still runs after the grace period, so its other calls go back instead.
@@ -263,21 +264,25 @@ class _Run:
                 break
             if index in self.order.waiting:
                 continue
+            here = engine_calls.EngineCall(work.attempt, is_repeated=work.can_move and work.is_idempotent)
             try:
+                keeper.begin(here, is_alone=is_alone)
                 self.started = time.monotonic()
                 self.current = index
                 if has_alarm:
                     # Repeat the signal after each grace period, in case the call swallows the exception.
                     signal.setitimer(signal.ITIMER_REAL, self.timeout or 0.0, self.grace or 1.0)
-                result = self._run_one(work, session)
+                result = self._call(work, session, here)
                 self.current = -1
-                results[index] = result
+                keeper.end(thread)
+                results[index] = _with_limit(result, here)
             except BaseException as error:
                 # A request to stop has arrived just before or after the call.
                 self.current = -1
+                keeper.end(thread)
                 if results[index] is None:
                     results[index] = _failed(error)
-        engine_calls.forget_thread(threading.get_ident())
+        engine_calls.forget_thread(thread)
 
     def run_beside(self, *, is_alone: bool) -> None:
         """Run all calls in another thread, and supervise it."""
@@ -289,7 +294,7 @@ class _Run:
             if state is not None:
                 state[0].__dict__.update(state[1])
             try:
-                self.run_all()
+                self.run_all(is_alone=is_alone)
             finally:
                 self.is_done = True
                 self.wake.set()
@@ -325,19 +330,10 @@ class _Run:
             time.sleep(0.005)
         self.is_left = True
         engine_calls.forget_thread(thread.ident or 0)
+        keeper.end(thread.ident or 0)
         self.results = [*self.results]
         self.results[index] = _stopped(reason)
         return False
-
-    def _run_one(self, work: Work, session: Session) -> Result:
-        here = engine_calls.EngineCall(work.attempt, is_repeated=work.can_move and work.is_idempotent)
-        result = self._call(work, session, here)
-        if not here.limit or result.status in (base.CANCELLED, base.TIMED_OUT):
-            return result
-        if here.is_repeated:
-            # Even a value is dropped: the task may have caught the error, and done something else instead.
-            return _refused(here.limit)
-        return result._replace(limit=here.limit)
 
     def _call(self, work: Work, session: Session, here: engine_calls.EngineCall) -> Result:
         began = time.perf_counter()
@@ -354,7 +350,8 @@ class _Run:
             function = None if work.function is None else self.functions[work.function]
             values = tuple(map(_writable, work.values))
             call, args, kwargs = session.load(function, _writable(work.arguments), values)
-            if work.can_move and not work.is_idempotent and (limit := hosting.foreseen_limit(call)):
+            is_once = work.can_move and not work.is_idempotent
+            if is_once and (limit := here.limit or hosting.foreseen_limit(call)):
                 capture.end()
                 return _refused(limit)
             began = time.perf_counter()
@@ -371,9 +368,9 @@ class _Run:
             return Result(base.VALUE, base.NO_REASON, "", parts + capture.end(), ran)
         except BaseException as error:
             result = _failed(error)
-            if limit := hosting.limit_behind(error):
+            # The scheduler has its own rules for the other reasons, such as a function that cannot be loaded.
+            if result.reason == base.NO_REASON and (limit := hosting.limit_behind(error)):
                 here.limit = here.limit or limit
-                result = result._replace(detail=result.detail or limit)
         return result._replace(parts=result.parts + capture.end(), ran=time.perf_counter() - began)
 
 
@@ -394,6 +391,17 @@ def _shared_result(result: Result) -> Result:
         (kind, *_shared_payload((codec, data, buffers))) for kind, codec, data, buffers in result.parts
     )
     return result._replace(parts=parts)
+
+
+def _with_limit(result: Result, here: engine_calls.EngineCall) -> Result:
+    if not here.limit or result.status in (base.CANCELLED, base.TIMED_OUT):
+        return result
+    if here.is_repeated:
+        # Even a value is dropped: the task may have caught the error, and done something else instead.
+        return _refused(here.limit)
+    if result.status == base.EXCEPTION:
+        result = result._replace(detail=result.detail or here.limit)
+    return result._replace(limit=here.limit)
 
 
 def _refused(limit: str) -> Result:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import stale_imports
+from isthmus_bridge.backends.process_settings import Changes, keeper
 from isthmus_bridge.calls import Functions, load_arguments
 from isthmus_bridge.namespaces import loading
 from isthmus_bridge.setup import Setups
@@ -37,15 +38,19 @@ class Session:
         self._defined: dict[bytes, int] = {}
         self._prepared = 0
         """The number of initializers that have run."""
+        self._changes = Changes()
+        """The settings of the process that they have changed."""
 
     def prepare(self, setups: Sequence[tuple[Function | None, Payload]]) -> Failure | None:
-        """Run new initializers.
+        """Run new initializers, and give the process the settings that the earlier ones left.
 
         Returns the failure of an initializer, which prevents all calls of the session.
         """
+        keeper.use(self._changes)
         for function, arguments in setups[self._prepared :]:
             self._prepared += 1
-            self._setups.run(self._number, self._define(function), arguments)
+            with keeper.recording(self._changes):
+                self._setups.run(self._number, self._define(function), arguments)
         return self._setups.broken.get(self._number)
 
     def load(
