@@ -6,6 +6,7 @@ import Wire
 @Suite struct ConsumerTests {
     @Test func creditThatIsCancelledInTheSameTurnStillGetsWhatIsReady() throws {
         let (rig, session) = (HostRig(now: 1), SessionID(2))
+        rig.host.leads(isOpen: { _ in true }, isAwaited: { _ in true })
         _ = try rig.call("queues", "put", "jobs", values: [1, 2].map { EncodedValue(.raw, [$0]) })
         var consume = ServiceCall(request: 1, service: "queues", verb: "consume", name: "jobs")
         consume.limit = 1
