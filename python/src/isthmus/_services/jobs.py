@@ -68,7 +68,7 @@ def describe(
 
 def _is_generator(function: Callable[..., Any]) -> bool:
     # Other decorators may consume the generator that they wrap.
-    inner = function._function if isinstance(function, TaskFunction) else function
+    inner = vars(function)["__wrapped__"] if isinstance(function, TaskFunction) else function
     return any(
         inspect.isgeneratorfunction(one) or inspect.isasyncgenfunction(one)
         for one in (inner, type(inner).__call__)
