@@ -14,7 +14,7 @@ read -ra flags <<<"${ISTHMUS_BUILD_FLAGS:-}"
 build() { swift build -c release -debug-info-format "${DEBUG_INFO:-none}" "${flags[@]}" "$@"; }
 
 if [ ! -e .build/release/isthmus ]; then
-    echo "First build: with the dependencies, it takes about 15 minutes on two cores."
+    echo "First build: with the dependencies, it takes about 20 minutes on two cores."
 fi
 installed=(isthmus isthmus-executor isthmus-simulator)
 [ $# -gt 0 ] || set -- "${installed[@]}"
