@@ -1,0 +1,126 @@
+// The metrics that follow from a sample. They exist as long as their worker, backend or queue.
+
+internal import Inspection
+internal import MetricStore
+internal import SchedulerCore
+internal import SchedulerServer
+internal import TaskModel
+internal import Wire
+
+extension Limits {
+    /// Workers and queues with series of their own. All metrics have to fit into one answer of `Status`.
+    static let watchedWorkersMax = 1_000
+    static let watchedQueuesMax = 500
+}
+
+extension Metric {
+    static func gauge(_ name: String, _ value: Double, _ labels: [String: String] = [:]) -> Metric {
+        Metric(name, labels, .gauge(value))
+    }
+
+    static func gauge(_ name: String, _ value: some BinaryInteger, _ labels: [String: String] = [:]) -> Metric
+    {
+        gauge(name, Double(value), labels)
+    }
+
+    static func flag(_ name: String, _ isSet: Bool, _ labels: [String: String] = [:]) -> Metric {
+        gauge(name, isSet ? 1.0 : 0.0, labels)
+    }
+}
+
+extension NodeStatus {
+    /// Short tasks end before they are reported as running, so all that it holds count.
+    var busySlots: Int { min(slots, running + queued) }
+
+    /// Engines are left out: the scheduler leaves them idle on purpose when they would be slower.
+    fileprivate var hasIdleSlot: Bool {
+        state == .connected && pauses.isEmpty && store != nil && busySlots < slots
+            && !resources.contains { $0.name == "cpu" && $0.taken + 1_000 > $0.offered }
+    }
+}
+
+extension StoreReport {
+    var usedShare: Double {
+        (Double(memoryBytes) + Double(spilledBytes)) / max(1, Double(memoryMax) + Double(spillMax))
+    }
+}
+
+extension ClusterSample {
+    var busySlots: Int { workers.reduce(0) { $0 + $1.busySlots } }
+
+    /// The names in labels, which must differ. Workers on one machine have the same name by default.
+    var workerLabels: [SessionID: String] {
+        var taken: Set = ["scheduler", ""]
+        let oldestFirst = workers.sorted { $0.connectedFor > $1.connectedFor }.map {
+            ($0.session, taken.insert($0.name).inserted ? $0.name : "\($0.name) [\($0.session)]")
+        }
+        return Dictionary(oldestFirst) { $1 }
+    }
+
+    var metrics: [Metric] {
+        // A standby that can use its store has a leader, or it would take over.
+        let isLeaderless = !isLeader && durability == .redis && status.stateTrouble != nil
+        let own: [Metric] = [
+            .flag("isthmus_leader", isLeader), .flag("isthmus_leader_missing", isLeaderless),
+            .gauge("isthmus_epoch", status.epoch.rawValue),
+            .gauge("isthmus_scheduler_resident_bytes", ProcessMemory.residentBytes()),
+            .gauge("isthmus_scheduler_payload_bytes", status.payloadBytes),
+        ]
+        guard isLeader else { return own }
+        let away = backends.filter { $0.snapshot.backend != 0 }.map {
+            Metric.flag("isthmus_backend_away", $0.snapshot.awaySince != nil, ["backend": $0.name])
+        }
+        return own + taskMetrics + nodeMetrics + away
+    }
+
+    private var taskMetrics: [Metric] {
+        let tasks = status.tasks
+        let states = [
+            "waiting": tasks.waiting, "ready": tasks.ready, "assigned": tasks.assigned,
+            "running": tasks.running,
+        ]
+        return states.map { Metric.gauge("isthmus_tasks", $1, ["state": $0]) } + [
+            .gauge("isthmus_tasks_stalled", workers.contains(where: \.hasIdleSlot) ? tasks.ready : 0),
+            .gauge("isthmus_slots", status.slots), .gauge("isthmus_slots_busy", busySlots),
+        ]
+    }
+
+    private var nodeMetrics: [Metric] {
+        let names = workerLabels
+        var metrics: [Metric] = []
+        for worker in workers.prefix(Limits.watchedWorkersMax) {
+            let labels = ["worker": names[worker.session] ?? ""]
+            metrics.append(.gauge("isthmus_worker_slots", worker.slots, labels))
+            metrics.append(.gauge("isthmus_worker_slots_busy", worker.busySlots, labels))
+            metrics.append(.gauge("isthmus_worker_resident_bytes", worker.residentBytes, labels))
+            metrics += worker.usageMetrics(name: names[worker.session] ?? "")
+        }
+        // The scheduler's own store is the last.
+        for store in status.stores.suffix(Limits.watchedWorkersMax + 1) {
+            let (labels, report) = (["node": names[store.session] ?? store.name], store.report)
+            metrics.append(.gauge("isthmus_store_memory_bytes", report.memoryBytes, labels))
+            metrics.append(.gauge("isthmus_store_spilled_bytes", report.spilledBytes, labels))
+            metrics.append(.gauge("isthmus_store_used_ratio", report.usedShare, labels))
+            metrics.append(
+                Metric("isthmus_store_received_bytes_total", labels, .counter(Double(report.receivedBytes))))
+        }
+        return metrics
+    }
+}
+
+extension [QueueRow] {
+    /// Queues with dead letters come first, so that the limit hides none from the alert.
+    var metrics: [Metric] {
+        (filter { $0.dead > 0 } + filter { $0.dead == 0 }).prefix(Limits.watchedQueuesMax).flatMap { queue in
+            let states = [
+                "ready": queue.ready, "delayed": queue.delayed, "held": queue.held, "dead": queue.dead,
+            ]
+            return states.map {
+                Metric.gauge("isthmus_queue_messages", $1, ["queue": queue.name, "state": $0])
+            } + [
+                .gauge("isthmus_queue_bytes", queue.sizeBytes, ["queue": queue.name]),
+                .gauge("isthmus_queue_consumers", queue.consumers, ["queue": queue.name]),
+            ]
+        }
+    }
+}

@@ -1,0 +1,132 @@
+// The answers of the views that describe the cluster.
+
+internal import Inspection
+internal import MetricStore
+package import MonitorState
+internal import SchedulerCore
+internal import SchedulerServer
+internal import TaskModel
+internal import Wire
+
+package struct OverviewReport: Codable, Sendable {
+    package let name, version, durability: String
+    package let isLeader, isStopping: Bool
+    package let stateTrouble: String?
+    package let nowUs, uptimeUs: Microseconds
+    package let clients, workers, slots, busySlots: Int
+    package let waiting, ready, assigned, running: Int
+    /// Since the monitor began to watch.
+    package let succeeded, failed, cancelled: Int
+    package let tasksPerSecond: Double
+    package let residentBytes: UInt64
+    /// The rules that fire and are not silenced.
+    package let alerts: [AlertsReport.Rule]
+
+    init(_ sample: ClusterSample, _ ledger: TaskLedger, _ engine: AlertEngine, now: Microseconds) {
+        let (status, tasks) = (sample.status, sample.status.tasks)
+        (name, version, durability) = (status.name, status.version, sample.durability.rawValue)
+        (isLeader, isStopping, stateTrouble) = (sample.isLeader, status.stopping, status.stateTrouble)
+        (nowUs, uptimeUs) = (now, status.uptime.microseconds)
+        (clients, workers, slots, busySlots) = (
+            status.clients, status.workers, status.slots, sample.busySlots
+        )
+        (waiting, ready, assigned, running) = (tasks.waiting, tasks.ready, tasks.assigned, tasks.running)
+        succeeded = ledger.accounts.map(\.succeeded).reduce(0, +)
+        failed = ledger.accounts.map(\.failed).reduce(0, +)
+        cancelled = ledger.accounts.map(\.cancelled).reduce(0, +)
+        tasksPerSecond = ledger.accounts.map(\.rate).reduce(0, +)
+        residentBytes = ProcessMemory.residentBytes()
+        alerts = engine.report(now: now).rules.filter { $0.state == .firing && $0.silencedUntilUs == 0 }
+    }
+}
+
+struct BackendRow: Encodable, Sendable {
+    let name, state: String
+    let workers, slots, running: Int
+    let tasks, failures: UInt64
+    let overheadUs: UInt32
+
+    init(name: String, snapshot: BackendSnapshot) {
+        self.name = name
+        state =
+            switch snapshot.state {
+            case _ where snapshot.workers == 0: "away"
+            case .closed: "ready"
+            case .halfOpen: "recovering"
+            case .open: "paused"
+            }
+        (workers, slots, running) = (snapshot.workers, snapshot.slots, snapshot.running)
+        (tasks, failures, overheadUs) = (snapshot.ended, snapshot.failures, snapshot.overheadMicroseconds)
+    }
+}
+
+struct StoreRow: Encodable, Sendable {
+    let node, name, trouble: String
+    let memoryBytes, memoryMaxBytes, spilledBytes, spillMaxBytes: Int
+    let objects, waiting, transfers, receivedBytes, sentBytes: Int
+
+    init(_ store: StoreStatus) {
+        let report = store.report
+        (node, name, trouble) = (store.session.description, store.name, report.trouble)
+        (memoryBytes, memoryMaxBytes) = (report.memoryBytes, report.memoryMax)
+        (spilledBytes, spillMaxBytes) = (report.spilledBytes, report.spillMax)
+        (objects, waiting, transfers) = (report.objects, report.waiting, report.transfers)
+        (receivedBytes, sentBytes) = (report.receivedBytes, report.sentBytes)
+    }
+}
+
+struct QueueRow: Encodable, Sendable {
+    let name: String
+    let servedBy, trouble: String?
+    let ready, delayed, held, dead, sizeBytes, consumers: Int64
+
+    init(_ row: NeutralValue) {
+        func number(_ key: String) -> Int64 { if case .int(let number)? = row[key] { number } else { 0 } }
+        (name, servedBy, trouble) = (
+            row["name"]?.string ?? "", row["served_by"]?.string, row["trouble"]?.string
+        )
+        (ready, delayed, held, dead) = (number("ready"), number("delayed"), number("held"), number("dead"))
+        (sizeBytes, consumers) = (number("bytes"), number("consumers"))
+    }
+}
+
+/// The summary of a histogram, in its own unit.
+package struct Distribution: Codable, Sendable {
+    package let count: UInt64
+    package let sum, p50, p99, max: Double
+
+    /// Nil if it has no value.
+    init?(_ histogram: Histogram) {
+        guard let median = histogram.quantile(0.5), let tail = histogram.quantile(0.99) else { return nil }
+        (count, sum, p50, p99, max) = (histogram.count, histogram.sum, median, tail, histogram.max)
+    }
+}
+
+struct MetricsReport: Encodable, Sendable {
+    struct Row: Encodable {
+        let name: String
+        let labels: [String: String]
+        let kind: MetricKind
+        let value: Double
+        let distribution: Distribution?
+        /// Only the system's own metrics have one.
+        let help: String?
+    }
+
+    /// Those of users come first.
+    let metrics: [Row]
+    let total: Int
+
+    init(_ all: [Metric], _ arguments: ViewArguments) throws(ViewFailure) {
+        let found = all.map { ($0.key.name.hasPrefix(MetricCatalog.prefix) ? 1 : 0, $0.key.description, $0) }
+            .filter { arguments.finds([$0.1]) }
+        total = found.count
+        metrics = found.sorted { ($0.0, $0.1) < ($1.0, $1.1) }.prefix(try arguments.limit).map {
+            _, _, metric in
+            Row(
+                name: metric.key.name, labels: metric.key.labels, kind: metric.value.kind,
+                value: metric.value.number, distribution: metric.value.histogram.flatMap(Distribution.init),
+                help: MetricCatalog.entries[metric.key.name]?.help)
+        }
+    }
+}

@@ -1,0 +1,44 @@
+package import MonitorState
+internal import SchedulerCore
+internal import SchedulerServer
+internal import TaskModel
+package import Wire
+
+package struct WorkersReport: Codable, Sendable {
+    package struct Resource: Codable, Sendable {
+        package let name: String
+        /// Memory in bytes, everything else in thousandths.
+        package let offered, taken: UInt64
+    }
+
+    package struct Worker: Codable, Sendable {
+        /// `name` is unique, as in the labels of metrics.
+        package let id, name, host, state, labels: String
+        package let python: String?
+        package let slots, busySlots, running, queued: Int
+        package let residentBytes: UInt64
+        package let connectedUs: Microseconds
+        package let resources: [Resource]
+        package let usage: NodeUsage?
+        /// Why it gets no new tasks for now.
+        package let paused: [String]
+
+        init(_ node: NodeStatus, name: String) {
+            (id, self.name, host, state) = (node.session.description, name, node.host, node.state.rawValue)
+            (labels, python) = (node.labels, node.python)
+            (slots, busySlots, running, queued) = (node.slots, node.busySlots, node.running, node.queued)
+            (residentBytes, connectedUs) = (node.residentBytes, node.connectedFor.microseconds)
+            (usage, paused) = (node.usage, node.pauses.texts)
+            resources = node.resources.map { Resource(name: $0.name, offered: $0.offered, taken: $0.taken) }
+        }
+    }
+
+    package let workers: [Worker]
+
+    init(_ sample: ClusterSample) {
+        let names = sample.workerLabels
+        workers = sample.workers.map { Worker($0, name: names[$0.session] ?? "") }.sorted {
+            $0.name < $1.name
+        }
+    }
+}

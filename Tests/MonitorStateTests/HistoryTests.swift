@@ -1,0 +1,48 @@
+import MetricStore
+import MonitorState
+import TaskModel
+import Testing
+
+@Suite struct HistoryTests {
+    @Test func aCounterIsKeptAsItsRateAtEachResolution() {
+        var history = MetricHistory(now: 0)
+        for second in Int64(1)...4_000 {
+            history.add([Metric("rows", [:], .counter(Double(1_000 + second * 7)))], at: second * .second)
+        }
+        for (span, points) in [(Microseconds.minute, 60), (.hour, 360), (24 * .hour, 17)] {
+            let values = history.report(of: ["rows"], over: span).curves[0].values.compactMap(\.self)
+            #expect(values == Array(repeating: 7, count: points))
+        }
+    }
+
+    @Test func aPauseLeavesAGapInsteadOfOldValues() {
+        var history = MetricHistory(now: 0)
+        for second in Array(Int64(1)...400) + [403] {
+            history.add([Metric("depth", [:], .gauge(Double(second)))], at: second * .second)
+        }
+        #expect(history.report(of: ["depth"], over: 4 * .second).curves[0].values == [400, nil, nil, 403])
+    }
+
+    @Test func endedSeriesMakeRoomForNewOnes() {
+        var history = MetricHistory(now: 0)
+        for minute in Int64(1)...400 {
+            history.add([Metric("cpu", ["worker": "\(minute)"], .gauge(1))], at: minute * .minute)
+        }
+        let curves = history.report(of: ["cpu"], over: .minute).curves
+        #expect(curves.count <= Limits.historyCurvesPerMetricMax)
+        #expect(curves.contains { $0.labels == ["worker": "400"] })
+    }
+
+    @Test func quantilesStayWithinTheValues() {
+        var histogram = Histogram(bounds: Histogram.amountBounds)
+        histogram.record(300)
+        #expect(histogram.quantile(0.99) == 300)
+        for value in 1..<1_000 { histogram.record(Double(value)) }
+        #expect(abs((histogram.quantile(0.9) ?? 0) - 900) < 5)
+    }
+
+    @Test func labelsStayOnTheirLineInAScrape() {
+        let text = PrometheusText.render([Metric("rows", ["a": "\"\u{301}\r\n\\"], .gauge(1))])
+        #expect(text.hasSuffix("rows{a=\"\\\"\u{301}\r\\n\\\\\"} 1\n"))
+    }
+}
