@@ -1,0 +1,123 @@
+// What each request is answered with. Nothing here logs, because a URL may contain a token.
+
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import Inspection
+internal import NIOCore
+
+struct Routes: Sendable {
+    private enum Route {
+        case reply(Reply)
+        case events(Subscription, token: String)
+    }
+
+    /// The answer at /api.
+    private struct Index: Encodable {
+        let views, actions, panels: [String]
+        let isReadOnly: Bool
+    }
+
+    let settings: DashboardSettings
+    let views: [View]
+    let probes: Probes
+    let answers = SharedAnswers()
+
+    func respond(to request: HTTPRequest, _ writer: consuming ResponseWriter) async throws {
+        let route: Route
+        do throws(Reply) { route = try await self.route(request) } catch { route = .reply(error) }
+        switch route {
+        case .reply(let reply):
+            let body = request.method == .head ? ResponseBody() : ResponseBody(byteBuffer: reply.body)
+            try await writer.write(response: reply.head, body: body)
+        case .events(let subscription, let token):
+            defer { answers.pageLeft() }
+            try await subscription.send(answers, to: writer) { settings.role(token) != nil }
+        }
+    }
+
+    private func route(_ request: HTTPRequest) async throws(Reply) -> Route {
+        var target = try Target(request.path ?? "")
+        try checkSource(of: request, path: target.path)
+        let inURL = target.arguments.removeValue(forKey: "token")
+        let token = request.bearerToken ?? inURL ?? ""
+        if target.path.hasPrefix("/api/") { return .reply(try await call(target, request, try role(token))) }
+        try request.require(target.path == "/events" ? [.get] : [.get, .head])
+        switch target.path {
+        case "/healthz", "/readyz":
+            let problem = await (target.path == "/healthz" ? probes.health : probes.readiness)()
+            return .reply(Reply(problem == nil ? .ok : .serviceUnavailable, text: (problem ?? "ok") + "\n"))
+        case "/metrics":
+            try role(token)
+            let (text, type) = probes.scrape()
+            return .reply(Reply(text: text, type: type))
+        case "/api":
+            let index = Index(
+                views: views.filter { !$0.isAction }.map(\.name),
+                actions: views.filter(\.isAction).map(\.name),
+                panels: PageFiles.panels, isReadOnly: try role(token) == .reader)
+            return .reply(await Reply(of: View("api") { _ in index }, target.arguments))
+        case "/events":
+            try role(token)
+            let subscription = try Subscription(target.arguments, views: views)
+            try answers.admitPage()
+            return .events(subscription, token: token)
+        default:
+            if let file = PageFiles.byPath[target.path] { return .reply(file) }
+            throw Reply(.notFound, error: "nothing is here; try /, /api, /metrics, /healthz or /readyz")
+        }
+    }
+
+    private func checkSource(of request: HTTPRequest, path: String) throws(Reply) {
+        let (host, fields) = (request.authority ?? "", request.headerFields)
+        // Probes and scrapes come by whatever address a pod has been given.
+        guard settings.isOwn(host: host) || ["/healthz", "/readyz", "/metrics"].contains(path) else {
+            throw Reply(.forbidden, error: "this host is not the dashboard's; name it with --dashboard-host")
+        }
+        if let origin = fields[.origin], !settings.isOwn(origin: origin, host: host) {
+            throw Reply(
+                .forbidden, error: "pages of other sites are refused; name a proxy with --dashboard-host")
+        }
+        guard fields[.transferEncoding] == nil, fields[.contentLength] ?? "0" == "0" else {
+            throw Reply(
+                .contentTooLarge, error: "send no body; arguments go into the URL", [.connection: "close"])
+        }
+    }
+
+    @discardableResult
+    private func role(_ token: String) throws(Reply) -> DashboardSettings.Role {
+        if let role = settings.role(token) { return role }
+        throw Reply(
+            .unauthorized, error: "give a valid token, as `Authorization: Bearer TOKEN` or `?token=TOKEN`",
+            [.wwwAuthenticate: "Bearer"])
+    }
+
+    private func call(
+        _ target: Target, _ request: HTTPRequest, _ role: DashboardSettings.Role
+    ) async throws(Reply) -> Reply {
+        let view = try views.served(as: String(target.path.dropFirst("/api/".count)))
+        try request.require(view.isAction ? [.post] : [.get, .head])
+        if view.isAction, role == .reader {
+            throw Reply(.forbidden, error: "this token is read-only; \(view.name) needs an operator's token")
+        }
+        return await Reply(of: view, target.arguments)
+    }
+}
+
+extension [View] {
+    func served(as name: String) throws(Reply) -> View {
+        do throws(ViewFailure) { return try named(name) } catch { throw Reply(error) }
+    }
+}
+
+extension HTTPRequest {
+    fileprivate var bearerToken: String? {
+        let words = headerFields[.authorization]?.split(separator: " ") ?? []
+        return words.count == 2 && words[0].lowercased() == "bearer" ? String(words[1]) : nil
+    }
+
+    fileprivate func require(_ methods: [Method]) throws(Reply) {
+        if methods.contains(method) { return }
+        let allowed = methods.map(\.rawValue).joined(separator: ", ")
+        throw Reply(.methodNotAllowed, error: "use \(methods[0].rawValue) here", [.allow: allowed])
+    }
+}
