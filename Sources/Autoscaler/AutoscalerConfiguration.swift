@@ -1,0 +1,75 @@
+package import ScalingCore
+package import SchedulerServer
+
+package struct AutoscalerConfiguration: Sendable {
+    package var settings = ScalingSettings(pools: [])
+    package private(set) var pools: [NodePool] = []
+    /// Tells its nodes from those of other clusters at the same provider.
+    package var cluster: String
+    /// Whether another scheduler may continue with the nodes.
+    let isDurable: Bool
+
+    package init(cluster: String, isDurable: Bool) { (self.cluster, self.isDurable) = (cluster, isDurable) }
+
+    package mutating func add(_ pool: NodePool, _ poolSettings: PoolSettings) {
+        pools.append(pool)
+        settings.pools.append(poolSettings)
+    }
+
+    var names: NodeNames { NodeNames(prefixes: pools.map { "\(cluster)-\($0.name)-" }) }
+}
+
+package struct NodePool: Sendable {
+    package enum Kind: String, Sendable, CaseIterable {
+        case local, command, slurm
+    }
+
+    package let name: String
+    let kind: Kind
+    let provider: any NodeProvider
+    let slots: Int
+    package let offer: ExpectedOffer
+    /// Of `isthmus worker`, without its name and the label of its pool.
+    let options: [String]
+    /// Seconds between two listings while nothing is amiss.
+    package var listInterval: Double
+
+    package init(
+        name: String, kind: Kind, provider: any NodeProvider, slots: Int, offer: ExpectedOffer,
+        options: [String]
+    ) {
+        var offer = offer
+        offer.poolLabel = "pool=\(name)"
+        offer.labels.append("pool=\(name)")
+        (self.name, self.kind, self.provider, self.slots) = (name, kind, provider, slots)
+        (self.offer, self.options) = (offer, ["--label", "pool=\(name)"] + options)
+        listInterval = kind == .local ? 2 : 30
+    }
+}
+
+/// A node is called CLUSTER-POOL-PLACE-SERIAL, which is also a valid name for a host or a pod.
+package struct NodeNames: Sendable {
+    let prefixes: [String]
+
+    package static func isAllowed(_ character: Character) -> Bool {
+        character.isASCII && (character.isLowercase || character.isNumber || character == "-")
+    }
+
+    subscript(node: NodeID) -> String {
+        let serial = String(node.serial, radix: 16)
+        return
+            "\(prefixes[node.pool])\(node.place)-\(String(repeating: "0", count: 8 - serial.count))\(serial)"
+    }
+
+    func node(_ name: String) -> NodeID? {
+        for (pool, prefix) in prefixes.enumerated() where name.hasPrefix(prefix) {
+            let parts = name.dropFirst(prefix.count).split(separator: "-")
+            guard parts.count == 2, let place = Int(parts[0]), let serial = UInt32(parts[1], radix: 16) else {
+                continue
+            }
+            let node = NodeID(pool: pool, place: place, serial: serial)
+            if self[node] == name { return node }
+        }
+        return nil
+    }
+}
