@@ -1,0 +1,89 @@
+import CacheCore
+import CacheWire
+package import Logging
+import ObjectStore
+import Posix
+import SessionTransport
+import Synchronization
+package import TaskModel
+package import WorkerServer
+
+/// A worker's node of the cache. It has no thread and no socket until the cluster has a cache.
+package final class CachePart: WorkerPart {
+    private let description: Peer
+    private let usesNeighbours: Bool
+    private let logger: Logger
+    private let thread = Mutex<OSThread?>(nil)
+    private let mailbox = Mutex<Mailbox<NodeCommand>?>(nil)
+    private let hasShards = Atomic(false)
+
+    /// - Parameter bytesMax: the memory for all its replicas.
+    package init(for worker: WorkerConfiguration, bytesMax: Int, logger: Logger) {
+        // Positive also as a signed number, for the clients.
+        var description = Peer(id: randomUInt64() >> 1 | 1, bytesMax: bytesMax)
+        (description.name, description.host) = (worker.name, hostName())
+        description.zone = worker.labels["zone"] ?? ""
+        self.description = description
+        self.logger = logger
+        usesNeighbours = worker.objects.sharesWithNeighbours
+    }
+
+    package var service: String { ServiceNote.service }
+
+    package var environment: [String: String] { [CacheLine.variable: "\(description.id)"] }
+
+    package var mayStop: Bool { !hasShards.load(ordering: .acquiring) }
+
+    package func start(host: String?, send: @escaping @Sendable ([UInt8]) -> Void) {
+        do {
+            let commands = try Mailbox<NodeCommand>(capacity: Limits.cacheCommandsMax)
+            mailbox.withLock { $0 = commands }
+            hasShards.store(true, ordering: .releasing)
+            var started: OSThread? = try OSThread(name: "isthmus cache") { self.run(commands, host, send) }
+            thread.withLock { $0 = started.take() }
+        } catch {
+            end(error, send)
+        }
+    }
+
+    private func run(_ commands: Mailbox<NodeCommand>, _ host: String?, _ send: @escaping ([UInt8]) -> Void) {
+        defer { commands.close() }
+        do {
+            let loop = try NodeLoop(
+                description, host: host, usesNeighbours: usesNeighbours, commands: commands, logger: logger
+            ) { send($0.bytes) }
+            while try loop.turn() {
+                guard loop.mayStop != mayStop else { continue }
+                hasShards.store(!loop.mayStop, ordering: .releasing)
+                send(ServiceNote.wake.bytes)
+            }
+        } catch {
+            end(error, send)
+        }
+    }
+
+    private func end(_ error: any Error, _ send: ([UInt8]) -> Void) {
+        logger.error("this worker cannot keep caches; restart it", metadata: ["why": "\(error)"])
+        hasShards.store(false, ordering: .releasing)
+        send(ServiceNote.wake.bytes)
+    }
+
+    package func take(_ message: [UInt8]) { post(.note(message)) }
+
+    package func drain() { post(.drain) }
+
+    package func stop() {
+        post(.stop)
+        thread.withLock { $0.take() }?.join()
+    }
+
+    /// The mailbox only refuses when the loop has ended.
+    private func post(_ command: NodeCommand) { try? mailbox.withLock { $0 }?.post(command) }
+}
+
+extension Limits {
+    /// The share of the machine that a worker's caches may fill. The object store and the tasks need more.
+    package static let cacheMemoryPercent = 20
+    /// No bound of its own: the senders have windows, and a stop must not be refused.
+    fileprivate static let cacheCommandsMax = Int.max
+}
