@@ -1,0 +1,148 @@
+package import ExecutorRuntime
+import Posix
+import TaskModel
+import Wire
+
+/// Runs programs for a worker, one at a time. So every descendant of this process belongs to the running
+/// attempt, and can be killed with it.
+package struct CommandExecutor {
+    /// Lets the watcher's thread share the descriptor.
+    private final class Wake: Sendable {
+        let event: EventFD
+
+        init() throws(PosixError) { event = try EventFD() }
+    }
+
+    private let channel: ExecutorChannel
+    private let wake: Wake
+    private var definitions: [SessionID: [UInt32: NeutralValue]] = [:]
+    /// Sessions whose initializer has failed, with the reason.
+    private var broken: [SessionID: String] = [:]
+    private var environment = inheritedEnvironment()
+
+    package init(_ channel: ExecutorChannel) throws(ExecutorError) {
+        self.channel = channel
+        do {
+            try ProcessTree.prepare()
+            wake = try Wake()
+        } catch {
+            throw ExecutorError("commands cannot be run here: \(error)")
+        }
+    }
+
+    /// Serves the worker until it asks for shutdown. The greeting must have been read.
+    package mutating func run() {
+        channel.onStop { [wake] _, _ in wake.event.signal() }
+        channel.ready([Field("kind", .string("command"))])
+        while true {
+            switch channel.next() {
+            case .function(let function):
+                guard function.kind == .command else { continue }
+                let bytes = function.record.bytes(of: function.definition)
+                definitions[function.session, default: [:]][function.function] = try? NeutralValue(
+                    decoding: bytes)
+            case .attempt(let attempt): run(attempt)
+            case .setup(let setup): run(setup)
+            case .forgetSession(let session): (definitions[session], broken[session]) = (nil, nil)
+            case .forgetFunction(let session, let function): definitions[session]?[function] = nil
+            case .devices(let list):
+                for name in ["CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"] {
+                    environment = environment.filter { !$0.hasPrefix(name + "=") } + ["\(name)=\(list)"]
+                }
+            case .hostEnds: preconditionFailure("this executor never begins to host")
+            case .shutdown: return
+            }
+        }
+    }
+
+    private enum Ending {
+        case value(NeutralValue)
+        case stopped(StopReason)
+    }
+
+    private func run(_ attempt: ReceivedAttempt) {
+        let (assignment, session) = (attempt.assignment, attempt.attempt.task.session)
+        if let problem = broken[session] {
+            return channel.finish(TaskOutcome(.lost, .initializerFailed, detail: problem))
+        }
+        do throws(CommandProblem) {
+            guard !assignment.mode.isHost else {
+                throw .notStarted(
+                    "a command has a process of its own: it takes no concurrency and is no actor")
+            }
+            guard let definition = definitions[session]?[assignment.function] else {
+                throw .notStarted("the definition of the command is not a neutral value")
+            }
+            let call = try CommandCall(
+                attempt.arguments, dependencies: attempt.dependencies, in: attempt.record)
+            let grace = Interval.milliseconds(Int64(assignment.graceMilliseconds))
+            switch try run(Invocation(definition, call, environment: environment), grace: grace) {
+            case .value(let value): try finish(value)
+            case .stopped(let reason): channel.finish(reason.outcome)
+            }
+        } catch {
+            channel.finish(error.outcome)
+        }
+    }
+
+    private mutating func run(_ setup: ReceivedSetup) {
+        // Initializers without a definition here are for other kinds of executors.
+        guard let definition = definitions[setup.session]?[setup.function] else { return }
+        do throws(CommandProblem) {
+            let call = try CommandCall(setup.arguments, dependencies: [], in: setup.record)
+            _ = try run(Invocation(definition, call, environment: environment), grace: .zero)
+        } catch {
+            broken[setup.session] = "the initializer of the session failed: \(error.message)"
+        }
+    }
+
+    private func run(_ invocation: Invocation, grace: Interval) throws(CommandProblem) -> Ending {
+        let path = try invocation.path()
+        // The outcomes of earlier attempts must not be lost with this process.
+        channel.flush()
+        let ending: CommandRun.Ending
+        let output: [UInt8]
+        let errors: [UInt8]
+        do throws(PosixError) {
+            var run = try CommandRun(invocation, path: path)
+            ending = try run.finish(grace: grace, wake: wake.event, stop: channel.takeStop)
+            (output, errors) = (run.output, run.lastErrors)
+        } catch {
+            throw .notStarted("\(invocation.program) cannot be run on \(hostName()): \(error)")
+        }
+        switch ending {
+        case .stopped(let reason): return .stopped(reason)
+        case .tooMuchOutput: throw .tooMuchOutput(invocation.program)
+        case .exited(let status):
+            if invocation.checksStatus, status != .code(0) {
+                throw .failed(invocation.program, status, errors: errors)
+            }
+            func stream(_ name: String, _ bytes: [UInt8]) -> NeutralPair {
+                NeutralPair(
+                    .string(name),
+                    invocation.isText ? .string(String(decoding: bytes, as: UTF8.self)) : .bytes(bytes))
+            }
+            let code = NeutralPair(.string("returncode"), NeutralValue(status.number))
+            return .value(.map([code, stream("stdout", output), stream("stderr", errors)]))
+        }
+    }
+
+    private func finish(_ value: NeutralValue) throws(CommandProblem) {
+        guard let encoding = try? NeutralEncoding(value) else { throw .tooMuchOutput("the command") }
+        if encoding.count >= Limits.sharedResultBytesMin, let segment = try? Self.segment(encoding) {
+            channel.finish(.neutral, value: segment)
+        } else {
+            channel.finish(TaskOutcome(.value, parts: [.init(.value, .neutral, encoding.joined())]))
+        }
+    }
+
+    private static func segment(_ encoding: NeutralEncoding) throws(PosixError) -> Segment {
+        let writer = try SegmentWriter(count: encoding.count)
+        var position = 0
+        try encoding.forEachPiece { piece throws(PosixError) in
+            try writer.write(piece, at: position)
+            position += piece.byteCount
+        }
+        return try writer.seal()
+    }
+}
