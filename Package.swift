@@ -27,6 +27,14 @@ let staticRuntimes: [LinkerSetting] = [
     .unsafeFlags(["-Xclang-linker", "-static-libgcc"]),
 ]
 
+/// The kernels are loaded into Python and into the executor. They have their own runtimes, and neither
+/// export those nor use the ones of the process.
+let loadableRuntimes: [LinkerSetting] = [
+    .unsafeFlags(["-static-stdlib", "-Xclang-linker", "-static-libgcc"]),
+    .unsafeFlags(["-L", Context.packageDirectory + "/Sources/CStandalone/linker"]),
+    .unsafeFlags(["-Xlinker", "--exclude-libs=ALL", "-Xlinker", "-Bsymbolic", "-Xlinker", "--no-undefined"]),
+]
+
 func standalone(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .executableTarget(
         name: name, dependencies: dependencies + ["CStandalone"], swiftSettings: settings,
@@ -60,6 +68,8 @@ let package = Package(
     products: [
         .library(name: "Isthmus", targets: ["Isthmus"]),
         .library(name: "IsthmusRedis", targets: ["IsthmusRedis"]),
+        .library(name: "IsthmusGraph", targets: ["IsthmusGraph"]),
+        .library(name: "isthmus-kernels", type: .dynamic, targets: ["KernelLibrary"]),
         .executable(name: "isthmus", targets: ["IsthmusCommand"]),
         .executable(name: "isthmus-executor", targets: ["ExecutorCommand"]),
         .executable(name: "isthmus-simulator", targets: ["SimulatorCommand"]),
@@ -78,6 +88,10 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio.git", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-ssl.git", from: "2.37.6"),
         .package(url: "https://github.com/apple/swift-nio-http2.git", from: "1.46.0"),
+        .package(url: "https://github.com/apple/swift-crypto.git", from: "4.5.2"),
+        .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1", traits: []),
+        .package(url: "https://github.com/apple/swift-http-types.git", from: "1.8.0", traits: []),
+        .package(url: "https://github.com/LebJe/TOMLKit.git", exact: "0.6.0"),
     ],
     targets: [
         // MARK: The words
@@ -89,6 +103,9 @@ let package = Package(
         ours("SchedulerCore", ["TaskModel"]),
         ours("WorkerCore", ["TaskModel"]),
         ours("ObjectCore", ["TaskModel"]),
+        ours("GossipCore", ["TaskModel"]),
+        ours("ScalingCore", ["TaskModel"]),
+        ours("CacheCore", ["TaskModel"]),
 
         // MARK: Serving beside the scheduler
         ours("Services", ["Wire", "TaskModel", .product(name: "DequeModule", package: "swift-collections")]),
@@ -99,6 +116,69 @@ let package = Package(
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "HeapModule", package: "swift-collections"),
             ]),
+
+        ours("CacheWire", ["CacheCore", "Wire", "TaskModel", "Posix"]),
+        ours("CacheService", ["CacheCore", "CacheWire", "Services", "Wire", "TaskModel"]),
+        ours(
+            "CacheServer",
+            [
+                "CacheCore", "CacheWire", "WorkerServer", "ObjectStore", "SessionTransport", "Wire",
+                "TaskModel",
+                "ZeroMQ", "Posix", .product(name: "Logging", package: "swift-log"),
+            ]),
+
+        ours("SettingsFile", ["Posix", "TaskModel", .product(name: "TOMLKit", package: "TOMLKit")]),
+
+        ours(
+            "Autoscaler",
+            [
+                "ScalingCore", "SchedulerServer", "SchedulerCore", "MetricStore", "Wire", "TaskModel",
+                "Posix",
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+            ]),
+
+        // MARK: Watching
+        ours("MetricStore", ["TaskModel", .product(name: "CoreMetrics", package: "swift-metrics")]),
+        ours(
+            "MetricReports",
+            ["MetricStore", "Wire", "TaskModel", .product(name: "CoreMetrics", package: "swift-metrics")]),
+        ours(
+            "UserMetrics",
+            [
+                "MetricReports", "MetricStore", "Services", "Wire", "TaskModel", "Posix",
+                .product(name: "Logging", package: "swift-log"),
+            ]),
+        ours("Inspection", ["TaskModel"]),
+        ours("MonitorState", ["MetricStore", "SettingsFile", "TaskModel"]),
+        ours(
+            "Monitor",
+            [
+                "MonitorState", "MetricStore", "Inspection", "SettingsFile", "SchedulerServer",
+                "SchedulerCore",
+                "StateStore", "Wire", "TaskModel", "Posix",
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "CoreMetrics", package: "swift-metrics"),
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOHTTP1", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl"),
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+            ]),
+        .target(name: "CDashboardPage"),
+        .target(
+            name: "Dashboard",
+            dependencies: [
+                "CDashboardPage", "Inspection", "TaskModel",
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl"),
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                .product(name: "HummingbirdCore", package: "hummingbird"),
+                .product(name: "HummingbirdTLS", package: "hummingbird"),
+                .product(name: "HTTPTypes", package: "swift-http-types"),
+            ], exclude: ["Page"], swiftSettings: settings),
 
         // MARK: Proving
         ours(
@@ -116,6 +196,15 @@ let package = Package(
             ]),
 
         // MARK: Doing
+        ours(
+            "Membership",
+            [
+                "GossipCore", "SchedulerServer", "SessionTransport", "Inspection", "MetricStore", "Wire",
+                "TaskModel", "Posix",
+                .product(name: "Crypto", package: "swift-crypto"),
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+            ]),
         ours("SessionTransport", ["SessionCore", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
         ours("StateStore", ["Wire", "TaskModel", "Posix"]),
         ours(
@@ -128,6 +217,7 @@ let package = Package(
                 .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ]),
         ours("ObjectStore", ["ObjectCore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
+        ours("ChunkCipher", ["ObjectStore", "ZeroMQ", .product(name: "Crypto", package: "swift-crypto")]),
         ours(
             "SchedulerServer",
             [
@@ -150,6 +240,7 @@ let package = Package(
             "ControlServer",
             [
                 "ControlAPI", "SchedulerServer", "WorkerServer", "Wire", "TaskModel", "Posix",
+                "MetricStore", "Inspection",
                 .product(name: "GRPCCore", package: "grpc-swift-2"),
                 .product(name: "GRPCNIOTransportHTTP2", package: "grpc-swift-nio-transport"),
                 .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"),
@@ -175,24 +266,37 @@ let package = Package(
 
         // MARK: Running tasks
         ours("ExecutorRuntime", ["Wire", "TaskModel", "Posix"]),
+        ours("CommandHost", ["ExecutorRuntime", "Wire", "TaskModel", "Posix"]),
         ours(
             "PythonHost", ["CPython", "CProcessState", "ExecutorRuntime", "Wire", "TaskModel", "Posix"]),
+
+        // MARK: Graphs
+        ours("GraphKernels"),
+        .target(
+            name: "KernelLibrary", dependencies: ["GraphKernels", "CStandalone"], swiftSettings: settings,
+            linkerSettings: loadableRuntimes),
 
         // MARK: What a user touches
         ours(
             "Isthmus",
             [
                 "SessionTransport", "ExecutorRuntime", "Wire", "TaskModel", "ZeroMQ", "Posix",
+                "CacheCore", "CacheWire",
+                "MetricReports", .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Logging", package: "swift-log"),
             ]),
         ours("IsthmusRedis", ["Isthmus", "RedisStore", "TaskModel"]),
+        ours("IsthmusGraph", ["Isthmus", "GraphKernels"]),
         .executableTarget(name: "DemoFunctions", dependencies: ["Isthmus"], swiftSettings: settings),
         standalone(
             "IsthmusCommand",
             [
                 "SchedulerServer", "WorkerServer", "ControlServer", "ControlAPI", "SessionTransport",
                 "ObjectStore", "StateStore", "RedisStore", "TaskModel", "ZeroMQ", "Posix", "Isthmus", "Wire",
-                "Services", "Broker",
+                "GossipCore", "Membership",
+                "Autoscaler", "ScalingCore",
+                "Services", "Broker", "SettingsFile", "MetricStore", "Inspection", "MonitorState", "Monitor",
+                "Dashboard", "UserMetrics", "CacheService", "CacheServer", "ChunkCipher",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "CoreMetrics", package: "swift-metrics"),
@@ -201,7 +305,7 @@ let package = Package(
                 .product(name: "GRPCCore", package: "grpc-swift-2"),
                 .product(name: "SwiftProtobuf", package: "swift-protobuf"),
             ]),
-        standalone("ExecutorCommand", ["PythonHost", "ExecutorRuntime", "Posix"]),
+        standalone("ExecutorCommand", ["PythonHost", "CommandHost", "ExecutorRuntime", "Posix"]),
 
         // MARK: C, as it is
         ours("ZeroMQ", ["CZeroMQ", "Posix"]),
@@ -219,6 +323,12 @@ let package = Package(
         .executableTarget(
             name: "PlacementBenchmark", dependencies: ["SchedulerCore", "TaskModel", "VirtualCluster"],
             path: "benchmarks/PlacementBenchmark", swiftSettings: settings),
+        .executableTarget(
+            name: "ScalingBenchmark", dependencies: ["ScalingCore", "VirtualCloud"],
+            path: "benchmarks/ScalingBenchmark", swiftSettings: settings),
+        .executableTarget(
+            name: "GossipBenchmark", dependencies: ["GossipCore", "VirtualGossip"],
+            path: "benchmarks/GossipBenchmark", swiftSettings: settings),
         .target(name: "CAllocationCount", path: "benchmarks/CAllocationCount"),
         .executableTarget(
             name: "SchedulerServerBenchmark",
@@ -233,6 +343,18 @@ let package = Package(
         .target(
             name: "VirtualCluster", dependencies: ["SchedulerCore", "ObjectCore", "TaskModel"],
             path: "Tests/VirtualCluster", swiftSettings: settings),
+        .target(
+            name: "VirtualCloud", dependencies: ["ScalingCore", "TaskModel"], path: "Tests/VirtualCloud",
+            swiftSettings: settings),
+        tests("ScalingCoreTests", ["ScalingCore", "TaskModel", "VirtualCloud"]),
+        .target(
+            name: "VirtualGossip", dependencies: ["GossipCore", "TaskModel"], path: "Tests/VirtualGossip",
+            swiftSettings: settings),
+        tests("GossipCoreTests", ["GossipCore", "TaskModel", "VirtualGossip"]),
+        .executableTarget(
+            name: "VirtualCache", dependencies: ["CacheCore", "TaskModel"], path: "Tests/VirtualCache",
+            swiftSettings: settings),
+        tests("CacheCoreTests", ["CacheCore", "CacheWire", "TaskModel"]),
         tests("PosixTests", ["Posix"]),
         tests("ZeroMQTests", ["ZeroMQ", "Posix", "TaskModel", "TestSupport"]),
         tests(
@@ -241,6 +363,7 @@ let package = Package(
         tests("SessionCoreTests", ["SessionCore", "TaskModel"], exclude: ["Scenarios"], computes: true),
         tests("ObjectStoreTests", ["ObjectCore", "ObjectStore", "TaskModel"]),
         tests("BrokerTests", ["Broker", "Services", "Wire", "TaskModel"]),
+        tests("MonitorStateTests", ["MonitorState", "MetricStore", "SettingsFile", "TaskModel"]),
         tests("WorkerCoreTests", ["WorkerCore", "TaskModel"], exclude: ["Scenarios"]),
         tests(
             "WorkerServerTests",
@@ -258,12 +381,16 @@ let package = Package(
         tests(
             "IsthmusTests",
             [
-                "Isthmus", "TestFunctions", "TestSupport",
+                "Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
         .executableTarget(
-            name: "TestFunctions", dependencies: ["Isthmus", "TestSupport"], path: "Tests/TestFunctions",
-            swiftSettings: settings),
+            name: "TestFunctions",
+            dependencies: [
+                "Isthmus", "IsthmusGraph", "TestSupport",
+                .product(name: "CoreMetrics", package: "swift-metrics"),
+            ],
+            path: "Tests/TestFunctions", swiftSettings: settings),
         .executableTarget(
             name: "RedisPeer", dependencies: ["Isthmus", "IsthmusRedis"], path: "Tests/RedisPeer",
             swiftSettings: settings),
@@ -299,7 +426,7 @@ let package = Package(
         tests(
             "ControlServerTests",
             [
-                "ControlServer", "ControlAPI", "SchedulerServer", "TaskModel",
+                "ControlServer", "ControlAPI", "SchedulerServer", "MetricStore", "TaskModel",
                 .product(name: "GRPCCore", package: "grpc-swift-2"),
                 .product(name: "SwiftProtobuf", package: "swift-protobuf"),
                 .product(name: "Logging", package: "swift-log"),

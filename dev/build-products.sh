@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds executables into .build/release, and only what they need. It needs Swift, libzmq and zlib.
 #
-#   dev/build-products.sh [PRODUCT...]   default: the three executables of an installation
+#   dev/build-products.sh [PRODUCT...]   default: the three executables of an installation, and its kernels
 #   dev/build-products.sh --programs     also the benchmarks, and the programs that tests and examples start
 #   dev/build-products.sh --all          also the Swift tests
 #
@@ -10,13 +10,15 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+# SwiftPM passes the traits of a package in the order of a set. A new order would compile that package again.
+export SWIFT_DETERMINISTIC_HASHING=1
 read -ra flags <<<"${ISTHMUS_BUILD_FLAGS:-}"
 build() { swift build -c release -debug-info-format "${DEBUG_INFO:-none}" "${flags[@]}" "$@"; }
 
 if [ ! -e .build/release/isthmus ]; then
     echo "First build: with the dependencies, it takes about 20 minutes on two cores."
 fi
-installed=(isthmus isthmus-executor isthmus-simulator)
+installed=(isthmus isthmus-executor isthmus-simulator isthmus-kernels)
 [ $# -gt 0 ] || set -- "${installed[@]}"
 if [ "$1" = --all ] || [ "$1" = --programs ]; then
     mapfile -d '' others < <(grep -Pzo '\.executableTarget\(\s*name: "\K\w+' Package.swift)

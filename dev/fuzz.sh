@@ -26,7 +26,7 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-[ "${#decoders[@]}" -gt 0 ] || decoders=(handshake frame record neutral column store journal resp)
+[ "${#decoders[@]}" -gt 0 ] || decoders=(handshake frame record neutral column store journal resp gossip)
 
 out=.build/fuzz
 python=${PYTHON:-.venv/bin/python}
@@ -47,7 +47,9 @@ sources=(Sources/TaskModel/*.swift Sources/Wire/*/*.swift Tests/WireTests/RoundT
     Tests/Fuzz/{Harness.swift,Meter.h,Meter.c})
 journal=(Sources/StateStore/Journal/SegmentFormat.swift Tests/Fuzz/JournalHarness.swift)
 resp=(Sources/RedisStore/RESP.swift Tests/Fuzz/RESPHarness.swift)
-sources+=("${journal[@]}" "${resp[@]}")
+gossip=(Sources/Membership/PacketFormat.swift Tests/Fuzz/GossipHarness.swift)
+packets=(Sources/GossipCore/{Member,Packet}.swift)
+sources+=("${journal[@]}" "${resp[@]}" "${gossip[@]}" "${packets[@]}")
 stamp=$(swiftc --version 2>/dev/null | cat - "${sources[@]}" "$0" | sha256sum)
 if [ "$stamp" != "$(cat "$out/stamp" 2>/dev/null)" ]; then
     compile TaskModel Sources/TaskModel/*.swift
@@ -59,6 +61,9 @@ if [ "$stamp" != "$(cat "$out/stamp" 2>/dev/null)" ]; then
     for decoder in handshake frame record neutral column store; do ln -sf fuzz "$out/$decoder"; done
     swiftc "${rules[@]}" -module-name Fuzz -Xclang-linker -fuse-ld=lld -o "$out/journal" "${journal[@]}"
     swiftc "${rules[@]}" -module-name Fuzz -Xclang-linker -fuse-ld=lld -o "$out/resp" "${resp[@]}"
+    compile GossipCore "${packets[@]}"
+    swiftc "${rules[@]}" -module-name Fuzz -Xclang-linker -fuse-ld=lld -o "$out/gossip" "${gossip[@]}" \
+        "$out"/{TaskModel,Wire,GossipCore}.o
     echo "$stamp" >"$out/stamp"
 fi
 
@@ -93,7 +98,7 @@ for decoder in "${decoders[@]}"; do
     seed=$(sed -nE 's/^INFO: Seed: //p' "$log")
     executions=$(sed -nE 's/^stat::number_of_executed_units: *//p' "$log")
     edges=$(sed -nE 's/.*cov: ([0-9]+) ft:.*/\1/p' "$log" | tail -1)
-    if [ "$decoder" = journal ] || [ "$decoder" = resp ]; then
+    if [ "$decoder" = journal ] || [ "$decoder" = resp ] || [ "$decoder" = gossip ]; then
         # These have no corpus of verdicts, and no decoder in Python.
         echo "$decoder: $executions executions, $edges edges, seed $seed"
         continue

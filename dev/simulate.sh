@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # Runs the simulator with many seeds and few nodes at each fault level, then with some seeds and 1,000 nodes.
 # Then it runs the worlds of large values, of failovers and of services.
-# SEEDS=10000, LARGE=3, OBJECTS=3000, FAILOVERS=10000 and SERVICES=5000 set the numbers of seeds, and SEED=1
-# the first seed.
+# SEEDS=10000, LARGE=3, OBJECTS=3000, FAILOVERS=10000, SERVICES=5000 and ACTORS=5000 set the numbers of seeds,
+# and SEED=1 the first seed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 isthmus=.build/release/isthmus
 first=${SEED:-1} seeds=${SEEDS:-10000} large=${LARGE:-3} objects=${OBJECTS:-3000}
-failovers=${FAILOVERS:-10000} services=${SERVICES:-5000}
+failovers=${FAILOVERS:-10000} services=${SERVICES:-5000} actors=${ACTORS:-5000}
 commit=$(git rev-parse --short HEAD 2>/dev/null || echo unknown)
 for faults in none light heavy; do
     echo "== $seeds seeds, up to 8 nodes, faults: $faults"
@@ -29,5 +29,10 @@ done
 for faults in none light heavy; do
     echo "== $services seeds of services, up to 8 nodes, faults: $faults"
     "$isthmus" simulate --services --seed "$first" --seeds "$services" --nodes 8 --faults "$faults" \
+        --commit "$commit"
+done
+for faults in none light heavy; do
+    echo "== $actors seeds of actors, threads and coroutines, up to 8 nodes, faults: $faults"
+    "$isthmus" simulate --actors --seed "$first" --seeds "$actors" --nodes 8 --faults "$faults" \
         --commit "$commit"
 done

@@ -130,6 +130,12 @@ int cposix_segment_write(int descriptor, const void *bytes, size_t count, size_t
     return 0;
 }
 
+void *cposix_segment_map_shared(int descriptor, size_t count) {
+    make_huge(descriptor, 0, count);
+    void *start = mmap(NULL, count, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0);
+    return start == MAP_FAILED ? NULL : start;
+}
+
 int cposix_segment_open(size_t count, int descriptor_share) {
     int file = memfd_create("isthmus-value", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (file < 0) return -1;

@@ -28,8 +28,8 @@ static int lift(const int *descriptors, int count, int *lifted) {
 }
 
 static int describe(posix_spawn_file_actions_t *actions, posix_spawnattr_t *attributes, const int *lifted,
-                    int count) {
-    int error = 0;
+                    int count, const char *folder, short session) {
+    int error = *folder ? posix_spawn_file_actions_addchdir_np(actions, folder) : 0;
     for (int n = 0; n < count && !error; n++) error = posix_spawn_file_actions_adddup2(actions, lifted[n], n);
     if (!error) error = posix_spawn_file_actions_addclosefrom_np(actions, count);
     sigset_t none, all;
@@ -37,14 +37,14 @@ static int describe(posix_spawn_file_actions_t *actions, posix_spawnattr_t *attr
     sigfillset(&all);
     if (!error) error = posix_spawnattr_setsigmask(attributes, &none);
     if (!error) error = posix_spawnattr_setsigdefault(attributes, &all);
-    short flags = POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF;
+    short flags = session | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF;
     if (!error) error = posix_spawnattr_setflags(attributes, flags);
     return error;
 }
 
-int cposix_spawn(
+static int spawn(
     const char *path, char *const arguments[], char *const environment[], const int *descriptors, int count,
-    pid_t *process) {
+    const char *folder, short session, pid_t *process) {
     if (count < 0 || count > DESCRIPTORS_MAX) return EINVAL;
     int lifted[DESCRIPTORS_MAX];
     int error = lift(descriptors, count, lifted);
@@ -55,7 +55,7 @@ int cposix_spawn(
     if (!error) {
         error = posix_spawnattr_init(&attributes);
         if (!error) {
-            error = describe(&actions, &attributes, lifted, count);
+            error = describe(&actions, &attributes, lifted, count, folder, session);
             if (!error) error = posix_spawn(process, path, &actions, &attributes, arguments, environment);
             posix_spawnattr_destroy(&attributes);
         }
@@ -63,6 +63,25 @@ int cposix_spawn(
     }
     for (int n = 0; n < count; n++) close(lifted[n]);
     return error;
+}
+
+int cposix_spawn(
+    const char *path, char *const arguments[], char *const environment[], const int *descriptors, int count,
+    pid_t *process) {
+    return spawn(path, arguments, environment, descriptors, count, "", POSIX_SPAWN_SETSID, process);
+}
+
+int cposix_spawn_in_group(
+    const char *path, char *const arguments[], char *const environment[], const int *descriptors, int count,
+    const char *folder, pid_t *process) {
+    return spawn(path, arguments, environment, descriptors, count, folder, 0, process);
+}
+
+int cposix_pipe(int *ends) { return pipe2(ends, O_CLOEXEC); }
+
+void cposix_ignore_group_signals(void) {
+    const int numbers[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
+    for (size_t n = 0; n < sizeof numbers / sizeof *numbers; n++) signal(numbers[n], SIG_IGN);
 }
 
 int cposix_pidfd_open(pid_t process) { return (int)syscall(SYS_pidfd_open, process, 0); }

@@ -23,6 +23,9 @@ extension Limits {
     package static let healthWatchersMax = 1_024
     /// Calls that run at once on one connection. The caller's library makes further ones wait.
     package static let controlCallsPerConnectionMax = 1_024
+    /// The window of a call, which is renewed when half of it is used. No single request gets that far. If a
+    /// renewal waits behind a full socket until its request has ended, NIO fails the whole connection.
+    package static let controlWindowBytes = 2 * brokerRequestBytesMax + 1 << 20
     /// gRPC closes the connection of a caller that keeps sending pings more often than this.
     package static let controlPingIntervalMin = Interval.seconds(1)
     /// How long a graceful stop waits for callers that do not read the end of their calls.

@@ -26,14 +26,14 @@ package struct BearerTokens: Sendable {
 
     /// Whether the presented token is valid. It is always compared with every token in full, so that the
     /// response time reveals nothing about them.
-    func admit(_ presented: [UInt8]) throws(Problem) -> Bool {
+    package func admit(_ presented: [UInt8]) throws(Problem) -> Bool {
         var admitted = false
         for token in try Self.lines(path) where Self.areEqual(token, presented) { admitted = true }
         return admitted
     }
 
     /// Compares in constant time. Only a difference in length is visible.
-    static func areEqual(_ left: [UInt8], _ right: [UInt8]) -> Bool {
+    package static func areEqual(_ left: [UInt8], _ right: [UInt8]) -> Bool {
         guard left.count == right.count else { return false }
         var difference: UInt8 = 0
         for index in left.indices { difference |= left[index] ^ right[index] }

@@ -1,4 +1,5 @@
 package import GRPCCore
+package import Inspection
 package import SchedulerServer
 
 extension ControlError: RPCErrorConvertible {
@@ -12,6 +13,18 @@ extension ControlError: RPCErrorConvertible {
     }
 
     package var rpcErrorMessage: String { description }
+}
+
+extension ViewFailure: RPCErrorConvertible {
+    package var rpcErrorCode: RPCError.Code {
+        switch code {
+        case .invalid: .invalidArgument
+        case .notFound: .notFound
+        case .unavailable: .failedPrecondition
+        }
+    }
+
+    package var rpcErrorMessage: String { message }
 }
 
 extension RPCError {

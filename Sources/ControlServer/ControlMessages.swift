@@ -1,5 +1,9 @@
 internal import ControlAPI
+internal import Inspection
+internal import MetricStore
+internal import SchedulerCore
 internal import SchedulerServer
+internal import SwiftProtobuf
 internal import TaskModel
 internal import Wire
 
@@ -101,6 +105,8 @@ extension Isthmus_Control_V1_Node {
         resources = node.resources.map { .init($0) }
         gpus = node.gpus.map { .init($0) }
         if let own = node.store { store = .init(own) }
+        if let reported = node.usage { usage = .init(reported) }
+        paused = node.pauses.texts
     }
 }
 
@@ -203,6 +209,19 @@ extension Isthmus_Control_V1_TaskOutputResponse {
             message.stream = stream
             message.content = .init(part.bytes)
             parts.append(message)
+        }
+    }
+
+    init(_ output: TaskOutput, fromAttempt first: UInt32) {
+        self.init()
+        state = .init(output.state)
+        parts = output.pieces.compactMap { piece in
+            guard piece.attempt.number >= first, let stream = Isthmus_Control_V1_OutputPart.Stream(piece.kind)
+            else { return nil }
+            return .with {
+                ($0.stream, $0.content) = (stream, .init(piece.bytes))
+                ($0.attempt, $0.offset) = (piece.attempt.number, UInt64(piece.offset))
+            }
         }
     }
 }

@@ -1,5 +1,7 @@
 internal import ControlAPI
 internal import GRPCCore
+internal import Inspection
+internal import MetricStore
 internal import SchedulerServer
 internal import ServiceLifecycle
 internal import SwiftProtobuf
@@ -9,6 +11,7 @@ internal import TaskModel
 struct ControlRequests<Cluster: ControlledCluster>: API.SimpleServiceProtocol {
     let cluster: Cluster
     let metrics: MetricsRegistry
+    let views: [View]
 
     func status(
         request: Isthmus_Control_V1_StatusRequest, context: ServerContext
@@ -54,7 +57,8 @@ struct ControlRequests<Cluster: ControlledCluster>: API.SimpleServiceProtocol {
     func taskOutput(
         request: Isthmus_Control_V1_TaskOutputRequest, context: ServerContext
     ) async throws -> Isthmus_Control_V1_TaskOutputResponse {
-        .init(try await cluster.output(of: try task(request.task)))
+        let output = try await cluster.output(of: try task(request.task))
+        return request.fromAttempt == 0 ? .init(output) : .init(output, fromAttempt: request.fromAttempt)
     }
 
     func cancelTask(
@@ -80,6 +84,13 @@ struct ControlRequests<Cluster: ControlledCluster>: API.SimpleServiceProtocol {
         for await event in try await cluster.events().cancelOnGracefulShutdown() {
             try await response.write(.init(event))
         }
+    }
+
+    func inspect(
+        request: Isthmus_Control_V1_InspectRequest, context: ServerContext
+    ) async throws -> Isthmus_Control_V1_InspectResponse {
+        let json = try await views.named(request.view).answer(request.arguments)
+        return .with { $0.json = String(decoding: json, as: UTF8.self) }
     }
 
     private func task(_ text: String) throws -> TaskID {

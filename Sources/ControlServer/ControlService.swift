@@ -1,7 +1,9 @@
 internal import ControlAPI
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
+package import Inspection
 package import Logging
+package import MetricStore
 internal import NIOCore
 internal import Posix
 internal import ServiceLifecycle
@@ -20,7 +22,7 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
     /// - Parameter lease: how long a caller that uses TCP may leave pings unanswered.
     package init(
         endpoint: ControlEndpoint, cluster: Cluster, metrics: MetricsRegistry, logger: Logger,
-        lease: Interval = Limits.clientLease
+        lease: Interval = Limits.clientLease, views: [View] = []
     ) throws(ControlEndpointError) {
         self.endpoint = endpoint
         self.logger = logger
@@ -28,6 +30,7 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
         config.rpc.maxRequestPayloadSize = Limits.brokerRequestBytesMax
         // Unless a limit is announced, the 101st call of a connection ends all of its calls.
         config.http2.maxConcurrentStreams = Limits.controlCallsPerConnectionMax
+        config.http2.targetWindowSize = Limits.controlWindowBytes
         config.channelDebuggingCallbacks.onAcceptHTTP2Stream = RequestSizeGuard.install
         config.connection.keepalive.clientBehavior = .init(
             minPingIntervalWithoutCalls: .nanoseconds(Limits.controlPingIntervalMin.nanoseconds),
@@ -68,7 +71,8 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
         server = GRPCServer(
             transport: transport,
             services: [
-                ControlRequests(cluster: cluster, metrics: metrics), BrokerRequests(cluster: cluster),
+                ControlRequests(cluster: cluster, metrics: metrics, views: views),
+                BrokerRequests(cluster: cluster),
                 ServicesRequests(cluster: cluster), HealthRequests(cluster: cluster),
             ], interceptorPipeline: interceptors)
     }

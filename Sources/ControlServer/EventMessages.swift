@@ -1,4 +1,5 @@
 internal import ControlAPI
+internal import Inspection
 internal import SchedulerServer
 internal import SwiftProtobuf
 internal import TaskModel
@@ -52,6 +53,11 @@ extension Isthmus_Control_V1_Event {
             progress = .with {
                 $0.tasks = .init(counts)
                 $0.totals = .init(counters)
+            }
+        case .alert(let change):
+            alert = .with {
+                ($0.rule, $0.severity) = (change.rule, change.severity)
+                ($0.resolved, $0.text) = (change.isResolved, change.text)
             }
         case .stopping:
             stopping = .init()

@@ -19,9 +19,15 @@ internal import TaskModel
     private static let kindOffset = 8
     private static let socketOffset = 12
     private static let sessionOffset = 16
+    private static let taskOffset = 24
+    private static let attemptOffset = 40
+    private static let sectionsOffset = 44
+    private static let startsOffset = 48
 
     /// Nil without a journal. The worker then assumes that attempts are running.
     private let page: UnsafeMutableRawPointer?
+    /// A host counts as running between its guests too.
+    let isHosting = Atomic<Bool>(false)
 
     /// Maps the header of the journal. The descriptor stays open for `Journal`.
     init() {
@@ -39,12 +45,43 @@ internal import TaskModel
     }
 
     func become(_ kind: Kind, of session: SessionID = SessionID(0)) {
-        guard let page = unsafe page else { return }
+        guard let page = unsafe page, !isHosting.load(ordering: .relaxed) else { return }
         unsafe page.storeBytes(
             of: session.rawValue.littleEndian, toByteOffset: Self.sessionOffset, as: UInt64.self)
         // The session must be visible before the word that says what it means.
         atomicMemoryFence(ordering: .releasing)
         unsafe page.storeBytes(of: kind.rawValue.littleEndian, toByteOffset: Self.kindOffset, as: UInt32.self)
+    }
+
+    /// From now on, the worker may take new output as that of this attempt.
+    func beginOutput(of attempt: AttemptID) {
+        store(attempt.task.session.rawValue, at: Self.taskOffset)
+        store(attempt.task.sequence, at: Self.taskOffset + 8)
+        store(UInt32(0), at: Self.sectionsOffset)
+        atomicMemoryFence(ordering: .releasing)
+        store(attempt.number, at: Self.attemptOffset)
+    }
+
+    func endOutput() { store(UInt32(0), at: Self.attemptOffset) }
+
+    /// Where the output of the next attempt begins.
+    func note(start: Int, of kind: OutcomePart) {
+        store(UInt64(start), at: Self.startsOffset + (kind == .standardOutput ? 0 : 8))
+    }
+
+    /// The low half of the word counts the sections that are open, and the high half all that have begun.
+    func noteSection(begins: Bool) {
+        guard let word = unsafe page?.load(fromByteOffset: Self.sectionsOffset, as: UInt32.self) else {
+            return
+        }
+        store(begins ? word.littleEndian &+ 0x1_0001 : word.littleEndian &- 1, at: Self.sectionsOffset)
+    }
+
+    /// All offsets are inside the header.
+    @inline(__always) private func store<Word: FixedWidthInteger & BitwiseCopyable>(
+        _ word: Word, at offset: Int
+    ) {
+        unsafe page?.storeBytes(of: word.littleEndian, toByteOffset: offset, as: Word.self)
     }
 
     /// Records that the socket to the worker cannot be used any more and that this process is about to end

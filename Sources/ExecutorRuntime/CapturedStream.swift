@@ -2,6 +2,7 @@ internal import Glibc
 internal import Posix
 internal import Synchronization
 internal import TaskModel
+internal import Wire
 
 /// Descriptor 1 or 2, redirected to a memory file that is divided between tasks. Everything written since
 /// the last call of `cut` belongs to the task that just ended, including the output of C code and child
@@ -31,6 +32,10 @@ final class CapturedStream: Sendable {
     /// The constant F_GET_SEALS. The call succeeds only for memory files.
     private static let getSeals: Int32 = 1034
 
+    func noteStart(in activity: borrowing Activity) {
+        activity.note(start: cutAt.load(ordering: .relaxed), of: kind)
+    }
+
     /// Returns what was written since the last call. If it is too long, only the end is returned.
     func cut() -> TaskOutcome.Part? {
         let start = cutAt.load(ordering: .relaxed)
@@ -45,7 +50,7 @@ final class CapturedStream: Sendable {
         var bytes = [UInt8](repeating: 0, count: end - kept)
         guard case .bytes(let count) = try? file.read(into: &bytes, position: kept) else { return nil }
         bytes.removeSubrange(count...)
-        if kept > start { bytes = Array("[\(kept - start) bytes before this were not kept]\n".utf8) + bytes }
+        if kept > start { bytes = OutputPiece.note(missing: kept - start) + bytes }
         cutAt.store(end, ordering: .relaxed)
         giveBack(upTo: end)
         return TaskOutcome.Part(kind, .raw, bytes)

@@ -19,6 +19,8 @@ package final class ExecutorChannel: Sendable {
         var input: RecordInput? = RecordInput()
         var queue = WorkQueue()
         var running: Running?
+        var hosting: Hosting?
+        var cpu = CpuMeter()
         /// The values that the runner passes on to following attempts.
         var recent = RecentValues()
         var mapped = MappedSegments()
@@ -30,15 +32,21 @@ package final class ExecutorChannel: Sendable {
         let attempt: AttemptID
         let started: Instant
         var stop: StopReason?
+        /// See `Assignment.concurrency`.
+        var concurrency: UInt32 = 1
     }
 
     let socket: ExecutorSocket
     let captured: [CapturedStream]
+    /// Concurrent guests may end at the same time, and only one may take the captured output.
+    let cutting = Mutex(())
     let state = Mutex(State())
     /// Must be initialised before `output`, whose journal closes the descriptor.
     let activity = Activity()
     let output = Mutex(OutcomeOutput())
     let wake: EventFD
+    /// Readable while `nextGuest` has news.
+    let guestWake: EventFD
     /// When the runner began its current work, in nanoseconds; 0 while it is waiting.
     let busySince = Atomic<Int64>(0)
     /// Whether the watcher sleeps until it is signalled through `wake`.
@@ -47,6 +55,7 @@ package final class ExecutorChannel: Sendable {
     let tookOver = Atomic<Bool>(false)
     /// The session id of the worker, which outcomes contain.
     let worker = Atomic<UInt64>(0)
+    private let takesMetrics = Atomic<Bool>(false)
     private let detached = Atomic<Bool>(false)
     let whenAbandoned: @Sendable () -> Void
 
@@ -58,12 +67,14 @@ package final class ExecutorChannel: Sendable {
         do {
             self.socket = try ExecutorSocket(socket)
             wake = try EventFD()
+            guestWake = try EventFD()
         } catch {
             throw ExecutorError(
                 "descriptor \(socket) is no socket to a worker, which starts executors: \(error)")
         }
         self.whenAbandoned = whenAbandoned
         captured = [CapturedStream(1, .standardOutput), CapturedStream(2, .standardError)].compactMap { $0 }
+        for stream in captured { stream.noteStart(in: activity) }
     }
 
     /// Waits for the worker's greeting and starts the watcher. Must be the first call, and called only once.
@@ -78,6 +89,7 @@ package final class ExecutorChannel: Sendable {
                         // The same read may have received work as well.
                         try absorb(&state)
                     }
+                    takesMetrics.store(greeting.takesMetrics, ordering: .relaxed)
                     worker.store(greeting.worker.rawValue, ordering: .relaxed)
                     busySince.store(MonotonicClock.now.nanoseconds, ordering: .relaxed)
                     _ = try OSThread(name: "watcher", stackBytes: 256 << 10) { self.watch() }
@@ -108,6 +120,19 @@ package final class ExecutorChannel: Sendable {
         flush()
     }
 
+    /// Sends a report of users' metrics. Any thread may call it.
+    package func report(metrics: [UInt8]) {
+        guard takesMetrics.load(ordering: .relaxed), !detached.load(ordering: .relaxed) else { return }
+        output.withLock {
+            $0.record(.report) { writer in
+                writer.uint32(1)
+                writer.uint32(0)
+                writer.fields([Field("metrics", .bytes(metrics))])
+            }
+        }
+        flush()
+    }
+
     /// Reports why no task can run here. The caller must exit afterwards.
     package func fail(_ text: String) {
         output.withLock {
@@ -132,6 +157,10 @@ package final class ExecutorChannel: Sendable {
     /// The request to stop the current attempt, if there is one. It is returned only once.
     package func takeStop() -> StopReason? { state.withLock { $0.running?.stop.take() ?? nil } }
 
+    /// A section is the output of a task that runs inside the current attempt. It is removed from the files
+    /// at its end, so the worker must not read them meanwhile.
+    package func noteSection(begins: Bool) { activity.noteSection(begins: begins) }
+
     /// Must be called in the child process after a fork. The socket belongs to the parent, so any later call
     /// that would use it ends the child.
     package func detach() { detached.store(true, ordering: .relaxed) }
@@ -154,6 +183,7 @@ extension Greeting {
             wire = fields["wire"]?.unsigned ?? 0
             worker = SessionID(fields["worker"]?.unsigned ?? 0)
             bridge = fields["bridge"]?.string ?? ""
+            takesMetrics = fields["metrics"]?.flag ?? false
             memoryBytesMax = fields["memory_max"]?.unsigned ?? 0
         } catch {
             throw ExecutorError("the greeting cannot be read: \(error)")

@@ -53,7 +53,7 @@ struct MappedSegments {
         case .attempt(let attempt): attachments = attempt.record.attachments
         case .function(let function): attachments = function.record.attachments
         case .setup(let setup): attachments = setup.record.attachments
-        case .forgetSession, .forgetFunction, .devices, .shutdown: return
+        case .forgetSession, .forgetFunction, .devices, .hostEnds, .shutdown: return
         }
         if attachments.isEmpty, segments.isEmpty { return }
         let needed = attachments.compactMap { $0.mapKeptSegment() }

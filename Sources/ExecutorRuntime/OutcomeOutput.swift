@@ -64,7 +64,7 @@ struct OutcomeOutput: ~Copyable {
             writer.outcomeHead(head)
             writer.text(detail)
             for part in parts {
-                writer.outcomePartHead(part.kind)
+                writer.outcomePartHead(part.kind, cpu: head.cpu)
                 writer.inlinePayload(part.codec, part.bytes)
             }
         }
@@ -77,7 +77,7 @@ struct OutcomeOutput: ~Copyable {
         let start = writer.count
         let body = writer.beginRecord(.workerFinished)
         writer.outcomeHead(head)
-        writer.outcomePartHead(.value)
+        writer.outcomePartHead(.value, cpu: head.cpu)
         writer.payloadHeader(codec, .inline, count: bytes.byteCount)
         writer.raw(bytes)
         writer.endRecord(body)
@@ -101,7 +101,7 @@ struct OutcomeOutput: ~Copyable {
         writer.text(detail)
         for index in unsafe parts.indices {
             let part = unsafe parts[index]
-            unsafe writer.outcomePartHead(part.kind)
+            unsafe writer.outcomePartHead(part.kind, cpu: head.cpu)
             let count = unsafe part.main.count
             let buffers = unsafe part.buffers.count
             if unsafe part.isAttached {

@@ -21,14 +21,18 @@ extension ExecutorChannel {
             while let work = state.queue.popFirst() {
                 state.mapped.prepare(work)
                 guard case .attempt(let waiting) = work else { return work }
-                guard let attempt = waiting.complete(with: state.recent) else {
+                guard state.admits(waiting), let attempt = waiting.complete(with: state.recent) else {
                     output.withLock { $0.attempts(.returned, [waiting.attempt]) }
                     continue
                 }
                 precondition(state.running == nil, "the last attempt was not finished")
-                state.running = Running(attempt: attempt.attempt, started: now)
+                state.running = Running(
+                    attempt: attempt.attempt, started: now, concurrency: attempt.assignment.concurrency)
+                state.cpu.begin(now: now)
+                activity.beginOutput(of: attempt.attempt)
                 return .attempt(attempt)
             }
+            if state.hosting?.isEnding == true { return endHosting(&state, now) }
             return state.isOver ? .shutdown : nil
         }
         reportActivity(work)
@@ -45,7 +49,7 @@ extension ExecutorChannel {
         flush()
         var input = state.withLock { state -> RecordInput? in
             // The watcher may have received something since the last check.
-            guard state.queue.isEmpty, !state.isOver else { return nil }
+            guard state.queue.isEmpty, !state.isOver, state.hosting?.isEnding != true else { return nil }
             busySince.store(0, ordering: .sequentiallyConsistent)
             return state.input.take()
         }
@@ -66,7 +70,7 @@ extension ExecutorChannel {
 
     private func reportActivity(_ work: Work?) {
         switch work {
-        case .attempt: activity.become(.attempt)
+        case .attempt, .hostEnds: activity.become(.attempt)
         case .setup(let setup): activity.become(.initializer, of: setup.session)
         case .function, .forgetSession, .forgetFunction, .devices, .shutdown, nil: activity.become(.nothing)
         }
@@ -153,18 +157,19 @@ extension ExecutorChannel {
     /// being copied.
     @unsafe package func finish(
         _ status: OutcomeStatus, _ reason: OutcomeReason, detail: String, parts: [BorrowedPart],
-        sealed: Segment? = nil
+        sealed: Segment? = nil, guest: GuestTicket? = nil
     ) {
         let total = unsafe parts.reduce(0) { sum, part in
             unsafe sum + part.main.count + part.buffers.reduce(0) { $0 + $1.count }
         }
         guard total <= Limits.payloadBytesMax + Limits.outcomeTextBytesMax else {
-            finish(Self.tooLarge(total, limit: Limits.payloadBytesMax))
+            let outcome = Self.tooLarge(total, limit: Limits.payloadBytesMax)
+            if let guest { finish(guest: guest, outcome) } else { finish(outcome) }
             return
         }
         let now = MonotonicClock.now
-        let captured = capturedOutput()
-        var head = endRunning(status, reason, now)
+        let captured = guest == nil ? capturedOutput() : cutting.withLock { _ in capturedOutput() }
+        var head = guest.map { endGuest($0, status, reason, now) } ?? endRunning(status, reason, now)
         if status == .value, let value = unsafe parts.first, unsafe value.kind == .value,
             unsafe value.buffers.isEmpty
         {
@@ -172,7 +177,8 @@ extension ExecutorChannel {
         }
         head.parts = unsafe parts.count + captured.count
         head.detailCount = detail.utf8.count
-        let isLast = state.withLock { $0.queue.isEmpty }
+        // No runner comes by to send what a concurrent guest leaves pending.
+        let isLast = guest != nil || state.withLock { $0.queue.isEmpty }
         var isDue = isLast
         let flushed = output.withLock { output -> OutcomeOutput.Flushed in
             unsafe Self.withBorrowed(captured, after: parts) { all in
@@ -183,7 +189,7 @@ extension ExecutorChannel {
             }
         }
         // Only now, because a large value can take long, and an executor that does nothing is killed.
-        activity.become(.nothing)
+        if guest == nil { activity.become(.nothing) }
         if case .endOfFile = flushed { abandoned() }
         if isDue { flush() }
     }
@@ -210,7 +216,7 @@ extension ExecutorChannel {
                 + "(\(limit) bytes): return less, or write it to a file and return its path")
     }
 
-    private static func withBorrowed<Result>(
+    static func withBorrowed<Result>(
         _ parts: [TaskOutcome.Part], after borrowed: [BorrowedPart], _ body: ([BorrowedPart]) -> Result
     ) -> Result {
         guard let first = parts.first else { return unsafe body(borrowed) }
@@ -223,9 +229,13 @@ extension ExecutorChannel {
     private func capturedOutput() -> [TaskOutcome.Part] {
         // A forked child shares the files, so it must not remove anything from them.
         exitIfDetached()
+        activity.endOutput()
         if captured.isEmpty { return [] }
         flushStandardStreams()
-        return captured.compactMap { $0.cut() }
+        return captured.compactMap { stream in
+            defer { stream.noteStart(in: activity) }
+            return stream.cut()
+        }
     }
 
     /// Keeps the value for an attempt that may follow and need it.
@@ -234,12 +244,17 @@ extension ExecutorChannel {
     }
 
     private func endRunning(_ status: OutcomeStatus, _ reason: OutcomeReason, _ now: Instant) -> OutcomeHead {
-        let running = state.withLock { $0.running.take() }
-        guard let running else { preconditionFailure("no attempt is running") }
+        let (running, cpu) = state.withLock { state -> (Running, Interval) in
+            guard let running = state.running.take() else { preconditionFailure("no attempt is running") }
+            // Only a fault ends a host before its guests. The worker then ends this process.
+            if state.hosting?.host.attempt == running.attempt { state.hosting = nil }
+            return (running, state.cpu.end(ran: now - running.started, now: now))
+        }
         var head = OutcomeHead(
             attempt: running.attempt, status: status, reason: reason, parts: 0,
             worker: SessionID(worker.load(ordering: .relaxed)))
         head.ranMicroseconds = (now - running.started).wireMicroseconds
+        head.cpu = cpu
         return head
     }
 }

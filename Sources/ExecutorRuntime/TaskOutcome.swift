@@ -54,6 +54,8 @@ package struct Greeting: Sendable {
     package let bridge: String
     /// The resident memory that the executor may use, in bytes; 0 for no limit.
     package let memoryBytesMax: UInt64
+    /// Whether the worker passes metrics on. An older one would take them for a violation of the protocol.
+    package let takesMetrics: Bool
 }
 
 /// The socket failed, or the worker violated the protocol.

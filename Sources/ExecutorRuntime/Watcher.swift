@@ -128,6 +128,7 @@ extension ExecutorChannel {
                 stop(attempts, record.flags & Record.stopIsTimeout != 0 ? .timedOut : .cancelled, &state)
             }
         }
+        if state.hosting != nil { announceGuests(&state) }
     }
 
     private func retract(_ attempts: [AttemptID], _ state: inout State) {
@@ -144,6 +145,8 @@ extension ExecutorChannel {
                     attempt: attempt, status: outcome.status, reason: outcome.reason, parts: 0,
                     worker: SessionID(worker.load(ordering: .relaxed)))
                 output.withLock { $0.inlineOutcome(head, detail: "", parts: [], now) }
+            } else if state.hosting?.stop(attempt, reason) == true {
+                continue
             } else if var running = state.running, running.attempt == attempt, running.stop == nil {
                 running.stop = reason
                 state.running = running

@@ -13,6 +13,8 @@ package enum Work: Sendable {
     case forgetFunction(SessionID, UInt32)
     /// The GPUs for the following attempts, in the format of `CUDA_VISIBLE_DEVICES`.
     case devices(String)
+    /// The host has no guests any more, and is the running attempt again. It has to be finished.
+    case hostEnds
     /// Exit, because no more work will arrive.
     case shutdown
 }

@@ -12,6 +12,15 @@ struct WorkQueue: ~Copyable {
 
     mutating func append(_ work: Work) { items.append(work) }
 
+    /// Whether the next item is an attempt.
+    var beginsWithAttempt: Bool {
+        for index in head..<items.count {
+            guard let item = items[index] else { continue }
+            if case .attempt = item { return true } else { return false }
+        }
+        return false
+    }
+
     mutating func popFirst() -> Work? {
         while head < items.count {
             let item = items[head]

@@ -65,8 +65,10 @@ struct Verbs: AsyncParsableCommand {
             CommandGroup(
                 name: "Looking at it:",
                 subcommands: [
-                    Status.self, Nodes.self, Backends.self, Tasks.self, Explain.self, Output.self,
-                    Results.self, Queues.self, Locks.self, Schedules.self,
+                    Status.self, Top.self, Alerts.self, Timeline.self, Nodes.self, Backends.self, Tasks.self,
+                    Members.self, Explain.self, Output.self,
+                    Results.self, Actors.self, Queues.self, Locks.self, Schedules.self, Caches.self,
+                    Scaling.self,
                 ]),
             CommandGroup(name: "Acting on it:", subcommands: [Cancel.self, Drain.self]),
             CommandGroup(name: "Other:", subcommands: [Simulate.self, Version.self]),

@@ -2,12 +2,14 @@
 enum Repetition {
     /// Options that may be repeated according to their help text.
     private static let repeatable: Set = [
-        "--listen", "--expect", "--label", "--resource", "--stream", "--backend",
+        "--listen", "--expect", "--label", "--resource", "--stream", "--backend", "--join",
+        "--dashboard-host",
     ]
     /// Options without a value, for which a repetition makes no difference.
     private static let flags: Set = [
         "--json", "--watch", "--metrics", "--embedded", "--no-python", "--help", "--version", "--wait",
-        "--forget", "--mine", "--state-repair", "--purge", "--refill", "--remove",
+        "--forget", "--mine", "--state-repair", "--purge", "--refill", "--remove", "--once", "--follow",
+        "--dashboard", "--add-gossip", "--commands",
     ]
 
     static func check(_ arguments: [String]) throws {

@@ -1,6 +1,12 @@
 package import TaskModel
 package import Wire
 
+extension Limits {
+    /// How long chunks may queue up on a client's link, where its small tasks wait behind them. The window is
+    /// never smaller than `relayWindowChunks`, and a long link is allowed half of its round trip.
+    package static let clientQueueDelay = Interval.milliseconds(1)
+}
+
 /// Limits the chunks that are on their way in one transfer, or in one direction of a client's link.
 ///
 /// Small tasks wait behind every chunk that is queued, and a long link needs many chunks to be full. As in
@@ -8,6 +14,7 @@ package import Wire
 /// trip plus a small delay.
 package struct ChunkWindow {
     private let sizes: ClosedRange<Int>
+    private let queueDelay: Interval
     private var size: Int
     /// The unanswered chunks, oldest first. `queued` is their number when this one was added.
     private var open: [(sentAt: Instant, queued: Int, isInBurst: Bool, filledWindow: Bool)] = []
@@ -17,8 +24,12 @@ package struct ChunkWindow {
     private var shortestNanoseconds = Int64.max
 
     /// - Parameter sizes: in chunks. The window begins with the smallest.
-    package init(sizes: ClosedRange<Int> = Limits.relayWindowChunks...Limits.windowChunksMax) {
+    package init(
+        sizes: ClosedRange<Int> = Limits.relayWindowChunks...Limits.windowChunksMax,
+        queueDelay: Interval = Limits.clientQueueDelay
+    ) {
         self.sizes = sizes
+        self.queueDelay = queueDelay
         size = sizes.lowerBound
     }
 
@@ -47,7 +58,7 @@ package struct ChunkWindow {
         let chunk = open.removeFirst()
         let took = max(1, (now - chunk.sentAt).nanoseconds)
         shortestNanoseconds = min(shortestNanoseconds, took)
-        let allowed = shortestNanoseconds + max(Limits.chunkQueueDelay.nanoseconds, shortestNanoseconds / 2)
+        let allowed = shortestNanoseconds + max(queueDelay.nanoseconds, shortestNanoseconds / 2)
         if took <= allowed {
             let fitting = Double(chunk.queued) * min(2, Double(allowed) / Double(took))
             size = min(max(size, Int(fitting.rounded(.up))), sizes.upperBound)

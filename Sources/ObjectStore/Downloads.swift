@@ -9,6 +9,15 @@ import Wire
 import ZeroMQ
 
 final class Download {
+    enum Way: Equatable {
+        /// Through the scheduler.
+        case relayed
+        /// From the holder's port with CURVE.
+        case direct(StoreEndpoint)
+        /// See `SealedChunks.swift`.
+        case sealed
+    }
+
     let offer: TransferOffer
     let holder: SessionID
     let builder: ValueBuilder
@@ -17,8 +26,9 @@ final class Download {
     /// The next chunk to request, and those that are on their way.
     var requested: ChunkCursor
     var window = ChunkWindow()
-    /// Nil while the chunks come through the scheduler.
-    var endpoint: StoreEndpoint?
+    private(set) var way = Way.relayed
+    /// Nil if sealed chunks cannot be had.
+    var sealed: SealedSource?
     var silenceEnd = Instant.distantFuture
 
     init(_ offer: TransferOffer, from holder: SessionID, chunkBytes: Int) {
@@ -28,14 +38,17 @@ final class Download {
         requested = builder.next
     }
 
-    /// Goes on behind the chunks that have arrived: directly, or through the scheduler for nil.
-    func route(to endpoint: StoreEndpoint?) {
+    /// The holder's port with CURVE, while the chunks come from there.
+    var endpoint: StoreEndpoint? { if case .direct(let endpoint) = way { endpoint } else { nil } }
+
+    /// Goes on behind the chunks that have arrived.
+    func route(_ way: Way) {
         let direct = Limits.directWindowChunks...Limits.windowChunksMax
         let relayed = Limits.relayWindowChunks...Limits.relayWindowChunks
-        self.endpoint = endpoint
+        self.way = way
         line = nil
         requested = builder.next
-        window = ChunkWindow(sizes: endpoint == nil ? relayed : direct)
+        window = ChunkWindow(sizes: way == .relayed ? relayed : direct, queueDelay: Limits.chunkQueueDelay)
     }
 }
 
@@ -61,23 +74,31 @@ extension LocalStore {
 
     func requestChunks(_ download: Download) {
         unreachable = unreachable.filter { $0.value > now }
-        download.route(to: download.offer.endpoint.flatMap { unreachable[$0] == nil ? $0 : nil })
+        download.sealed = sealedSource(of: download.offer, from: download.holder)
+        download.route(
+            download.offer.endpoint.flatMap { unreachable[$0] == nil ? .direct($0) : nil } ?? .relayed)
         proceed(download)
     }
 
     func receive(_ attachments: [MessagePart], at address: ChunkAddress, isRelayed: Bool) {
         guard let download = downloads.first(where: { $0.offer.permit == address.permit }),
-            download.line == nil, isRelayed == (download.endpoint == nil)
+            download.line == nil, isRelayed ? download.way == .relayed : download.endpoint != nil
         else { return }
         let next = download.builder.next
         guard address.part == next.part, address.offset == next.offset else { return }
-        guard let chunk = attachments.first, chunk.message.count == next.range.count,
-            (try? chunk.message.withBytes(download.builder.append)) != nil
+        guard let chunk = attachments.first else { return absorb(.receiveFailed(download.offer.object), now) }
+        chunk.message.withBytes { append($0, to: download) }
+    }
+
+    /// Takes the chunk that the download has waited for. A wrong size or a lack of memory fails the download.
+    func append(_ chunk: RawSpan, to download: Download) {
+        guard chunk.byteCount == download.builder.next.range.count,
+            (try? download.builder.append(chunk)) != nil
         else { return absorb(.receiveFailed(download.offer.object), now) }
-        totals.receivedBytes += chunk.message.count
+        totals.receivedBytes += chunk.byteCount
         // What the scheduler itself sends or receives takes no detour.
-        if isRelayed, download.holder != .scheduler, !isOfScheduler {
-            totals.relayedBytes += chunk.message.count
+        if download.way == .relayed, download.holder != .scheduler, !isOfScheduler {
+            totals.relayedBytes += chunk.byteCount
         }
         download.window.answerOldest(now: now)
         proceed(download)
@@ -87,6 +108,8 @@ extension LocalStore {
         for download in downloads where now >= download.silenceEnd {
             if download.line != nil {
                 requestChunks(download)
+            } else if download.way == .sealed {
+                giveUpSealed(download, because: "the next chunk does not come")
             } else {
                 relay(download, because: "it does not answer")
             }
@@ -96,23 +119,26 @@ extension LocalStore {
     /// Fills the window, or ends the download.
     private func proceed(_ download: Download) {
         if download.builder.next.isAtEnd { return finish(download.offer.object, download.builder.finish()) }
-        let isDirect = download.endpoint != nil
-        download.silenceEnd = isDirect ? now + Limits.directSilenceMax : .distantFuture
+        // The chunks that are on the slower way arrive first, so that none is sent twice.
+        let isChanging = download.way != .sealed && download.sealed.map(isConnected) == true
+        if isChanging, download.requested == download.builder.next { download.route(.sealed) }
+        download.silenceEnd = download.way == .relayed ? .distantFuture : now + Limits.directSilenceMax
+        if isChanging, download.way != .sealed { return }
         while download.window.hasRoom, !download.requested.isAtEnd {
-            let read = TransferMessage.read(
-                ChunkAddress(
-                    permit: download.offer.permit, part: download.requested.part,
-                    offset: download.requested.offset))
+            let address = ChunkAddress(
+                permit: download.offer.permit, part: download.requested.part,
+                offset: download.requested.offset)
             download.requested.advance()
             _ = download.window.add(now: now)
-            guard let endpoint = download.endpoint else {
-                send(.relayed(download.holder, read))
-                continue
-            }
-            do {
-                try openPort().send(read, to: endpoint) { downloads.compactMap(\.endpoint) }
-            } catch {
-                return relay(download, because: "\(error)")
+            switch download.way {
+            case .relayed: send(.relayed(download.holder, .read(address)))
+            case .sealed: requestSealed(address, of: download)
+            case .direct(let endpoint):
+                do {
+                    try openPort().send(.read(address), to: endpoint) { downloads.compactMap(\.endpoint) }
+                } catch {
+                    return relay(download, because: "\(error)")
+                }
             }
         }
     }
@@ -126,7 +152,7 @@ extension LocalStore {
             )
         }
         port?.disconnect(endpoint)
-        download.route(to: nil)
+        download.route(.relayed)
         proceed(download)
     }
 

@@ -26,6 +26,8 @@ package final class LocalStore {
     package let settings: StoreSettings
     /// Whether this is the scheduler's own store, and not a worker's.
     package var isOfScheduler = false
+    /// Where this worker has reached the scheduler, which does not know its own name beyond a router.
+    package var schedulerAddress: Address?
     private var core: Store
     private var actions: [StoreAction] = []
     private var outputs: ArraySlice<StoreOutput> = []
@@ -36,6 +38,7 @@ package final class LocalStore {
     var unreachable: [StoreEndpoint: Instant] = [:]
     /// Made when it is first needed, because it has threads.
     private(set) var port: TransferPort?
+    private(set) var sealedPort: TransferPort?
     /// Nil if objects are always copied.
     let neighbours: Neighbours?
     private let disk: any Disk
@@ -93,9 +96,17 @@ package final class LocalStore {
 
     func openPort() throws -> TransferPort {
         if let port { return port }
-        let made = try TransferPort()
+        let made = try TransferPort(requestBytesMax: Limits.storeRequestBytesMax)
         try poller.watch(made.descriptor, token: 0)
         port = made
+        return made
+    }
+
+    func openSealedPort() throws -> TransferPort {
+        if let sealedPort { return sealedPort }
+        let made = try TransferPort(requestBytesMax: Limits.storeRequestBytesMax, usesCurve: false)
+        try poller.watch(made.descriptor, token: 0)
+        sealedPort = made
         return made
     }
 
@@ -185,7 +196,7 @@ package final class LocalStore {
 
     package var wakeUp: Instant {
         if hasInput || !outputs.isEmpty { return .origin }
-        if port?.mayHaveInput == true { return .origin }
+        if port?.mayHaveInput == true || sealedPort?.mayHaveInput == true { return .origin }
         return downloads.reduce(min(core.wakeUp, reportAt)) { min($0, $1.silenceEnd) }
     }
 
@@ -193,6 +204,7 @@ package final class LocalStore {
         self.now = now
         if hasInput { for result in disk.takeResults() { take(result) } }
         if let port, hasInput || port.mayHaveInput { receive(from: port) }
+        if let sealedPort, hasInput || sealedPort.mayHaveInput { receiveSealed(from: sealedPort) }
         if hasInput {
             for upload in uploads { serveNeighbour(upload) }
             for download in downloads { hearNeighbour(download) }
@@ -222,7 +234,9 @@ package final class LocalStore {
         for (message, attachments, sender) in port.receive() {
             switch (message, sender) {
             case (.read(let address), .receiver(let receiver)):
-                if let chunk = chunk(at: address) { port.reply(.chunk(address), chunk, to: receiver) }
+                if let chunk = chunk(at: address) {
+                    port.reply(TransferMessage.chunk(address).bytes, chunk, to: receiver)
+                }
             case (.chunk(let address), .holder): receive(attachments, at: address, isRelayed: false)
             case (.offer, _), (.read, .holder), (.chunk, .receiver): continue
             }

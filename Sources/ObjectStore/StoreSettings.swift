@@ -12,6 +12,8 @@ package struct StoreSettings: Hashable, Sendable {
     package var chunkBytes = Limits.pieceBytesMax
     /// Whether a transfer first looks for the other store on this machine, to share the memory.
     package var sharesWithNeighbours = false
+    /// With nil, sealed chunks are neither served nor requested.
+    package var sealing: Sealing?
 
     /// Unlike /tmp, it is on a disk in all common distributions.
     package static let defaultSpillFolder = "/var/tmp"

@@ -1,17 +1,20 @@
 import Posix
 import SessionTransport
 import TaskModel
-import Wire
-import ZeroMQ
+package import Wire
+package import ZeroMQ
 
 /// The direct connections between one store and others, encrypted with CURVE.
 ///
 /// The keys are made for this process. Only the scheduler passes the public key on, to the receiver of a
 /// transfer, and a connection gets nothing without the permit of that transfer. The sockets have a context of
 /// their own, so encrypting a large value does not hold up the session with the scheduler.
-final class TransferPort {
+///
+/// The nodes of the cache use a port of their own in the same way, with their own messages and secrets. A
+/// port without CURVE carries only what a `TransferCipher` has sealed.
+package final class TransferPort {
     /// Who gets the answer to a message.
-    enum Sender {
+    package enum Sender {
         /// A store that has connected to this one, by the routing id of its connection.
         case receiver([UInt8])
         case holder
@@ -33,50 +36,72 @@ final class TransferPort {
     }
 
     private let context = Context()
-    private let keys: (publicKey: String, secretKey: String)
+    private let keys: (publicKey: String, secretKey: String)?
     private var poller: Poller
     private var listener: Line?
     private var lines: [StoreEndpoint: Line] = [:]
-    private(set) var endpoint: StoreEndpoint?
+    private let requestBytesMax: Int
+    package private(set) var endpoint: StoreEndpoint?
 
-    init() throws {
-        keys = try makeCurveKeyPair()
+    /// - Parameter requestBytesMax: the largest message that the listener accepts.
+    package init(requestBytesMax: Int, usesCurve: Bool = true) throws {
+        self.requestBytesMax = requestBytesMax
+        keys = usesCurve ? try makeCurveKeyPair() : nil
         poller = try Poller()
         Heap.reuseBlocks(upTo: Limits.transferHeapBytes)
     }
 
-    var descriptor: Int32 { poller.rawValue }
+    package var descriptor: Int32 { poller.rawValue }
 
-    var mayHaveInput: Bool { listener?.mayHaveInput == true || lines.values.contains { $0.mayHaveInput } }
+    package var mayHaveInput: Bool {
+        listener?.mayHaveInput == true || lines.values.contains { $0.mayHaveInput }
+    }
 
     /// - Parameter port: 0 lets the system choose.
-    func listen(host: String, port: UInt16) throws {
-        let line = try Line(.router, in: context, bytesMax: Limits.storeRequestBytesMax)
+    package func listen(host: String, port: UInt16) throws {
+        let line = try Line(.router, in: context, bytesMax: requestBytesMax)
         try line.socket.set(.ipv6, host.contains(":") ? 1 : 0)
-        try line.socket.set(.curveServer, 1)
-        try line.socket.set(.curveSecretKey, keys.secretKey)
+        if let keys {
+            try line.socket.set(.curveServer, 1)
+            try line.socket.set(.curveSecretKey, keys.secretKey)
+        }
         // A receiver's machine may vanish without closing its connection.
         try line.socket.set(.heartbeatInterval, Int32(Limits.connectionStallMax.nanoseconds / 1_000_000))
         try line.socket.bind(Address.tcp(host: host, port: port).forBinding)
         try poller.watch(line.socket.descriptor, token: 0)
         listener = line
-        endpoint = StoreEndpoint(address: line.socket.lastEndpoint, key: keys.publicKey)
+        endpoint = StoreEndpoint(address: line.socket.lastEndpoint, key: keys?.publicKey ?? "")
     }
 
     /// Sends a request to a holder. Throws if no connection can be made at all.
     /// - Parameter busy: the holders whose connections must stay open.
     func send(_ message: TransferMessage, to holder: StoreEndpoint, busy: () -> [StoreEndpoint]) throws {
-        if lines[holder] == nil, lines.count >= Limits.storeConnectionsMax {
-            for idle in Set(lines.keys).subtracting(busy()) { disconnect(idle) }
-        }
-        send([message.bytes], nil, over: try lines[holder] ?? connect(holder))
+        makeRoom(for: holder, busy: busy)
+        try send(message.bytes, to: holder)
     }
 
-    func reply(_ message: TransferMessage, _ bytes: MessagePart, to receiver: [UInt8]) {
-        if let listener { send([receiver, message.bytes], bytes, over: listener) }
+    /// For a port without CURVE. It begins to connect if it has to.
+    func isConnected(to holder: StoreEndpoint, busy: () -> [StoreEndpoint]) throws -> Bool {
+        makeRoom(for: holder, busy: busy)
+        let line = try lines[holder] ?? connect(holder)
+        line.mayHaveInput = true
+        return line.socket.takesOutput
     }
 
-    func disconnect(_ holder: StoreEndpoint) {
+    private func makeRoom(for holder: StoreEndpoint, busy: () -> [StoreEndpoint]) {
+        guard lines[holder] == nil, lines.count >= Limits.storeConnectionsMax else { return }
+        for idle in Set(lines.keys).subtracting(busy()) { disconnect(idle) }
+    }
+
+    package func send(_ bytes: [UInt8], _ attachment: MessagePart? = nil, to holder: StoreEndpoint) throws {
+        send([bytes], attachment, over: try lines[holder] ?? connect(holder))
+    }
+
+    package func reply(_ bytes: [UInt8], _ attachment: MessagePart? = nil, to receiver: [UInt8]) {
+        if let listener { send([receiver, bytes], attachment, over: listener) }
+    }
+
+    package func disconnect(_ holder: StoreEndpoint) {
         guard let line = lines.removeValue(forKey: holder) else { return }
         // This only fails for a descriptor that is not watched.
         try? poller.unwatch(line.socket.descriptor)
@@ -84,15 +109,20 @@ final class TransferPort {
 
     /// The messages that have arrived, up to a window from each socket. Malformed ones are dropped.
     func receive() -> [(message: TransferMessage, attachments: [MessagePart], from: Sender)] {
-        var received: [(message: TransferMessage, attachments: [MessagePart], from: Sender)] = []
+        receiveParts().compactMap { parts, sender in
+            parts.first.flatMap(Self.decoded).map { ($0, Array(parts.dropFirst()), sender) }
+        }
+    }
+
+    package func receiveParts() -> [(parts: [MessagePart], from: Sender)] {
+        var received: [(parts: [MessagePart], from: Sender)] = []
         for line in (listener.map { [$0] } ?? []) + lines.values {
             for _ in 0..<Limits.directWindowChunks {
                 var parts = Self.receive(from: line.socket)[...]
                 line.mayHaveInput = !parts.isEmpty
                 if parts.isEmpty { break }
                 let sender = line === listener ? Sender.receiver(parts.removeFirst().message.bytes) : .holder
-                guard let message = parts.popFirst().flatMap(Self.decoded) else { continue }
-                received.append((message, Array(parts), sender))
+                received.append((Array(parts), sender))
             }
         }
         return received
@@ -106,9 +136,13 @@ final class TransferPort {
             .dealer, in: context, bytesMax: Limits.pieceBytesMax + Limits.storeRequestBytesMax)
         try line.socket.set(.ipv6, host.contains(":") ? 1 : 0)
         try line.socket.set(.reconnectIntervalMax, Int32(Limits.directRetryDelay.nanoseconds / 1_000_000))
-        try line.socket.set(.curveServerKey, holder.key)
-        try line.socket.set(.curvePublicKey, keys.publicKey)
-        try line.socket.set(.curveSecretKey, keys.secretKey)
+        if let keys {
+            try line.socket.set(.curveServerKey, holder.key)
+            try line.socket.set(.curvePublicKey, keys.publicKey)
+            try line.socket.set(.curveSecretKey, keys.secretKey)
+        } else {
+            try line.socket.set(.immediate, 1)
+        }
         try line.socket.connect(holder.address)
         try poller.watch(line.socket.descriptor, token: 0)
         lines[holder] = line
@@ -137,7 +171,7 @@ final class TransferPort {
             var part = Message()
             guard socket.receive(into: &part) else { break }
             hasMore = part.hasMore
-            if parts.count < 2 { parts.append(MessagePart(part)) }
+            if parts.count < 3 { parts.append(MessagePart(part)) }
         }
         return parts
     }

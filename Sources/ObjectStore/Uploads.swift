@@ -15,6 +15,8 @@ final class Upload {
     var listener: NeighbourListener?
     var line: NeighbourLine?
     var isLinePermitted = false
+    /// Nil unless sealed chunks were offered.
+    var cipher: (any TransferCipher)?
 
     init(transfer: UInt64, parts: [MessagePart]) {
         self.transfer = transfer
@@ -35,7 +37,7 @@ extension LocalStore {
         let isDirect = !transfer.isShared && transfer.receiver != .scheduler
         let offer = TransferOffer(
             transfer: transfer.number, object: transfer.object, permit: upload.permit, layout: value.layout,
-            endpoint: isDirect ? port?.endpoint : nil)
+            endpoint: isDirect ? port?.endpoint : nil, sealed: isDirect ? offerSealed(upload) : nil)
         send(.relayed(transfer.receiver, .offer(offer)), isShared ? upload.parts : [])
         if isShared { totals.sentBytes += value.byteCount }
     }

@@ -29,7 +29,7 @@ package struct ControlGroups {
     }
 
     /// The folders of this process's group and of the visible groups above it.
-    private func folders(of controller: Substring) -> [String] {
+    func folders(of controller: Substring) -> [String] {
         let mounts = text(of: "/proc/self/mountinfo").split(separator: "\n").compactMap(Mount.init)
         var folders: [String] = []
         for line in text(of: "/proc/self/cgroup").split(separator: "\n") {

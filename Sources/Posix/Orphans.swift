@@ -37,6 +37,11 @@ package enum Orphans {
         for process in descendants(of: getpid()) { _ = Glibc.kill(process, SIGKILL) }
     }
 
+    /// Asks all descendants of this process to end.
+    static func terminateDescendants() {
+        for process in descendants(of: getpid()) { _ = Glibc.kill(process, SIGTERM) }
+    }
+
     /// The value of a variable in the initial environment of a process; nil if it is not set.
     package static func value(of name: String, in process: Int32) -> String? {
         guard let bytes = try? readFile("/proc/\(process)/environ", bytesMax: environmentBytesMax) else {

@@ -76,6 +76,18 @@ package final class SegmentWriter {
         _ = try checked("writing a segment", result)
     }
 
+    /// Lets `body` write anywhere in the segment, without a copy. What it leaves out is zero.
+    @unsafe package func withMemory<Result>(
+        _ body: (UnsafeMutableRawBufferPointer) -> Result
+    ) throws(PosixError) -> Result {
+        let count = try file.size()
+        guard let start = unsafe cposix_segment_map_shared(file.rawValue, count) else {
+            throw PosixError("mmap")
+        }
+        defer { _ = unsafe munmap(start, count) }
+        return unsafe body(UnsafeMutableRawBufferPointer(start: start, count: count))
+    }
+
     package func seal() throws(PosixError) -> Segment {
         _ = try checked("sealing a segment", cposix_segment_seal(file.rawValue))
         return try Segment(try file.duplicate())

@@ -195,7 +195,7 @@ package func readSmallFile(_ path: String) throws(PosixError) -> [UInt8] {
 }
 
 /// Reads a file whose size is not known in advance, as those in /proc. It stops soon after `bytesMax`.
-func readFile(_ path: String, bytesMax: Int) throws(PosixError) -> [UInt8] {
+package func readFile(_ path: String, bytesMax: Int) throws(PosixError) -> [UInt8] {
     let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { throw PosixError("opening \(path)") }
     let file = FileDescriptor(owning: descriptor)

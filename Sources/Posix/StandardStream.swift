@@ -44,6 +44,14 @@ package enum StandardStream: Int32, Sendable {
 
     package var isTerminal: Bool { isatty(rawValue) == 1 }
 
+    /// Nil if it is not a terminal. One that does not know its size has the classic one.
+    package var terminalSize: (rows: Int, columns: Int)? {
+        var size = winsize()
+        // The kernel writes one `winsize` during the call.
+        guard unsafe ioctl(rawValue, UInt(TIOCGWINSZ), &size) == 0 else { return nil }
+        return size.ws_row > 0 && size.ws_col > 0 ? (Int(size.ws_row), Int(size.ws_col)) : (24, 80)
+    }
+
     /// Writes the whole text before the deadline, or throws. Use it for output that another process waits
     /// for.
     package func write(_ text: String, until deadline: Instant) throws(PosixError) {

@@ -11,19 +11,19 @@ enum BuiltinFunctions {
         let pointer: UnsafeMutableRawPointer
         let flags: Int32
 
-        fileprivate init(_ name: StaticString, noArguments: cpython_call) {
+        init(_ name: StaticString, noArguments: cpython_call) {
             self.name = name
             unsafe pointer = unsafeBitCast(noArguments, to: UnsafeMutableRawPointer.self)
             flags = Int32(CPYTHON_METH_NOARGS)
         }
 
-        fileprivate init(_ name: StaticString, oneArgument: cpython_call) {
+        init(_ name: StaticString, oneArgument: cpython_call) {
             self.name = name
             unsafe pointer = unsafeBitCast(oneArgument, to: UnsafeMutableRawPointer.self)
             flags = Int32(CPYTHON_METH_O)
         }
 
-        fileprivate init(_ name: StaticString, arguments: cpython_fastcall) {
+        init(_ name: StaticString, arguments: cpython_fastcall) {
             self.name = name
             unsafe pointer = unsafeBitCast(arguments, to: UnsafeMutableRawPointer.self)
             flags = Int32(CPYTHON_METH_FASTCALL)
@@ -38,6 +38,8 @@ enum BuiltinFunctions {
             Entry("running", noArguments: running), Entry("ready", oneArgument: ready),
             Entry("failed", oneArgument: failed), Entry("detach", noArguments: detach),
             Entry("changed", noArguments: changed), Entry("watch_state", noArguments: watchState),
+            Entry("begin_section", noArguments: beginSection), Entry("end_section", noArguments: endSection),
+            Entry("report_metrics", oneArgument: reportMetrics),
             Entry("clear_environment", noArguments: clearEnvironment),
         ]
     }
@@ -100,12 +102,16 @@ enum BuiltinFunctions {
     private static let running: cpython_call = { _, _ in
         unsafe Interpreter.entered { python throws(PythonError) in
             guard let attempt = BuiltinModule.channel.running else { return try python.none() }
-            let tuple = try python.tuple(3)
-            try python.set(tuple, 0, python.int(attempt.task.session.rawValue))
-            try python.set(tuple, 1, python.int(attempt.task.sequence))
-            try python.set(tuple, 2, python.int(Int(attempt.number)))
-            return tuple
+            return try triple(attempt, python)
         }
+    }
+
+    static func triple(_ attempt: AttemptID, _ python: borrowing Interpreter) throws(PythonError) -> PyRef {
+        let tuple = try python.tuple(3)
+        try python.set(tuple, 0, python.int(attempt.task.session.rawValue))
+        try python.set(tuple, 1, python.int(attempt.task.sequence))
+        try python.set(tuple, 2, python.int(Int(attempt.number)))
+        return tuple
     }
 
     private static let ready: cpython_call = { _, object in
@@ -131,6 +137,26 @@ enum BuiltinFunctions {
         }
     }
 
+    private static let beginSection: cpython_call = { _, _ in
+        BuiltinModule.channel.noteSection(begins: true)
+        return unsafe Interpreter.entered { python throws(PythonError) in try python.none() }
+    }
+
+    private static let endSection: cpython_call = { _, _ in
+        BuiltinModule.channel.noteSection(begins: false)
+        return unsafe Interpreter.entered { python throws(PythonError) in try python.none() }
+    }
+
+    private static let reportMetrics: cpython_call = { _, object in
+        unsafe Interpreter.entered { python throws(PythonError) in
+            let given = try unsafe PyBytes(object!, python)
+            let report = unsafe [UInt8](given.bytes)
+            guard given.count <= Limits.fieldValueBytesMax else { throw .runtime("the report is too large") }
+            python.released { BuiltinModule.channel.report(metrics: report) }
+            return try python.none()
+        }
+    }
+
     private static let detach: cpython_call = { _, _ in
         unsafe Interpreter.entered { python throws(PythonError) in
             BuiltinModule.channel.detach()
@@ -141,18 +167,26 @@ enum BuiltinFunctions {
     private static let finish: cpython_fastcall = { _, arguments, count in
         unsafe Interpreter.entered { python throws(PythonError) in
             guard count == 4 else { throw .runtime("finish() takes 4 arguments, not \(count)") }
-            let arguments = unsafe arguments!
-            let rawStatus = try unsafe python.int(arguments[0]!)
-            let rawReason = try unsafe python.int(arguments[1]!)
-            guard let status = OutcomeStatus(rawValue: UInt8(clamping: rawStatus)),
-                let reason = OutcomeReason(rawValue: UInt8(clamping: rawReason))
-            else { throw .runtime("finish() does not know status \(rawStatus) or reason \(rawReason)") }
-            let detail = try unsafe python.string(arguments[2]!)
-            let parts = try unsafe PartReader(arguments[3]!, &python)
-            unsafe parts.lend(&python) {
-                unsafe BuiltinModule.channel.finish(status, reason, detail: detail, parts: $0)
-            }
+            try unsafe finish(arguments!, guest: nil, &python)
             return try whatChanged(python)
+        }
+    }
+
+    /// - Parameter arguments: status, reason, detail and parts.
+    @unsafe static func finish(
+        _ arguments: UnsafePointer<UnsafeMutablePointer<PyObject>?>, guest: GuestTicket?,
+        _ python: inout Interpreter
+    ) throws(PythonError) {
+        let rawStatus = try unsafe python.int(arguments[0]!)
+        let rawReason = try unsafe python.int(arguments[1]!)
+        guard let status = OutcomeStatus(rawValue: UInt8(clamping: rawStatus)),
+            let reason = OutcomeReason(rawValue: UInt8(clamping: rawReason))
+        else { throw .runtime("finish() does not know status \(rawStatus) or reason \(rawReason)") }
+        let detail = try unsafe python.string(arguments[2]!)
+        let parts = try unsafe PartReader(arguments[3]!, &python)
+        unsafe parts.lend(&python) {
+            unsafe BuiltinModule.channel.finishJoining(
+                status, reason, detail: detail, parts: $0, guest: guest)
         }
     }
 }

@@ -34,18 +34,27 @@ enum BuiltinModule {
                 return try unsafe self.work!.make(work, python)
             }
             if let work = channel.nextWaiting() {
-                if case .attempt = work { unsafe given = nil } else { unsafe given = work }
+                switch work {
+                case .attempt, .hostEnds: unsafe given = nil
+                case .function, .setup, .forgetSession, .forgetFunction, .devices, .shutdown:
+                    unsafe given = work
+                }
                 return try unsafe self.work!.make(work, python)
             }
             python.released { channel.waitForWork() }
         }
     }
 
+    static func makeGuestWork(_ python: borrowing Interpreter) throws(PythonError) -> PyRef {
+        guard let work = channel.nextGuest() else { return try python.none() }
+        return try unsafe self.work!.make(work, python)
+    }
+
     static func repeatWork() { unsafe isRepeated = unsafe given != nil }
 
     private static func create(_ python: inout Interpreter) throws(PythonError) -> PyRef {
         unsafe work = WorkTuple(bufferType: try AttachmentBuffer.makeType(python))
-        let functions = BuiltinFunctions.all
+        let functions = BuiltinFunctions.all + GuestFunctions.all
         // Never freed: the interpreter keeps pointers to both until the process ends.
         let methods = UnsafeMutablePointer<PyMethodDef>.allocate(capacity: functions.count + 1)
         for (index, function) in functions.enumerated() {

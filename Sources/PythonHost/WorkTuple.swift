@@ -16,6 +16,8 @@ struct WorkTuple {
         case devices = 6
         /// An attempt whose arguments did not fit into memory.
         case noMemory = 7
+        case hostEnds = 8
+        case stopGuest = 9
     }
 
     let bufferType: AttachmentBuffer.TypeObject
@@ -46,9 +48,30 @@ struct WorkTuple {
         case .devices(let list):
             return try tuple(
                 .devices, SessionID(0), 0, python.bytes(Array(list.utf8)[...]), python.none(), python)
+        case .hostEnds:
+            return try tuple(.hostEnds, SessionID(0), 0, python.none(), python.none(), python)
         case .shutdown:
             return try python.none()
         }
+    }
+
+    /// The result of `_isthmus.next_guest()`: `(ticket, work)`.
+    func make(_ work: GuestWork, _ python: borrowing Interpreter) throws(PythonError) -> PyRef {
+        let pair = try python.tuple(2)
+        switch work {
+        case .start(let ticket, let attempt):
+            try python.set(pair, 0, python.int(ticket))
+            try python.set(pair, 1, call(attempt, python))
+        case .stop(let ticket, let reason):
+            try python.set(pair, 0, python.int(ticket))
+            let number = UInt32(reason.rawValue)
+            try python.set(
+                pair, 1, tuple(.stopGuest, SessionID(0), number, python.none(), python.none(), python))
+        case .other(let work):
+            try python.set(pair, 0, python.int(0))
+            try python.set(pair, 1, make(work, python))
+        }
+        return pair
     }
 
     private func call(_ attempt: ReceivedAttempt, _ python: borrowing Interpreter) throws(PythonError)
@@ -62,9 +85,11 @@ struct WorkTuple {
                 .noMemory, session, assignment.function, python.none(), python.int(missing), python)
         }
         let arguments = try main(attempt.arguments, attempt.record, python)
+        // The bridge knows from its host how to run a guest.
+        let mode = assignment.mode == .guest ? .process : assignment.mode
         let isPlain =
             isPlainPickle(attempt.arguments) && assignment.resultCodec == .pickle
-            && assignment.mode == .process && attempt.dependencies.allSatisfy { $0.codec == .pickle }
+            && mode == .process && attempt.dependencies.allSatisfy { $0.codec == .pickle }
         if isPlain {
             let values = try attempt.dependencies.isEmpty ? python.none() : values(attempt, python)
             return try tuple(.plainCall, session, assignment.function, arguments, values, python)
@@ -72,7 +97,7 @@ struct WorkTuple {
         let rest = try python.tuple(5)
         try python.set(rest, 0, python.int(Int(attempt.arguments.codec.rawValue)))
         try python.set(rest, 1, python.int(Int(assignment.resultCodec.rawValue)))
-        try python.set(rest, 2, python.int(Int(assignment.mode.rawValue)))
+        try python.set(rest, 2, python.int(Int(mode.rawValue)))
         try python.set(rest, 3, buffers(attempt.arguments, attempt.record, python))
         try python.set(rest, 4, values(attempt, python))
         return try tuple(.call, session, assignment.function, arguments, rest, python)

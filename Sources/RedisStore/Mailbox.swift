@@ -121,6 +121,11 @@ final class Mailbox: Sendable {
         }
     }
 
+    /// Only a leader counts.
+    var storedBytes: Int? {
+        state.withLock { $0.schedulerLeads ? $0.growth.logBytes + $0.growth.snapshotBytes : nil }
+    }
+
     // MARK: The store's thread
 
     var unreadBytes: Int { state.withLock { $0.unreadBytes } }

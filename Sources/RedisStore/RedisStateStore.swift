@@ -74,6 +74,8 @@ package final class RedisStateStore: CommitStore {
 
     package var wantsSnapshot: Bool { mailbox?.wantsSnapshot(after: settings.snapshotAfterBytes) == true }
 
+    package var storedBytes: Int? { mailbox?.storedBytes }
+
     package func replace(with snapshot: [[UInt8]]) {
         if mailbox?.replace(with: snapshot) == true { wakeEngine() }
     }

@@ -56,6 +56,8 @@ package enum Event: Sendable, BitwiseCopyable {
     case workersReturned
     /// The number of this function will be used for another one, so its run times mean nothing any more.
     case functionForgotten(FunctionKey)
+    /// See `Pauses.swift`.
+    case pause(WorkerHandle, PauseEvent)
     case value(ValueEvent)
     case upload(UploadEvent)
     case backend(BackendEvent)

@@ -21,6 +21,7 @@
 //     Sessions/    clients open and close sessions
 //     Workers/     workers join and leave; what their loss means for tasks; run times of functions
 //     Placement/   which worker gets a task, and what is stolen from busy workers
+//     Sharing/     hosts and guests: many tasks in one executor, and actors
 //     Backends/    other engines: which one gets a task, and what happens when one fails
 //     Facts/       what the store keeps, and how a new scheduler continues from there
 //     Values/      where large values are, how they get to tasks, and how lost ones are computed again
@@ -88,6 +89,9 @@ package struct Scheduler: ~Copyable {
     var estimates = Estimates()
     var backends = Backends()
 
+    // Shared executors
+    var shared = GuestGroups()
+
     // Inspection
     var history = History()
     var counters = Counters()
@@ -112,10 +116,13 @@ package struct Scheduler: ~Copyable {
         case .attemptReturned(let task, let attempt, let worker):
             returned(task, attempt, worker, now: now, into: &actions)
         case .taskBlocked(let task, let attempt, let awaited?, let canRunInside):
+            let (task, attempt) = waiter(task, attempt)
             blocked(task, attempt, on: awaited, canRunInside: canRunInside, now: now, into: &actions)
         case .taskBlocked(let task, let attempt, nil, _):
+            let (task, attempt) = waiter(task, attempt)
             blocked(task, attempt, into: &actions)
         case .taskResumed(let task, let attempt):
+            let (task, attempt) = waiter(task, attempt)
             resumed(task, attempt)
         case .cancelRequested(let task, let alsoRunning):
             cancel(task, alsoRunning: alsoRunning, now: now, into: &actions)
@@ -151,6 +158,8 @@ package struct Scheduler: ~Copyable {
             backends.forgetFailures(of: function)
             estimates.forget(function)
             if backends.isInUse { backends.costs.forget(function) }
+        case .pause(let worker, let event):
+            absorb(event, of: worker, into: &actions)
         case .value(let event):
             absorb(event, now: now, into: &actions)
         case .upload(let event):
@@ -174,6 +183,7 @@ package struct Scheduler: ~Copyable {
         // While expired deadlines are left to be handled, nothing is started, because it could be one of the
         // expired tasks.
         if isOnTime, !awaitsRestart {
+            if !shared.dirty.isEmpty { tendGroups(now: now, into: &actions) }
             if !placement.reservations.isEmpty { dropReservations() }
             place(now: now, into: &actions)
             // A worker that is no longer reserved may have room for more tasks than the one that it was
@@ -181,6 +191,7 @@ package struct Scheduler: ~Copyable {
             if !placement.reservations.isEmpty { dropReservations() }
             if placement.takeFreed() { place(now: now, into: &actions) }
             if stored.isInUse { recomputeNeeded(now: now, into: &actions) }
+            if !placement.lastResorts.isEmpty { placeAtLastResorts(now: now, into: &actions) }
             if settings.strategy.steals { steal(into: &actions) }
             growChains(now: now, into: &actions)
         }
@@ -198,7 +209,7 @@ package struct Scheduler: ~Copyable {
     /// When `decide` must run even if there is no event. Leases are handled by the session, and execution
     /// timeouts by the worker.
     package var wakeUp: Instant? {
-        if !closing.isEmpty { return .origin }
+        if !closing.isEmpty || !shared.dirty.isEmpty && !awaitsRestart { return .origin }
         let wakeUp = min(unservedWakeUp, timers.heap.first?.at ?? .distantFuture, backends.wakeUp)
         return wakeUp == .distantFuture ? nil : wakeUp
     }

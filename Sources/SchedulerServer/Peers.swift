@@ -135,6 +135,7 @@ final class WorkerPeer {
     let about: PeerDescription
     let pythonExecutable: String?
     let swiftFunctions: [String]
+    let runsCommands: Bool
     let labels: String
     let slots: UInt32
     let memoryLimit: UInt64
@@ -148,7 +149,12 @@ final class WorkerPeer {
     var reportedRunning = 0
     var reportedQueued = 0
     var residentBytes: UInt64 = 0
+    var usage: NodeUsage?
+    /// Since when it is short of memory and does hardly any work, and how much that was.
+    var quiet: (since: Instant, cpuSeconds: Double)
     var isDraining = false
+    /// Of the record that asks it to drain.
+    var drainFlags: UInt8 = 0
     /// Whether its session has ended.
     var isClosed = false
 
@@ -193,10 +199,12 @@ final class WorkerPeer {
         self.slots = slots
         pythonExecutable = hello.fields["python_executable"]?.string
         swiftFunctions = WorkerPeer.names(hello.fields["swift"]?.string)
+        runsCommands = hello.fields["commands"]?.flag == true
         labels = hello.fields["labels"]?.string ?? ""
         gpuNames = WorkerPeer.names(hello.fields["gpus"]?.string)
         memoryLimit = hello.fields["memory"]?.unsigned ?? 0
         processToken = hello.fields["life"]?.unsigned
+        quiet = (now, 0)
         lastHeard = now
     }
 

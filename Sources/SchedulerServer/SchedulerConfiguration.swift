@@ -53,6 +53,10 @@ package struct SchedulerConfiguration: Sendable {
     package var askedKeptBytesMax: Int?
     /// Whether entries of the state that cannot be read are skipped.
     package var repairsState = false
+    /// Whether the news of tasks are kept for a monitor before it first asks for them.
+    package var isWatched = false
+    /// Gets the reports of users' metrics that workers pass on. It must return at once.
+    package var takeMetrics: @Sendable ([UInt8]) -> Void = { _ in }
     package var commitBytes = Limits.commitBytes
     /// The time since 1970 at which the monotonic clock was 0. It is set by the service.
     package var clockOrigin = Interval.zero
@@ -104,6 +108,8 @@ package struct ExpectedOffer: Hashable, Sendable {
     package var resources: [String: UInt64]
     /// Labels of the form `key=value`.
     package var labels: [String]
+    /// See `ExpectedWorker`. It is one of the labels.
+    package var poolLabel: String?
 
     package init(resources: [String: UInt64], labels: [String]) {
         self.resources = resources

@@ -10,6 +10,8 @@
 //     Batches/   sessions that are kept without their clients
 //     Hosting/   the hook for the services, which stand beside the scheduler
 //     Control/   answers the requests of operators
+//     Watching/  the hook for the monitor
+//     Scaling/   the hook for the autoscaler
 
 import Logging
 import ObjectStore
@@ -77,6 +79,9 @@ package struct SchedulerLoop: ~Copyable {
     var backendMeters = BackendMeters()
     var admissionLog = AdmissionLog()
     var watchers = Watchers()
+    var feed: TaskFeed?
+    var watch = WorkerWatch()
+    var pools = PoolNotes()
     var requests: [ControlRequest] = []
     var stop = StopProgress.serving
     /// The number of frames in both directions at the last turn. If it has changed, there is something to
@@ -136,7 +141,10 @@ package struct SchedulerLoop: ~Copyable {
             if wakeUp > now {
                 let readable = try acceptor.wait(until: wakeUp, now: now)
                 mayHaveRequests = readable & 1 << Self.mailboxBit != 0
-                if readable & 1 << Self.storeBit != 0 { objectsInUse?.store.noteInput() }
+                if readable & 1 << Self.storeBit != 0 {
+                    objectsInUse?.store.noteInput()
+                    if !hasObjects || !isLeader { objects?.store.dropSealedRequests() }
+                }
             } else {
                 mayHaveRequests = true
                 objectsInUse?.store.noteInput()

@@ -118,7 +118,7 @@ package final class SchedulerService: Service {
             var loop = SchedulerLoop(
                 configuration: configuration, acceptor: acceptor, mailbox: mailbox, signal: signal,
                 logger: logger, store: store, now: now)
-            loop.use(try LocalStore(configuration.objects, cachesCopies: false))
+            loop.use(try objectStore())
             // A store tells its trouble only once.
             loop.leadership.trouble = trouble
             try loop.run { bound.fulfill(.success(addresses)) }
@@ -144,6 +144,16 @@ package final class SchedulerService: Service {
         let store = try openStore()
         if let descriptor = store.pollDescriptor {
             try acceptor.watch(descriptor, bit: SchedulerLoop.stateBit)
+        }
+        return store
+    }
+
+    /// Workers fetch sealed chunks from it on the host of the first tcp address.
+    private func objectStore() throws(TransportError) -> LocalStore {
+        let store = try LocalStore(configuration.objects, cachesCopies: false)
+        for case .tcp(let host, _)? in configuration.addresses.map({ try? Address($0) }) {
+            try store.listenForSealedReads(host: host)
+            break
         }
         return store
     }

@@ -39,6 +39,8 @@ package protocol HostedService: AnyObject {
     func ownerLeft(_ owner: Owner, _ host: ServiceHost)
     /// A task of a job has ended. Its outcome is dropped after the changes that this records.
     func taskEnded(_ task: TaskID, _ end: TaskEnd, _ host: ServiceHost)
+    /// Its part in a worker has sent this.
+    func take(_ message: [UInt8], from worker: SessionID, _ host: ServiceHost)
     /// Called once in each turn, after all input.
     func decide(_ host: ServiceHost)
 }
@@ -50,6 +52,7 @@ extension HostedService {
     package func leads(_ host: ServiceHost) {}
     package func ownerLeft(_ owner: Owner, _ host: ServiceHost) {}
     package func taskEnded(_ task: TaskID, _ end: TaskEnd, _ host: ServiceHost) {}
+    package func take(_ message: [UInt8], from worker: SessionID, _ host: ServiceHost) {}
     package func decide(_ host: ServiceHost) {}
 }
 

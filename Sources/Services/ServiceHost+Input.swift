@@ -55,7 +55,8 @@ extension ServiceHost {
     }
 
     private func check(_ call: Call) throws(ServiceFailure) {
-        guard call.name.utf8.count <= Limits.serviceNameBytesMax, !call.name.isEmpty || call.verb == "list"
+        guard call.name.utf8.count <= Limits.serviceNameBytesMax,
+            !call.name.isEmpty || call.verb.hasPrefix("list")
         else {
             throw ServiceFailure(.invalid, "a name has 1 to \(Limits.serviceNameBytesMax) bytes")
         }
@@ -91,6 +92,24 @@ extension ServiceHost {
             call.service.changed(call, self)
             if let failure { refuse(call.id.request, of: call.caller, failure) }
         }
+    }
+
+    // MARK: Workers
+
+    /// - Parameter parts: the services of which the worker has a part.
+    package func workerJoined(_ worker: SessionID, parts: [String]) {
+        if parts.isEmpty { return }
+        workers[worker] = parts
+        workerChanges += 1
+    }
+
+    package func workerLeft(_ worker: SessionID) {
+        if workers.removeValue(forKey: worker) != nil { workerChanges += 1 }
+    }
+
+    /// A message for a service that this scheduler lacks is dropped.
+    package func take(_ message: ServiceMessage, from worker: SessionID) {
+        try? service(message.service).take(message.bytes, from: worker, self)
     }
 
     // MARK: Ends

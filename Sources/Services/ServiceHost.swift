@@ -16,6 +16,8 @@ package enum ServiceEffect {
     /// Drop the outcome of a task of a job.
     case release(TaskID)
     case closeJob(SessionID)
+    /// Send this to a worker, unless it has left.
+    case message(ServiceMessage, to: SessionID)
     case warn(String)
 }
 
@@ -23,6 +25,11 @@ package final class ServiceHost {
     /// The scheduler keeps these up to date: the time, and the slots of all workers.
     package var now: Microseconds = 0
     package var slots = 0
+    /// The same moment as `now`, by a clock that never jumps.
+    package var instant = Instant.origin
+    /// The workers that have parts of services, with the names of these, and how often that has changed.
+    package internal(set) var workers: [SessionID: [String]] = [:]
+    package internal(set) var workerChanges: UInt64 = 0
 
     let services: [any HostedService]
     /// Why the scheduler would refuse every task of a job; nil if it would not.
@@ -154,6 +161,11 @@ package final class ServiceHost {
     /// Runs the task of a run that has been recorded.
     package func run(_ job: Job, sequence: UInt64, arguments: EncodedValue) {
         hold(.run(job, sequence: sequence, arguments: arguments))
+    }
+
+    /// Sends a message to the part of a service in a worker. It is lost if the session of the worker ends.
+    package func send(_ message: [UInt8], of service: any HostedService, to worker: SessionID) {
+        hold(.message(ServiceMessage(service: service.name, message), to: worker))
     }
 
     /// Logs a warning, at most once a minute for each subject.

@@ -16,7 +16,7 @@ extension Limits {
 /// Which address the connecting side uses, and what it has learnt about the others. It outlives sessions.
 package struct LeaderSearch: Hashable, Sendable, BitwiseCopyable {
     /// The number of addresses.
-    package let count: Int
+    package private(set) var count: Int
     /// The position of the address that is in use, or is tried next.
     package private(set) var place = 0
     /// Whether the last welcome named a durability.
@@ -48,6 +48,11 @@ package struct LeaderSearch: Hashable, Sendable, BitwiseCopyable {
         guard count > 1 else { return longest }
         let doublings = max(silentRounds, slowRounds / Limits.searchRoundsPerDoubling)
         return min(Limits.searchTimeoutMin * (1 << Int64(min(doublings, 16))), longest)
+    }
+
+    mutating func restart(addresses count: Int) {
+        (self.count, place) = (count, 0)
+        beginRound()
     }
 
     mutating func timedOut() { roundHasTimeout = true }

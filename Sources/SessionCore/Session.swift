@@ -107,6 +107,7 @@ package struct Session: ~Copyable {
         case .helloReceived(let epoch, let received, let lowest, let highest):
             hello(epoch, received, lowest, highest, now, &actions)
         case .granted: grant(now, &actions)
+        case .addressesReplaced(let count): search.restart(addresses: count)
         case .termsReceived(let heartbeat, let lease, let silence, let isDurable):
             adoptTerms(heartbeat, lease, silence, isDurable)
         case .welcomeReceived(let epoch, let received, let version, let begun):

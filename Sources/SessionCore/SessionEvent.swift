@@ -16,6 +16,8 @@ package enum SessionEvent: Hashable, Sendable, BitwiseCopyable {
     /// Connecting side: what a welcome says about times and durability. `welcomeReceived` follows. The peer
     /// tolerates silence for `lease`, and may itself be replaced after `silence`. Zero means not stated.
     case termsReceived(heartbeat: Interval, lease: Interval, silence: Interval, isDurable: Bool)
+    /// Connecting side: the owner has another list of addresses, and connects to its first one now.
+    case addressesReplaced(count: Int)
     /// Connecting side: a welcome arrived. For `begun`, see `Session.begun`.
     case welcomeReceived(epoch: Epoch, received: UInt64, version: UInt16, begun: UInt64)
     /// Connecting side: a refusal arrived. If `hello` is true, the peer only does not recognise this

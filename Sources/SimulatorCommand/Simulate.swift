@@ -33,6 +33,8 @@ struct Simulate: ParsableCommand {
     var failover = false
     @Flag(help: "Simulate services instead: queues, topics, locks, counters and schedules, with failovers.")
     var services = false
+    @Flag(help: "Simulate shared executors instead: actors, threads and coroutines, with failovers.")
+    var actors = false
     @Option(help: "Printed with a failure: which build this is.") var commit = ProductVersion.text
 
     func validate() throws {
@@ -47,6 +49,10 @@ struct Simulate: ParsableCommand {
         }
         if services, objects || failover || steps != nil {
             throw ValidationError("--services: it goes with none of --objects, --failover and --steps")
+        }
+        if actors, services || objects || failover || steps != nil {
+            throw ValidationError(
+                "--actors: it goes with none of --services, --objects, --failover and --steps")
         }
         if let trace, trace.allSatisfy(\.isWhitespace) {
             throw ValidationError("--trace \"\(trace)\" is empty: give a file")
@@ -77,6 +83,7 @@ struct Simulate: ParsableCommand {
     }
 
     private var world: (any WorldCampaign.Type)? {
+        if actors { return SharingCampaign.self }
         if services { return ServiceCampaign.self }
         if failover { return FailoverCampaign.self }
         return objects ? ObjectCampaign.self : nil

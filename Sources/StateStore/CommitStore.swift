@@ -54,6 +54,9 @@ package protocol CommitStore: AnyObject {
     /// while one is being stored.
     var wantsSnapshot: Bool { get }
 
+    /// The size of the snapshot and the commits after it; nil if the store does not count them.
+    var storedBytes: Int? { get }
+
     /// Starts to replace all commits that were appended so far with these, which have the same meaning. A
     /// reader gets all old ones or all new ones. Later commits follow them. `written` does not count them.
     func replace(with snapshot: [[UInt8]])
@@ -61,4 +64,8 @@ package protocol CommitStore: AnyObject {
     /// Stores what was appended, if that is possible within a few seconds, and gives up the lead, so that a
     /// standby need not wait for the end of the lease.
     func close()
+}
+
+extension CommitStore {
+    package var storedBytes: Int? { nil }
 }

@@ -95,7 +95,7 @@ package enum Limits {
     /// functions.
     package static let requirementsMax = 65_536
     /// Maximum number of `setup` records per session.
-    package static let setupsPerSessionMax = 64
+    package static let setupsPerSessionMax = 1_024
     /// How long the acknowledgement of a submission waits for an outcome that it can be sent with. A client
     /// that waits for a single short task is then woken once instead of twice.
     package static let acceptDelay = Interval.milliseconds(5)

@@ -64,8 +64,7 @@ extension Limits {
 
     // MARK: Transfers of clients
 
-    /// How long chunks may queue up on a client's link, where its small tasks wait behind them. The window is
-    /// never smaller than `relayWindowChunks`, and a long link is allowed half of its round trip.
+    /// How long chunks may queue up between two stores. A long link is allowed half of its round trip.
     package static let chunkQueueDelay = Interval.milliseconds(4)
     /// Values that the scheduler holds for one client. While one is sent, it fetches the next ones.
     package static let deliveriesPerClientMax = 4

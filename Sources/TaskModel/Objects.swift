@@ -67,3 +67,15 @@ package enum StoreNotice: Hashable, Sendable, BitwiseCopyable {
     /// It has no copy and expects none.
     case dropped(ObjectID)
 }
+
+/// Bytes that a core counts and keeps alive, and that only its server can read. They never change, so they
+/// behave like a value.
+package final class OpaqueBytes: Sendable {
+    package let count: Int
+    package let storage: any Sendable
+
+    package init(count: Int, storage: any Sendable) {
+        self.count = count
+        self.storage = storage
+    }
+}

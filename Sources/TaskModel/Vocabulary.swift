@@ -12,6 +12,8 @@ package enum Codec: UInt8, Sendable, BitwiseCopyable, CaseIterable {
 package enum ExecutorKind: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case python = 1
     case swift = 2
+    /// Starts programs, and needs no language of its own.
+    case command = 3
 }
 
 /// How a task ended.
@@ -74,6 +76,16 @@ package enum Role: UInt8, Sendable, BitwiseCopyable, CaseIterable {
 package enum ExecutionMode: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case process = 0
     case asyncio = 2
+    /// Keeps its executor for guests that run in threads; see docs/internals/shared-executors.md.
+    case threadHost = 3
+    /// The same for guests that run in one event loop.
+    case asyncioHost = 4
+    /// Calls a constructor, and keeps its executor for the calls of that object.
+    case actorHost = 5
+    /// Runs in the executor of a host.
+    case guest = 6
+
+    package var isHost: Bool { self == .threadHost || self == .asyncioHost || self == .actorHost }
 }
 
 /// One named part of an outcome. A plain task has a `value`; a printing one has output as well.

@@ -25,6 +25,8 @@ enum AttemptPhase: Sendable, BitwiseCopyable {
     case stopping(slot: UInt16, since: Instant, deadline: Instant)
     /// Its executor is being killed because of this attempt. Exit: free.
     case killed(slot: UInt16)
+    /// In a list of its host, and in no pipeline. Exit: free.
+    case guest(GuestPhase)
 }
 
 /// The pending request for an attempt in a pipeline, until its executor has answered. A later request only
@@ -89,11 +91,16 @@ struct Attempt: Sendable, BitwiseCopyable {
     var predecessor: AttemptHandle?
     /// Whether an attempt that needs its value was sent after it.
     var isFollowed = false
+    /// For a host and its guests, the place in `WorkerStateMachine.hosts`.
+    var hostPlace: UInt16?
+
+    var isGuest: Bool { if case .guest = phase { true } else { false } }
+    var isHost: Bool { hostPlace != nil && !isGuest }
 
     var isUnstarted: Bool {
         switch phase {
         case .sent: true
-        case .free, .queued, .following, .running, .stopping, .killed: false
+        case .free, .queued, .following, .running, .stopping, .killed, .guest: false
         }
     }
 }

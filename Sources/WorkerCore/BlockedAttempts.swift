@@ -122,7 +122,7 @@ extension AttemptPhase {
     /// The same phase in another slot.
     fileprivate func moved(to slot: UInt16) -> AttemptPhase {
         switch self {
-        case .free, .queued, .following: self
+        case .free, .queued, .following, .guest: self
         case .sent: .sent(slot: slot)
         case .running(_, let since): .running(slot: slot, since: since)
         case .stopping(_, let since, let deadline): .stopping(slot: slot, since: since, deadline: deadline)

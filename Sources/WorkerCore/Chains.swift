@@ -41,7 +41,7 @@ extension WorkerStateMachine {
             }
             attempts[predecessor].isFollowed = true
             enterPipeline(index, of: Int(number), now: now, into: &actions)
-        case .stopping, .killed, .free:
+        case .stopping, .killed, .free, .guest:
             attempts.unlink(index, from: &followers)
             returnUnstarted(index, into: &actions)
         }

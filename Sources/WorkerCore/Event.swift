@@ -21,6 +21,10 @@ package struct AttemptOrder: Sendable, BitwiseCopyable {
     package var isCounted: Bool
     /// The attempt whose value it needs, and after which it has to run in the same executor.
     package var predecessor: AttemptID?
+    /// Set if it keeps its executor for guests.
+    package var hosting: HostOrder?
+    /// For a guest, the attempt in whose executor it runs.
+    package var host: AttemptID?
 
     package init(
         id: AttemptID, function: FunctionRow, kind: ExecutorKind, timeout: Interval?, grace: Interval,
@@ -37,6 +41,19 @@ package struct AttemptOrder: Sendable, BitwiseCopyable {
         self.kind = kind
         self.timeout = timeout
         self.grace = grace
+    }
+}
+
+/// What a host does with its guests.
+package struct HostOrder: Sendable, BitwiseCopyable {
+    /// How many of them run at once.
+    package var concurrency: UInt32
+    /// Whether they are the calls of an object. Its process then ends with it.
+    package var isActor: Bool
+
+    package init(concurrency: UInt32, isActor: Bool) {
+        self.concurrency = concurrency
+        self.isActor = isActor
     }
 }
 
@@ -81,6 +98,8 @@ package enum Event: Sendable, BitwiseCopyable {
     case memoryExceeded(ExecutorIndex)
     /// The executor returned the attempt without starting it.
     case attemptReturned(AttemptHandle, by: ExecutorIndex)
+    /// The attempt, a host, is ready for guests.
+    case hostBegan(AttemptHandle, in: ExecutorIndex)
     /// The answer to `probe`.
     case probed(AttemptHandle, ExecutorIndex, ExecutorActivity)
     /// The executor is about to be reported dead, and was last running the initializer of this session.

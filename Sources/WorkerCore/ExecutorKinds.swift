@@ -15,6 +15,8 @@ package struct ExecutorTraits: Hashable, Sendable, BitwiseCopyable {
     /// How many processes without a slot are kept ready. They are started after the first loss of a process,
     /// or when an attempt may need a process of its own; see `Affinity.swift`.
     package var spares = 0
+    /// Whether a process has to report what it offers before the worker joins.
+    package var startsWithWorker = true
 
     package init(isEager: Bool, capacity: Int = 1, spares: Int = 0) {
         self.isEager = isEager
@@ -29,18 +31,26 @@ package struct ExecutorTraits: Hashable, Sendable, BitwiseCopyable {
 
     /// A Swift executable starts within milliseconds.
     package static var swift: ExecutorTraits { ExecutorTraits(isEager: false) }
+
+    /// Most workers never run a command, and what its executor offers is always the same.
+    package static var command: ExecutorTraits {
+        var traits = ExecutorTraits(isEager: false)
+        traits.startsWithWorker = false
+        return traits
+    }
 }
 
 /// One element per kind of executor, stored without an allocation.
 package struct KindTable<Element> {
     /// One element for each case of `ExecutorKind`. The size has to be a literal, so `Tests/Tidy` checks it.
-    private var elements: InlineArray<2, Element>
+    private var elements: InlineArray<3, Element>
 
     /// The compiler reports a new kind here.
     @inline(__always) private static func position(of kind: ExecutorKind) -> Int {
         switch kind {
         case .python: 0
         case .swift: 1
+        case .command: 2
         }
     }
 

@@ -161,6 +161,7 @@ extension WorkerStateMachine {
         while slots[number].pipeline.tail != .none {
             let index = slots[number].pipeline.tail
             let phase = attempts[index].phase
+            if attempts[index].isHost { loseGuests(of: index, end, into: &actions) }
             unlinkFromPipeline(index)
             switch phase {
             case .sent:
@@ -174,7 +175,7 @@ extension WorkerStateMachine {
                 settleVictim(index, .executorCrashed, end, into: &actions)
             case .killed:
                 settleCulprit(index, end, into: &actions)
-            case .free, .queued, .following:
+            case .free, .queued, .following, .guest:
                 preconditionFailure("an attempt in a pipeline is neither")
             }
         }
@@ -184,8 +185,8 @@ extension WorkerStateMachine {
         _ index: AttemptRow, _ end: ExecutorEnd, into actions: inout [Action]
     ) {
         switch end.killed {
-        case .hung: settleUnstarted(index, into: &actions)
-        case .stop: settleVictim(index, .executorCrashed, end, into: &actions)
+        case .hung where !hasBegunHosting(index): settleUnstarted(index, into: &actions)
+        case .stop, .hung: settleVictim(index, .executorCrashed, end, into: &actions)
         case .memory: settleFirst(index, .memoryLimit, end, into: &actions)
         // The initializer may have finished at the last moment, so the attempt may have begun.
         case .initializer: settleFirst(index, .workerLost, end, into: &actions)
@@ -205,7 +206,13 @@ extension WorkerStateMachine {
     private mutating func settleVictim(
         _ index: AttemptRow, _ reason: OutcomeReason, _ end: ExecutorEnd, into actions: inout [Action]
     ) {
-        let executor = end.executor
+        settleVictim(index, reason, in: end.executor, into: &actions)
+    }
+
+    mutating func settleVictim(
+        _ index: AttemptRow, _ reason: OutcomeReason, in executor: ExecutorIndex?,
+        into actions: inout [Action]
+    ) {
         switch attempts[index].request {
         case .none, .steal, .retract:
             conclude(index, .lost, reason, because: executor, into: &actions)
@@ -225,7 +232,7 @@ extension WorkerStateMachine {
         switch attempts[index].request {
         case .none, .steal:
             // A follower depends on a value that only its previous executor had.
-            if attempts[index].predecessor == nil {
+            if attempts[index].predecessor == nil, !attempts[index].isGuest {
                 requeue(index)
             } else {
                 returnUnstarted(index, into: &actions)
@@ -242,6 +249,10 @@ extension WorkerStateMachine {
         _ handle: AttemptHandle, by executor: ExecutorIndex, now: Instant, into actions: inout [Action]
     ) {
         guard let index = attempts.index(handle), self.executor(of: index) == executor else { return }
+        if attempts[index].isGuest {
+            unlink(guest: index)
+            return settleUnstarted(index, into: &actions)
+        }
         let request = attempts[index].request
         takeFromPipeline(index, now: now, into: &actions)
         attempts[index].request = request

@@ -41,7 +41,7 @@ extension WorkerStateMachine {
         let began: Instant
         switch attempts[index].phase {
         case .running(_, let since): began = since
-        case .stopping, .killed, .sent, .queued, .following, .free: return
+        case .stopping, .killed, .sent, .queued, .following, .free, .guest: return
         }
         switch activity {
         case .attempt:
@@ -108,7 +108,7 @@ extension WorkerStateMachine {
                 unqueue(index)
                 conclude(index, .lost, .initializerFailed, because: executor, into: &actions)
             // A follower is returned when its predecessor is gone.
-            case .free, .following, .sent, .running, .stopping, .killed:
+            case .free, .following, .sent, .running, .stopping, .killed, .guest:
                 break
             }
         }

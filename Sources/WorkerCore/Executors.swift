@@ -129,7 +129,8 @@ extension WorkerStateMachine {
 
     /// The executor whose pipeline contains the attempt.
     func executor(of index: AttemptRow) -> ExecutorIndex? {
-        pipelineSlot(of: index).flatMap { slots[$0].executor }
+        if attempts[index].isGuest { return executor(ofGuest: index) }
+        return pipelineSlot(of: index).flatMap { slots[$0].executor }
     }
 }
 

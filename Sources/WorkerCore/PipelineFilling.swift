@@ -30,7 +30,8 @@ extension WorkerStateMachine {
             sent = false
             for number in slots.indices where hasRoom(slots[number], now: now) {
                 let index = oldestRunnable(on: slots[number])
-                guard index != .none, attempts[index].kind == slots[number].active else { continue }
+                guard index != .none, attempts[index].kind == slots[number].active, !attempts[index].isHost
+                else { continue }
                 send(index, to: number, now: now, into: &actions)
                 sent = true
             }
@@ -45,8 +46,8 @@ extension WorkerStateMachine {
         else { return false }
         // Nothing is sent after an attempt that is being stopped, because its executor may be killed.
         switch attempts[slot.pipeline.head].phase {
-        case .running, .sent: return true
-        case .stopping, .killed, .free, .queued, .following: return false
+        case .running, .sent: return !attempts[slot.pipeline.head].isHost
+        case .stopping, .killed, .free, .queued, .following, .guest: return false
         }
     }
 
@@ -176,7 +177,7 @@ extension WorkerStateMachine {
     func overdue(_ slot: Slot) -> Instant {
         switch attempts[slot.pipeline.head].phase {
         case .running(_, let since), .stopping(_, let since, _): since + Limits.stealAfter
-        case .free, .queued, .following, .sent, .killed: .distantFuture
+        case .free, .queued, .following, .sent, .killed, .guest: .distantFuture
         }
     }
 }

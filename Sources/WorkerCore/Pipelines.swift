@@ -29,6 +29,7 @@ extension WorkerStateMachine {
         attempts.append(index, to: &slots[number].pipeline)
         if isFirst { executors[seat.executor.int].busy += 1 }
         executors[seat.executor.int].affinity = attempts[index].affinity
+        if attempts[index].isHost, isActor(index) { executors[seat.executor.int].endsWhenIdle = true }
         actions.append(.send(attempts.handle(index), to: seat, devices: attempts[index].affinity.devices))
     }
 
@@ -90,7 +91,7 @@ extension WorkerStateMachine {
             attempts[index].phase = .stopping(slot: number, since: since, deadline: deadline)
             let timedOut = attempts[index].request == .timeOut
             actions.append(.stop(attempts.handle(index), in: executor, timedOut: timedOut))
-        case .free, .queued, .following, .sent, .stopping, .killed:
+        case .free, .queued, .following, .sent, .stopping, .killed, .guest:
             break
         }
     }
@@ -111,16 +112,19 @@ extension WorkerStateMachine {
         because executor: ExecutorIndex?,
         into actions: inout [Action]
     ) {
+        if attempts[index].isHost { removeHost(index, into: &actions) }
         actions.append(.conclude(attempts.handle(index), status, reason, executor))
         attempts.remove(index)
     }
 
     mutating func returnUnstarted(_ index: AttemptRow, into actions: inout [Action]) {
+        if attempts[index].isHost { removeHost(index, into: &actions) }
         actions.append(.reportReturned(attempts.handle(index)))
         attempts.remove(index)
     }
 
     mutating func forget(_ index: AttemptRow, into actions: inout [Action]) {
+        if attempts[index].isHost { removeHost(index, into: &actions) }
         actions.append(.forget(attempts.handle(index)))
         attempts.remove(index)
     }

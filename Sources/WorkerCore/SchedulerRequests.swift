@@ -13,6 +13,7 @@ extension WorkerStateMachine {
             guard attempts[index].request.rawValue < PendingRequest.retract.rawValue else { return }
             request(.retract, for: index)
             retract(index, into: &actions)
+        case .guest: ask(guest: index, to: .retract, now: .origin, into: &actions)
         case .free, .running, .stopping, .killed:
             break
         }
@@ -29,6 +30,7 @@ extension WorkerStateMachine {
         case .killed:
             // If its executor was hung, it would otherwise be sent to another one.
             request(.cancel, for: index)
+        case .guest: ask(guest: index, to: .cancel, now: now, into: &actions)
         case .free, .stopping:
             break
         }
@@ -57,6 +59,9 @@ extension WorkerStateMachine {
             attempts[index].phase = .stopping(slot: slot, since: since, deadline: last)
         case .killed:
             request(.drop, for: index)
+        case .guest:
+            attempts[index].grace = min(attempts[index].grace, Limits.cancelGrace)
+            ask(guest: index, to: .drop, now: now, into: &actions)
         case .free:
             break
         }
@@ -64,6 +69,9 @@ extension WorkerStateMachine {
 
     /// Drops all attempts without reporting them, because the scheduler has assigned them to other workers.
     mutating func expelled(into actions: inout [Action]) {
+        for entry in 0..<attempts.entries.count where attempts.entries[entry].isGuest {
+            attempts[AttemptRow(entry)].request = .drop
+        }
         while let index = anyUnsent {
             unqueue(index)
             forget(index, into: &actions)

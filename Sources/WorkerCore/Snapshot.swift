@@ -30,7 +30,7 @@ extension WorkerStateMachine {
             case .stopping(_, let since, _):
                 snapshot.running.append(
                     .init(attempt: attempt.id, slot: number, since: since, isStopping: true))
-            case .killed, .sent, .free, .queued, .following:
+            case .killed, .sent, .free, .queued, .following, .guest:
                 break
             }
             snapshot.waitingInPipelines += slot.pipeline.count - 1
@@ -84,6 +84,7 @@ extension WorkerStateMachine {
         var seen = 0
         for kind in ExecutorKind.allCases { seen += checkQueue(queues[kind], kind) }
         seen += checkFollowers()
+        for case let host? in hosts { seen += check(host) }
         var stealing = 0
         var dropping = 0
         for (number, slot) in slots.enumerated() {

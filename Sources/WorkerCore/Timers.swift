@@ -40,14 +40,14 @@ extension WorkerStateMachine {
                 request(.timeOut, for: index)
                 stopRunning(index, now: now, into: &actions)
             }
-        case .stopping, .sent, .killed, .free, .queued, .following:
+        case .stopping, .sent, .killed, .free, .queued, .following, .guest:
             break
         }
         switch attempts[index].phase {
         case .stopping(_, _, let deadline):
             guard now >= deadline, let executor = slots[number].executor else { return }
             kill(executor, .stop, because: number, into: &actions)
-        case .running, .sent, .killed, .free, .queued, .following:
+        case .running, .sent, .killed, .free, .queued, .following, .guest:
             break
         }
     }
@@ -71,10 +71,11 @@ extension WorkerStateMachine {
                 next = min(next, nextProbe(at: slot.pipeline.head, since: since))
             case .stopping(_, _, let deadline):
                 next = min(next, deadline)
-            case .sent, .killed, .free, .queued, .following:
+            case .sent, .killed, .free, .queued, .following, .guest:
                 break
             }
         }
+        for place in hosts.indices { next = min(next, hosts[place]?.timersDue ?? .distantFuture) }
         return min(next, nextSteal(now: now))
     }
 

@@ -24,6 +24,8 @@ package struct WorkerStateMachine: ~Copyable {
     var followers = AttemptList()
     /// Tasks that may have ended a process which also ran others; see `Suspects.swift`.
     var suspects: [TaskID] = []
+    /// The attempts that keep their executors for guests; see `Guests.swift`. Nil for an unused place.
+    var hosts: [Host?] = []
     var draining = false
     var left = false
     /// Whether the number of spares has to be checked.
@@ -50,7 +52,8 @@ package struct WorkerStateMachine: ~Copyable {
 
     /// The slots whose executors of this kind must be ready before the worker joins.
     func slotsServedFirst(by kind: ExecutorKind) -> Range<Int> {
-        0..<(shape.kinds[kind]?.isEager == true ? shape.slots : 1)
+        guard shape.kinds[kind]?.startsWithWorker == true else { return 0..<0 }
+        return 0..<(shape.kinds[kind]?.isEager == true ? shape.slots : 1)
     }
 
     /// Starts the executors that must be ready before the worker joins.
@@ -84,6 +87,7 @@ package struct WorkerStateMachine: ~Copyable {
     /// scheduler.
     package mutating func admit(_ order: AttemptOrder) -> AttemptHandle? {
         guard attempts.count < Limits.attemptsPerWorkerMax, attempts.find(order.id) == nil else { return nil }
+        if let host = order.host { return admit(guest: order, of: host) }
         if let id = order.predecessor {
             guard let predecessor = attempts.find(id) else { return nil }
             let index = insert(order)
@@ -99,6 +103,7 @@ package struct WorkerStateMachine: ~Copyable {
 
     private mutating func insert(_ order: AttemptOrder) -> AttemptRow {
         let index = attempts.insert(order)
+        if let hosting = order.hosting { addHost(index, hosting) }
         if !suspects.isEmpty { isolateSuspect(index) }
         if !attempts[index].affinity.isPlain {
             sparesWanted = true
@@ -116,20 +121,24 @@ package struct WorkerStateMachine: ~Copyable {
     ) -> (verdict: Verdict, handle: AttemptHandle)? {
         guard let index = held(id, by: executor) else { return nil }
         let attempt = attempts[index]
+        if attempt.isGuest { return finish(guest: index, status: status, now: now, into: &actions) }
+        if attempt.isHost { hostFinished(index, in: executor, into: &actions) }
         if let ran { estimates.learn(attempt.function, ran: ran) }
         let handle = attempts.handle(index)
         if !suspects.isEmpty { acquit(id.task, in: executor) }
         takeFromPipeline(index, now: now, into: &actions)
         attempts.remove(index)
-        let verdict: Verdict
-        switch (attempt.request, status) {
-        case (.drop, _): verdict = .discard
-        case (.none, _), (.steal, _), (.retract, _), (_, .value): verdict = .forward
-        case (.refuseWait, _): verdict = .forwardAs(.lost, .limitExceeded)
-        case (.cancel, _): verdict = .forwardAs(.cancelled, .clientRequest)
-        case (.timeOut, _): verdict = .forwardAs(.timedOut, .executionTimeout)
+        return (verdict(attempt.request, status), handle)
+    }
+
+    func verdict(_ request: PendingRequest, _ status: OutcomeStatus) -> Verdict {
+        switch (request, status) {
+        case (.drop, _): .discard
+        case (.none, _), (.steal, _), (.retract, _), (_, .value): .forward
+        case (.refuseWait, _): .forwardAs(.lost, .limitExceeded)
+        case (.cancel, _): .forwardAs(.cancelled, .clientRequest)
+        case (.timeOut, _): .forwardAs(.timedOut, .executionTimeout)
         }
-        return (verdict, handle)
     }
 
     /// The index of the attempt if the executor holds it. Usually the executor serves one slot, and the
@@ -147,7 +156,7 @@ package struct WorkerStateMachine: ~Copyable {
     /// The slot whose pipeline contains the attempt.
     func pipelineSlot(of index: AttemptRow) -> Int? {
         switch attempts[index].phase {
-        case .free, .queued, .following: nil
+        case .free, .queued, .following, .guest: nil
         case .sent(let slot): Int(slot)
         case .running(let slot, _): Int(slot)
         case .stopping(let slot, _, _): Int(slot)
@@ -168,7 +177,11 @@ package struct WorkerStateMachine: ~Copyable {
         case .sessionForgotten(let session): sessionForgotten(session, now: now, into: &actions)
         case .expelled: expelled(into: &actions)
         case .attemptDisowned(let handle):
-            if let index = attempts.index(handle) { drop(index, now: now, into: &actions) }
+            guard let index = attempts.index(handle), !outlast(host: index, now: now, into: &actions) else {
+                return
+            }
+            drop(index, now: now, into: &actions)
+        case .hostBegan(let handle, let executor): hostBegan(handle, in: executor, into: &actions)
         case .drainRequested: drainRequested(into: &actions)
         case .executorReady(let executor): executorReady(executor)
         case .executorDied(let executor): executorDied(executor, now: now, into: &actions)
@@ -193,6 +206,7 @@ package struct WorkerStateMachine: ~Copyable {
         if hasQueued { for kind in ExecutorKind.allCases { failUnservable(kind, into: &actions) } }
         fillPipelines(now: now, into: &actions)
         sendFollowers(now: now, into: &actions)
+        if !hosts.isEmpty { tendHosts(now: now, into: &actions) }
         startOnDemand(now: now, into: &actions)
         steal(now: now, into: &actions)
         if draining, !left, attempts.count == 0 {

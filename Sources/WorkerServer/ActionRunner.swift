@@ -73,10 +73,12 @@ extension WorkerLoop {
         if devices != 0 { sendDevices(devices, to: process) }
         definitions.needs(of: payload.function, at: executor, into: &needs)
         for need in needs {
-            // Skip initializers in the other language, which this executor cannot run.
+            // Skip initializers in the other language, which this executor cannot run, and those of an
+            // actor's callers, which must not change its process.
             if case .setup(let session, let number) = need,
-                !keptDefinitions.isCalled(
-                    definitions.function(ofSetup: number, in: session), by: core.kind(of: executor))
+                core.isActorCall(handle)
+                    || !keptDefinitions.isCalled(
+                        definitions.function(ofSetup: number, in: session), by: core.kind(of: executor))
             {
                 continue
             }
@@ -172,6 +174,9 @@ extension WorkerLoop {
         let process = executor.flatMap { processes[$0.int] }
         var parts: [(kind: OutcomePart, bytes: [UInt8])] = []
         if let process, reason != .unservable {
+            if let link = connector?.link {
+                selfWatch.output.finish(attempt, of: process, at: process.index.int, over: link)
+            }
             let tail = process.outputTail(bytesMax: Limits.outputBytesPerTaskMax / 2)
             if !tail.standardOutput.isEmpty { parts.append((.standardOutput, tail.standardOutput)) }
             if !tail.standardError.isEmpty { parts.append((.standardError, tail.standardError)) }
@@ -206,7 +211,8 @@ extension WorkerLoop {
         case .lost where reason == .limitExceeded:
             return
                 "Attempt \(attempt) waits for tasks that it submitted, and \(configuration.waitingMax) "
-                + "attempts on worker \(worker) do so already, each in a process of its own. It was stopped; "
+                + "attempts on worker \(worker) do so already or are actors, each in a process of its own. "
+                + "It was stopped; "
                 + "submit from fewer tasks at once, or start more workers or this one with a larger "
                 + "--waiting-max."
         case .lost where reason == .initializerFailed:

@@ -2,6 +2,7 @@ import FoundationEssentials
 package import Logging
 import Posix
 import ServiceLifecycle
+package import SessionTransport
 import Synchronization
 import TaskModel
 
@@ -16,6 +17,8 @@ package final class BackendService: Service {
 
     private let address: String
     private let arguments: [String]
+    private let scheduler: String
+    private let list: SchedulerList?
     private let logger: Logger
     /// Nil until the first process has accepted its address, or has given up.
     private let start = Mutex<Result<Void, WorkerError>?>(nil)
@@ -27,19 +30,21 @@ package final class BackendService: Service {
     ///   - python: the `python` of an environment that has the package `isthmus` and those of the engine.
     ///   - keys: the key file of this worker; only for `tcp://`.
     ///   - labels: each as `KEY=VALUE`.
+    ///   - list: replaces `scheduler` for a worker that gossips.
     package init(
         address: String, python: String, scheduler: String, keys: String?, name: String, labels: [String],
-        logger: Logger
+        list: SchedulerList? = nil, logger: Logger
     ) throws(WorkerError) {
         self.address = address
         let environment = try PythonEnvironment.probe(Self.python(in: address) ?? python)
         arguments =
             [
                 try WorkerService.locateInstallation().executor, "--python", environment.python,
-                "--library", environment.library, "--backend", address, "--scheduler", scheduler,
+                "--library", environment.library, "--backend", address,
                 "--name", name, "--embedded",
             ]
             + (keys.map { ["--keys", $0] } ?? []) + labels.map { "--label=\($0)" }
+        (self.scheduler, self.list) = (scheduler, list)
         self.logger = logger
     }
 
@@ -113,8 +118,15 @@ package final class BackendService: Service {
         do throws(PosixError) {
             let nothing = try FileDescriptor.memoryFile("isthmus stdin")
             var output = try BackendOutput(isQuiet: isQuiet)
+            let scheduler = list?.current ?? scheduler
+            var environment = PythonEnvironment.withoutSecrets()
+            if let list {
+                environment.removeAll { $0.hasPrefix(WorkerLoop.schedulerVariable) }
+                environment.append("\(WorkerLoop.schedulerVariable)=\(scheduler)")
+                environment.append("\(SchedulerList.variable)=\(list.path)")
+            }
             var child = try ChildProcess(
-                arguments, environment: PythonEnvironment.withoutSecrets(),
+                arguments + ["--scheduler", scheduler], environment: environment,
                 descriptors: [nothing.rawValue, output.file.rawValue, isQuiet ? output.file.rawValue : 2])
             var isAsked = false
             while true {

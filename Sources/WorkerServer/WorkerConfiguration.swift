@@ -1,4 +1,5 @@
 package import ObjectStore
+package import SessionTransport
 package import TaskModel
 import WorkerCore
 
@@ -7,6 +8,9 @@ package struct WorkerConfiguration: Sendable {
     /// The address of the scheduler: `ipc://…`, `tcp://…`, or `inproc://…` within one process. The
     /// addresses of a leader and its standbys are separated by commas.
     package var scheduler: String
+    /// For a worker that gossips: what replaces `scheduler`, and its id as a member.
+    package var schedulerList: SchedulerList?
+    package var processToken: UInt64?
     /// The scheduler's address for clients, used by tasks that submit tasks; nil: the same as `scheduler`.
     package var clientAddress: String?
     /// The key file of this worker; only needed for `tcp://`.
@@ -17,6 +21,8 @@ package struct WorkerConfiguration: Sendable {
     package var python: String?
     /// An executable whose `main` calls `TaskRegistry`; nil for a worker without Swift executors.
     package var swift: String?
+    /// Whether tasks may run any program as a command.
+    package var commands = false
     /// The path of the `isthmus-executor` binary.
     package var executor: String
     /// The folder of the package `isthmus_bridge`.
@@ -49,7 +55,9 @@ package struct WorkerConfiguration: Sendable {
     /// How long attempts continue to run while the scheduler cannot be reached; nil for no limit.
     package var giveUpAfter: Interval?
     package var objects = StoreSettings.unbounded
+    package var memoryPause = MemoryPause.usual
     package var transfers = TransferAddress.automatic
+    package var parts: [any WorkerPart] = []
     /// The libpython of `python`, if it is already known.
     private(set) var library: String?
 
@@ -100,6 +108,7 @@ extension WorkerConfiguration {
         var kinds = KindTable<ExecutorTraits?>(repeating: nil)
         if python != nil { kinds[.python] = .python(spares: spares) }
         if swift != nil { kinds[.swift] = .swift }
+        if commands { kinds[.command] = .command }
         var shape = WorkerShape(slots: slots, kinds: kinds, devices: devices.count)
         shape.waitingMax = waitingMax
         shape.initializerTimeout = initializerTimeout

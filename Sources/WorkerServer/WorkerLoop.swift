@@ -15,6 +15,8 @@ enum WorkerCommand: Sendable {
     case drain
     /// Kill everything and leave at once.
     case stop
+    /// Pass a message of a part on to its service, if there is a scheduler.
+    case send(ServiceMessage)
 }
 
 /// The payload of an attempt. It is stored under the same index as the attempt in the core.
@@ -68,7 +70,7 @@ final class WorkerLoop {
     var processes: [ExecutorProcess?]
     var generations: UInt32 = 0
     /// Identifies this process across sessions, so that the scheduler recognises a worker that rejoins.
-    let processToken = randomUInt64()
+    let processToken: UInt64
     var payloads: [AttemptPayload] = []
     var definitions: Definitions
     var keptDefinitions = KeptDefinitions()
@@ -82,6 +84,7 @@ final class WorkerLoop {
     var lastObjectNumber = UInt32(truncatingIfNeeded: randomUInt64())
     var waiting: [ClaimID: WaitingAttempt] = [:]
     var waitingClaims: [AttemptID: ClaimID] = [:]
+    var heldBackGuests = HeldBackGuests()
     var resultSizes = ResultSizes()
     var actions: [Action] = []
     var commands: [WorkerCommand] = []
@@ -102,11 +105,14 @@ final class WorkerLoop {
     /// The last reason for a missing connection that was logged.
     var loggedTrouble: String?
     var troubleLogAt = Instant.origin
+    var isDraining = false
     var drainDeadline = Instant.distantFuture
     var restartAt = Instant.distantFuture
     var giveUpAt = Instant.distantFuture
     var reportAt = Instant.distantFuture
     var memoryAt = Instant.distantFuture
+    let selfWatch: SelfWatch
+    let parts: RunningParts
     var busy: [ExecutorIndex] = []
     var now = MonotonicClock.now
 
@@ -122,8 +128,9 @@ final class WorkerLoop {
             throw WorkerError(
                 "A worker has 1 to \(Limits.slotsPerWorkerMax) slots, not \(configuration.slots).")
         }
-        guard configuration.python != nil || configuration.swift != nil else {
-            throw WorkerError("A worker needs a python or a Swift executable: give --python or --swift.")
+        guard configuration.python != nil || configuration.swift != nil || configuration.commands else {
+            throw WorkerError(
+                "A worker needs a python or a Swift executable: give --python or --swift, or --commands.")
         }
         guard configuration.devices.count <= Limits.devicesPerWorkerMax else {
             throw WorkerError("A worker has at most \(Limits.devicesPerWorkerMax) gpus.")
@@ -133,6 +140,9 @@ final class WorkerLoop {
         self.logger = logger
         self.mailbox = mailbox
         self.joined = joined
+        processToken = configuration.processToken ?? randomUInt64()
+        selfWatch = SelfWatch(configuration, logger: logger)
+        parts = RunningParts(configuration.parts, mailbox: mailbox)
         core = WorkerStateMachine(configuration.shape)
         processes = Array(repeating: nil, count: core.executorCount)
         definitions = Definitions(executors: core.executorCount)
@@ -190,7 +200,7 @@ final class WorkerLoop {
 
     private func wakeUp() -> Instant {
         var wakeUp = min(min(core.wakeUp, restartAt), min(reportAt, drainDeadline), giveUpAt, store.wakeUp)
-        if core.attemptCount > 0 { wakeUp = min(wakeUp, memoryAt) }
+        if core.attemptCount > 0 { wakeUp = min(wakeUp, min(memoryAt, selfWatch.output.dueAt)) }
         if let connector { wakeUp = min(wakeUp, connector.wakeUp) }
         for case let process? in processes { wakeUp = min(wakeUp, process.closeDeadline) }
         if case .leaving(let deadline) = stage { wakeUp = min(wakeUp, deadline) }
@@ -225,6 +235,8 @@ final class WorkerLoop {
                 connector?.close(now: now)
                 connector?.flush(now: now)
                 stage = .ended
+            case .send(let message):
+                if isWelcome, parts.isExpected(message) { connector?.link.write(message) }
             }
         }
         commands.removeAll(keepingCapacity: true)
@@ -234,8 +246,10 @@ final class WorkerLoop {
 
     private static let leaveTimeout = Interval.seconds(2)
 
-    func drain() {
-        drainDeadline = now + configuration.drainTimeout
+    func drain(withTimeout: Bool = true) {
+        isDraining = true
+        parts.drain()
+        if withTimeout { drainDeadline = now + configuration.drainTimeout }
         core.absorb(.drainRequested, now: now, into: &actions)
         for attempt in dropAllWaiting() { writeAttempt(.returned, attempt) }
         // The report tells the scheduler that other workers have to take over.
@@ -253,7 +267,8 @@ final class WorkerLoop {
     }
 
     private func endWhenLeft() {
-        if case .handingOver = stage, !isWelcome || (isDrainConfirmed && !store.keepsObjects) {
+        if case .handingOver = stage, !isWelcome || (isDrainConfirmed && !store.keepsObjects && parts.mayStop)
+        {
             if !waitsForStore() { leave() }
         }
         if now >= drainDeadline {
@@ -278,6 +293,7 @@ final class WorkerLoop {
         for case let process? in processes { process.kill(because: "its worker ends") }
         processes.removeAll()
         endAllOrphans()
+        parts.stop()
         mailbox.close()
     }
 }

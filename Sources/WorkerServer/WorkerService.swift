@@ -63,11 +63,13 @@ package final class WorkerService: Service {
         try result.get()
     }
 
-    /// One drain and one stop are expected; the rest is for repeated signals.
-    private static let commandsMax = 16
+    /// Far more than the windows of the parts allow, so that there is room for a drain and a stop.
+    private static let commandsMax = 1 << 20
 
     private func startThread(_ mailbox: Mailbox<WorkerCommand>) throws -> OSThread {
         try OSThread(name: "isthmus worker") { [configuration, context, logger, end, join] in
+            var configuration = configuration
+            if let learnt = configuration.schedulerList?.current { configuration.scheduler = learnt }
             let result: Result<Void, WorkerError>
             do throws(WorkerError) {
                 let loop = try WorkerLoop(

@@ -76,6 +76,9 @@ internal import CZeroMQ
     /// Whether a message part is waiting. Reading this also re-arms `descriptor`.
     package var hasInput: Bool { integer(ZMQ_EVENTS) & ZMQ_POLLIN != 0 }
 
+    /// Whether a message could be sent now.
+    package var takesOutput: Bool { integer(ZMQ_EVENTS) & ZMQ_POLLOUT != 0 }
+
     /// Becomes readable when the state of the socket has changed. Check `hasInput` then and after every
     /// send, because the descriptor does not stay readable until all input has been received.
     package var descriptor: Int32 { integer(ZMQ_FD) }

@@ -18,6 +18,8 @@ extension Socket {
         /// The maximum number of connections that wait to be accepted.
         case backlog
         case ipv6
+        /// 1: messages are taken only while a connection stands, instead of being queued for it.
+        case immediate
         /// 1: this side has the CURVE server key.
         case curveServer
 
@@ -34,6 +36,7 @@ extension Socket {
             case .heartbeatTimeout: ZMQ_HEARTBEAT_TIMEOUT
             case .backlog: ZMQ_BACKLOG
             case .ipv6: ZMQ_IPV6
+            case .immediate: ZMQ_IMMEDIATE
             case .curveServer: ZMQ_CURVE_SERVER
             }
         }

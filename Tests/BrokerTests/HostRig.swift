@@ -90,7 +90,7 @@ final class HostRig {
             case .run(let job, let sequence, _):
                 asked.append(TaskID(session: job.session, sequence: sequence))
             case .closeJob(let session): closedJobs.append(session)
-            case .release, .warn: break
+            case .release, .warn, .message: break
             }
         }
         let known = Set(tasks)

@@ -2,6 +2,7 @@ import ControlAPI
 import ControlServer
 import CoreMetrics
 import GRPCCore
+import MetricStore
 import SchedulerServer
 import SwiftProtobuf
 import TaskModel

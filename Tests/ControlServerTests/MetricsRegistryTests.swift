@@ -1,5 +1,5 @@
-import ControlServer
 import CoreMetrics
+import MetricStore
 import TaskModel
 import Testing
 

@@ -2,6 +2,7 @@ import ControlAPI
 import ControlServer
 import Foundation
 import Logging
+import MetricStore
 import ServiceLifecycle
 
 /// A private folder in /tmp. Its name is short, because the length of socket paths is limited.

@@ -28,6 +28,7 @@ import Testing
         let task = try await client.submit(Self.flaky, path, 2, "OSError", as: Int.self, options: options)
         #expect(try await task.value == 3)
         #expect(try await task.outcome.attempt == 3)
+        #expect(try await task.outcome.cpu != nil)
     }
 
     @Test func `Only the exceptions that were named are retried, their subclasses too`() async throws {

@@ -86,6 +86,8 @@ extension ScenarioWorld {
         case .waitsForLostValue(let task): return "waits for the lost value of \(name(task))"
         case .waitsForRoom(let worker): return "waits because \(name(worker)) had no room"
         case .waitsForItsWorker: return "waits for its worker"
+        case .waitsForActor: return "waits for its actor"
+        case .waitsForSeat: return "waits for a seat"
         case .waitsForOriginal: return "waits for its original"
         case .waitsForUpload: return "waits for its upload"
         case .waitsForRetry(let attempt, let until):
@@ -99,6 +101,8 @@ extension ScenarioWorld {
                 + "\(mayFallBack ? "runs elsewhere" : "is refused") at \(until.nanoseconds / 1_000_000) ms"
         case .waitsForExpectedWorker(let requirement):
             return "waits for an expected worker with \(requirements[Int(requirement.rawValue)])"
+        case .waitsForPausedWorker(let worker, let paused, let workers):
+            return "waits for \(name(worker)); \(paused) of \(workers) workers are paused"
         case .waitsForSlot(_, let wait):
             return "waits for a slot; \(wait.workers) workers, \(wait.slots) slots, \(wait.held) held, "
                 + "\(wait.ahead) ahead, \(wait.moreUrgent) more urgent, \(wait.sessions) sessions"

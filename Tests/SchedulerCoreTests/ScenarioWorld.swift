@@ -37,7 +37,8 @@ struct ScenarioWorld: ~Copyable {
 
     private mutating func perform(_ command: Command) throws {
         switch command.verb {
-        case "session", "close", "worker", "lose", "cut", "back", "drain", "draining":
+        case "session", "close", "worker", "lose", "cut", "back", "drain", "draining", "pause", "unpause",
+            "stall":
             try performMembership(command)
         case "submit":
             try submit(command)
@@ -165,6 +166,12 @@ struct ScenarioWorld: ~Copyable {
             scheduler.absorb(.workerCutOff(try worker(name), since: now), now: now, into: &actions)
         case "back":
             scheduler.absorb(.workerRejoined(try worker(name)), now: now, into: &actions)
+        case "pause", "unpause":
+            let reason: PauseReasons = command.has("suspected") ? .suspected : .shortOfMemory
+            let event: PauseEvent = command.verb == "pause" ? .began(reason) : .ended(reason)
+            scheduler.absorb(.pause(try worker(name), event), now: now, into: &actions)
+        case "stall":
+            scheduler.absorb(.pause(try worker(name), .stalled), now: now, into: &actions)
         case "drain":
             scheduler.absorb(.drainRequested(try worker(name)), now: now, into: &actions)
         default:

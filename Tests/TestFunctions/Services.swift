@@ -20,6 +20,10 @@ func registerServiceFunctions(in registry: inout TaskRegistry) {
     registry.register("keepLock") { (name: String) async throws -> Int in
         try await client().lock(name).acquire().token
     }
+    registry.register("doubleInCache") { (cache: ClusterCache<[Double]>, key: String) async throws -> Int in
+        try await cache.put(key, cache.get(key)?.map { 2 * $0 } ?? [])
+        return try await cache.increment("doublings")
+    }
     registry.register("count") { (name: String) async throws -> Int in
         try await client().counter(name).add()
     }

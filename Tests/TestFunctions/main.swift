@@ -1,5 +1,6 @@
 import Foundation
 import Isthmus
+import IsthmusGraph
 import Synchronization
 import TestSupport
 
@@ -88,6 +89,8 @@ registry.register("prepared") { () in prepared.withLock { $0 } }
 registry.register("later") { (date: Date, seconds: Double) in date.addingTimeInterval(seconds) }
 registry.register("echo") { (value: DynamicValue) in value }
 registerServiceFunctions(in: &registry)
+registerStreams(&registry)
+registerActors(in: &registry)
 if CommandLine.arguments.dropFirst().first == "forward" {
     // A client that prints the output of its tasks.
     let client = try await Client(connecting: CommandLine.arguments[2], forwardOutput: true)
@@ -141,4 +144,12 @@ if CommandLine.arguments.dropFirst().first == "refetch" {
         }
     }
 }
-await registry.main()
+registerMetricFunctions(in: &registry)
+registerFrameFunctions(in: &registry)
+registerSpans(in: &registry)
+registry.registerGraphKernels()
+if CommandLine.arguments.dropFirst().first == "record-metrics" {
+    try await recordMetrics(at: CommandLine.arguments[2])
+} else {
+    await registry.main()
+}

@@ -407,6 +407,7 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
     case .call: _ = try ServiceCall(decoding: &body, flags: record.flags)
     case .reply: _ = try ServiceReply(decoding: &body, flags: record.flags)
     case .demand: _ = try ServiceDemand(decoding: &body)
+    case .serviceMessage: _ = try ServiceMessage(decoding: &body)
     case .holding: _ = try HeldWork(decoding: &body)
     case .memoryReport, .batchReport:
         _ = try body.uint64("request")

@@ -135,6 +135,7 @@ extension RoundTrip {
         case .call: _ = try ServiceCall(decoding: &again, flags: record.flags)
         case .reply: _ = try ServiceReply(decoding: &again, flags: record.flags)
         case .demand: try ServiceDemand(decoding: &body).encode(into: &writer)
+        case .serviceMessage: try ServiceMessage(decoding: &body).encode(into: &writer)
         case .holding: try HeldWork(decoding: &body).encode(into: &writer)
         case .memoryReport, .batchReport:
             writer.uint64(try body.uint64("request"))

@@ -12,6 +12,8 @@ extension RecordTests {
         let object: AttemptValue?
         let codec, address, key: String?
         let inline: Bool?
+        let chunkPort: UInt16?
+        let chunkKey: [UInt8]?
         let sizes: [Int]?
 
         var message: TransferMessage {
@@ -26,7 +28,7 @@ extension RecordTests {
             return .offer(
                 TransferOffer(
                     transfer: transfer!, object: object!.object, permit: permit, layout: layout,
-                    endpoint: endpoint))
+                    endpoint: endpoint, sealed: chunkPort.map { SealedOffer(port: $0, key: chunkKey!) }))
         }
     }
 

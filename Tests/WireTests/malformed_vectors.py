@@ -59,7 +59,7 @@ def malformed() -> list[Json]:
         ("neutral", "string with a surrogate", b"\xa3\xed\xa0\x80"),
         ("neutral", "list of 4 billion", b"\xdd\xff\xff\xff\xff\xc0"),
         ("neutral", "map of 4 billion", b"\xdf\xff\xff\xff\xff\xc0\xc0"),
-        ("neutral", "unknown extension", b"\xd4\x06\0"),
+        ("neutral", "unknown extension", b"\xd4\x07\0"),
         ("neutral", "UUID of 8 bytes", b"\xd7\x03" + bytes(8)),
         ("neutral", "UUID as a key", b"\x81\xd8\x03" + bytes(16) + b"\xc0"),
         ("neutral", "decimal without digits", b"\xc7\x05\x04" + pack("<Bi", 0, 0)),

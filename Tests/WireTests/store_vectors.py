@@ -59,6 +59,8 @@ def transfer_message(v: Json) -> bytes:
     )
     for text in (v["address"].encode(), v["key"].encode()):
         out += struct.pack("<H", len(text)) + text
+    if "chunkPort" in v:
+        out += struct.pack("<H", v["chunkPort"]) + bytes(v["chunkKey"])
     return out
 
 
@@ -104,6 +106,7 @@ def store_records() -> list[Json]:
         ("cached", {"kind": "stored", "object": OBJECT, "kept": False}, 0),
         ("report", {"kind": "report", "fields": [*figures, field("trouble", "string", "no room …")]}, 0),
         ("offer", relayed(OFFER), 0),
+        ("offer of sealed chunks", relayed(OFFER | {"chunkPort": 40124, "chunkKey": list(range(32))}), 0),
         ("offer of shared memory", relayed(shared), 1),
         ("read", relayed(READ), 0),
         ("chunk", relayed(READ | {"kind": "chunk"}), 1),

@@ -54,6 +54,7 @@ final class Queues: HostedService {
         case "list":
             dispatcher.promote(host)
             try host.list(call, names: listedNames, describe: describe)
+        case "list_backlogs": try host.list(call, names: state.served.values.map(\.queue), describe: backlog)
         default: throw call.unknownVerb
         }
     }
@@ -235,6 +236,14 @@ final class Queues: HostedService {
         let sources = state.queues.keys.filter { $0.hasSuffix(Queue.deadSuffix) && $0 != Queue.deadSuffix }
         return Array(state.queues.keys) + Array(waiting.keys) + dispatcher.names
             + sources.map { String($0.dropLast(Queue.deadSuffix.count)) }
+    }
+
+    /// The messages that would become tasks if the cluster had more slots.
+    private func backlog(_ name: String) -> NeutralValue? {
+        guard let queue = state.queues[name], let job = queue.job, queue.concurrency == 0 else { return nil }
+        return NeutralValue(pairs: [
+            "session": .int(job.session.number), "ready": NeutralValue(queue.ready.count),
+        ])
     }
 
     private func describe(_ name: String) -> NeutralValue? {

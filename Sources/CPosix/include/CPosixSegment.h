@@ -16,6 +16,9 @@ int cposix_segment_seal(int descriptor);
 /// already has its final size, it gets huge pages, which are filled, mapped and freed several times faster.
 int cposix_segment_write(int descriptor, const void *bytes, size_t count, size_t position);
 
+/// Maps a new segment, so that writes reach it. It cannot be sealed before it is unmapped. NULL on failure.
+void *cposix_segment_map_shared(int descriptor, size_t count);
+
 /// Whether the process uses at most one in `share` of its descriptors, with this new one.
 bool cposix_descriptor_is_spare(int descriptor, int share);
 

@@ -9,6 +9,18 @@ int cposix_spawn(
     const char *path, char *const arguments[], char *const environment[], const int *descriptors, int count,
     pid_t *process);
 
+/// The same, but the child stays in the process group of this process, and starts in `folder` unless that is
+/// empty.
+int cposix_spawn_in_group(
+    const char *path, char *const arguments[], char *const environment[], const int *descriptors, int count,
+    const char *folder, pid_t *process);
+
+/// A pipe whose ends are closed on exec. 0, or -1 and errno.
+int cposix_pipe(int *ends);
+
+/// Signals that programs send to their process group no longer end this process.
+void cposix_ignore_group_signals(void);
+
 /// A descriptor that is readable once `process` (a child that nobody has waited for yet) has ended; -1 and
 /// errno otherwise. Closed on exec.
 int cposix_pidfd_open(pid_t process);

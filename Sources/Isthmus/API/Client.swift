@@ -23,6 +23,8 @@ public final class Client: Sendable {
     public let address: String
     /// The control socket of an embedded cluster, for `isthmus status --control`; empty for other clusters.
     public let control: String
+    /// The URL of the page of `makeEmbedded(dashboard: true)`, with its token; otherwise empty.
+    public let dashboardURL: String
     /// The name of this client in the cluster's listings. If the client is durable or detached, its tasks and
     /// results are kept under this name when it has gone, see `attach`.
     public let name: String
@@ -31,6 +33,8 @@ public final class Client: Sendable {
     ///
     /// - Parameters:
     ///   - slots: how many tasks run at once; nil: one per core of this machine.
+    ///   - autoscale: the least and the most local workers, which come and go with the tasks. `slots` is
+    ///     then for each of them, and 1 by default.
     ///   - python: the `python` of the environment in which Python functions run; nil: what `isthmus up`
     ///     chooses, which is `ISTHMUS_PYTHON`, the active virtual environment, or the first `python3` on
     ///     the `PATH`.
@@ -38,6 +42,7 @@ public final class Client: Sendable {
     ///     functions. Pass `Client.thisExecutable` for the running program.
     ///   - backends: other engines that the cluster can run tasks on, such as
     ///     `["dask", "ray://host:10001"]`. A task selects one with `TaskOptions.Placement.backend`.
+    ///   - dashboard: whether the cluster serves a dashboard, at `dashboardURL`.
     ///   - binary: the `isthmus` executable; nil: the first one found in `ISTHMUS_BINARY`, next to this
     ///     executable, in `.build/release` of a folder above it, in the virtual environment, or on the
     ///     `PATH`.
@@ -49,23 +54,35 @@ public final class Client: Sendable {
     ///   - lease: how long the scheduler keeps this client's tasks after the connection is lost; nil: 15
     ///     seconds.
     ///   - durability: nil or `memory`, because an embedded cluster keeps no state.
+    ///   - pythonModules: as in `init(connecting:)`, like the next three.
+    ///   - workingDirectory: a folder in whose copy Python tasks run.
+    ///   - environment: variables for Python tasks.
+    ///   - maxTasksPerChild: after this many tasks of this client, a Python executor is replaced.
     /// - Throws: `IsthmusError.connection` if the cluster cannot be started, with a hint what to do;
     ///   `IsthmusError.invalidOptions` if `slots`, `reconnectTimeout` or `lease` is out of range, or if
     ///   more `durability` is asked for.
     public static func makeEmbedded(
-        slots: Int? = nil, python: String? = nil, swiftExecutable: String? = nil, backends: [String] = [],
+        slots: Int? = nil, autoscale: ClosedRange<Int>? = nil, python: String? = nil,
+        swiftExecutable: String? = nil, backends: [String] = [], dashboard: Bool = false,
         binary: String? = nil, name: String = "", initializer: TaskInitializer? = nil,
         forwardOutput: Bool = false, reconnectTimeout: Duration? = Client.unsetTimeout,
         lease: Duration? = nil,
-        durability: Durability? = nil
+        durability: Durability? = nil, pythonModules: [String] = [], workingDirectory: String? = nil,
+        environment: [String: String] = [:], maxTasksPerChild: Int? = nil
     ) async throws -> Client {
         if let slots, slots <= 0 { throw IsthmusError.invalidOptions("slots must be greater than 0") }
+        if let autoscale, autoscale.lowerBound < 0 || !(1...Limits.workersMax).contains(autoscale.upperBound)
+        {
+            throw IsthmusError.invalidOptions(
+                "autoscale must begin at 0 or above, and end between 1 and \(Limits.workersMax)")
+        }
         try check(reconnectTimeout: reconnectTimeout, lease: lease)
         if let durability, durability != .memory {
             throw IsthmusError.invalidOptions(
                 "an embedded cluster ends with this program, so it cannot have the durability \(durability): "
                     + "start `isthmus up --state DIR`, and pass its address to Client(connecting:)")
         }
+        let shipment = try Shipment(pythonModules, workingDirectory, environment, maxTasks: maxTasksPerChild)
         let path: String
         if let binary { path = binary } else { path = try Installation.findBinary() }
         let started = Waiter<Result<EmbeddedCluster, IsthmusError>>()
@@ -77,7 +94,7 @@ public final class Client: Sendable {
                     Result { () throws(IsthmusError) in
                         try EmbeddedCluster(
                             binary: path, slots: slots, python: python, swiftExecutable: swiftExecutable,
-                            backends: backends)
+                            backends: backends, autoscale: autoscale, dashboard: dashboard)
                     })
             }
         } catch {
@@ -88,7 +105,7 @@ public final class Client: Sendable {
         let cluster = try result.get()
         let settings = ClientSettings(
             address: cluster.address, name: name, initializer: initializer, forwardOutput: forwardOutput,
-            reconnectTimeout: reconnectTimeout, lease: lease, durability: durability)
+            reconnectTimeout: reconnectTimeout, lease: lease, durability: durability, shipment: shipment)
         return try await Client(settings, cluster: cluster)
     }
 
@@ -112,28 +129,38 @@ public final class Client: Sendable {
     ///     connection counts, not silence, and the default is 15 seconds.
     ///   - durability: the least that this client accepts; `memory`: its tasks are not stored; nil: what the
     ///     scheduler has.
+    ///   - pythonModules: paths of Python modules and packages that are sent to the workers for this client.
+    ///   - workingDirectory: a folder that is sent likewise. Python tasks run in the copy and import from it.
+    ///   - environment: environment variables for this client's Python tasks.
+    ///   - maxTasksPerChild: after this many tasks of this client, a Python executor is replaced.
     /// - Throws: `IsthmusError.connection` if no scheduler answers within ten seconds,
     ///   `IsthmusError.sessionRefused` if the scheduler rejects this client, `IsthmusError.invalidOptions` if
-    ///   a time is out of range, `CancellationError` if the Swift task is cancelled while it connects.
+    ///   a time is out of range or code cannot be read, `IsthmusError.limit` if the code is too large,
+    ///   `CancellationError` if the Swift task is cancelled while it connects.
     public convenience init(
         connecting address: String, keys: String? = nil, name: String = "",
         initializer: TaskInitializer? = nil, forwardOutput: Bool = false,
         reconnectTimeout: Duration? = Client.unsetTimeout, lease: Duration? = nil,
-        durability: Durability? = nil
+        durability: Durability? = nil, pythonModules: [String] = [], workingDirectory: String? = nil,
+        environment: [String: String] = [:], maxTasksPerChild: Int? = nil
     ) async throws {
         try Client.check(reconnectTimeout: reconnectTimeout, lease: lease)
         let settings = ClientSettings(
             address: address, keys: keys, name: name, initializer: initializer, forwardOutput: forwardOutput,
-            reconnectTimeout: reconnectTimeout, lease: lease, durability: durability)
+            reconnectTimeout: reconnectTimeout, lease: lease, durability: durability,
+            shipment: try Shipment(pythonModules, workingDirectory, environment, maxTasks: maxTasksPerChild))
         try await self.init(settings, cluster: nil)
     }
 
     init(_ settings: ClientSettings, cluster: EmbeddedCluster?, owner: Client? = nil) async throws {
+        var settings = settings
+        settings.shipment = settings.shipment.forNewSession()
         self.settings = settings
         self.owner = owner
         address = settings.address
         name = settings.name
         control = cluster?.control ?? owner?.control ?? ""
+        dashboardURL = cluster?.dashboardURL ?? owner?.dashboardURL ?? ""
         lease = try SessionLease(settings, cluster: cluster)
         let session = lease.session
         let problem = await withTaskCancellationHandler {
@@ -145,6 +172,7 @@ public final class Client: Sendable {
             try Task.checkCancellation()
             throw problem
         }
+        ClusterMetrics.attach(session)
     }
 
     /// What this client's accepted tasks and their outcomes survive.
@@ -232,7 +260,9 @@ public final class Client: Sendable {
         _ function: TaskFunction, over inputs: repeat each Inputs, as type: Value.Type = Value.self,
         chunkSize: Int? = nil, bufferSize: Int? = nil, options: TaskOptions = TaskOptions()
     ) -> RemoteValues<Value> where repeat (each Inputs).Element: Encodable {
-        RemoteValues(
+        // Executors count tasks, so with `maxTasksPerChild` each call is one.
+        let chunkSize = chunkSize ?? (settings.shipment.maxTasks == nil ? nil : 1)
+        return RemoteValues(
             lease: lease, function: function, rows: MapRows(repeat each inputs), chunkSize: chunkSize,
             bufferSize: bufferSize, options: options)
     }

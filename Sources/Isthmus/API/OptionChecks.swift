@@ -8,7 +8,7 @@ extension TaskOptions {
     var problem: String? {
         Self.problem("timeout", timeout) ?? Self.problem("grace", grace) ?? Self.problem("deadline", deadline)
             ?? retries.problem ?? Self.problem("priority", priority, Self.priorities) ?? resources.problem
-            ?? placement.problem ?? replicasProblem
+            ?? placement.problem ?? replicasProblem ?? concurrencyProblem
     }
 
     /// The scheduler would take a record with such fields for a breach of the protocol, and end the session.
@@ -27,6 +27,14 @@ extension TaskOptions {
 
     private var replicasProblem: String? {
         replicas.flatMap { Self.problem("replicas", $0, 1...Limits.replicasMax) }
+    }
+
+    private var concurrencyProblem: String? {
+        guard let concurrency else { return nil }
+        if concurrency > 1, let backend = placement.backend, backend != "native" {
+            return "concurrency needs the cluster's own workers, so it cannot have the backend \(backend)"
+        }
+        return Self.problem("concurrency", concurrency, 1...Int(Limits.concurrencyMax))
     }
 
     /// Larger priorities go first. A few levels are enough to express that.

@@ -7,6 +7,7 @@ public struct TaskFunction: Hashable, Sendable {
         case importPath(String)
         case source(text: String, name: String)
         case swift(String)
+        indirect case command(CommandSettings)
     }
 
     let form: Form
@@ -35,6 +36,7 @@ extension TaskFunction: CustomStringConvertible {
         case .importPath(let path): path
         case .source(_, let name): name
         case .swift(let name): "swift:\(name)"
+        case .command(let command): "command:\(command.name)"
         }
     }
 
@@ -43,6 +45,7 @@ extension TaskFunction: CustomStringConvertible {
         switch form {
         case .importPath(let path): path.split(separator: ":").last.map(String.init) ?? path
         case .source(_, let name), .swift(let name): name
+        case .command(let command): command.name
         }
     }
 
@@ -50,6 +53,7 @@ extension TaskFunction: CustomStringConvertible {
         switch form {
         case .importPath, .source: .python
         case .swift: .swift
+        case .command: .command
         }
     }
 
@@ -79,6 +83,7 @@ extension TaskFunction: CustomStringConvertible {
                     NeutralPair(.string("name"), .string(name)),
                 ] + chunked)
         case .swift(let name): value = named(name)
+        case .command(let command): value = try command.definition()
         }
         do {
             return try value.encoded()

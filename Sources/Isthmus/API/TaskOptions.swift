@@ -33,8 +33,16 @@ public struct TaskOptions: Hashable, Sendable {
     /// From 1 to 8: how many stores hold a copy of a value of more than 1 MiB before the task ends. Nil: the
     /// cluster's default.
     public var replicas: Int?
+    /// From 1 to 65536: how many of these tasks run at once in one executor, which takes one slot. A Swift
+    /// function runs in Swift tasks, and a Python function as `mode` says. `resources` are then those of
+    /// each executor. Nil: one.
+    public var concurrency: Int?
     /// The value is only used by other tasks, and is not sent to this client.
     var isQuiet = false
+    /// Nil for a task that has nothing to do with an actor.
+    var role: ActorRole?
+    /// The task yields items, so it ends only if they are read.
+    var isStream = false
 
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(
@@ -56,6 +64,23 @@ public struct TaskOptions: Hashable, Sendable {
         self.mode = mode
         self.replicas = replicas
     }
+
+    /// Makes options for tasks that share executors. Parameters that are omitted keep their defaults.
+    public init(
+        timeout: Duration? = nil, deadline: Duration? = nil, grace: Duration? = nil, retries: Retries = 0,
+        isIdempotent: Bool = true, priority: Int = 0, resources: Resources = Resources(),
+        placement: Placement = Placement(), name: String? = nil, result: ResultCodec = .neutral,
+        mode: Mode = .process, replicas: Int? = nil, concurrency: Int?
+    ) {
+        self.init(
+            timeout: timeout, deadline: deadline, grace: grace, retries: retries, isIdempotent: isIdempotent,
+            priority: priority, resources: resources, placement: placement, name: name, result: result,
+            mode: mode, replicas: replicas)
+        self.concurrency = concurrency
+    }
+
+    /// Whether the tasks run side by side in an executor that the scheduler keeps for them.
+    var isConcurrent: Bool { role == nil && concurrency ?? 1 > 1 }
 
     /// The options as they are sent to the scheduler.
     package var fields: [Field] {
@@ -81,9 +106,27 @@ public struct TaskOptions: Hashable, Sendable {
             fields.append(Field("replicas", .unsigned(UInt64(clamping: replicas)), matters: true))
         }
         if let name { fields.append(Field("name", .string(name))) }
-        if mode != .process { fields.append(Field("mode", .string(mode.rawValue), matters: true)) }
+        if mode != .process || isConcurrent {
+            fields.append(Field("mode", .string(mode == .thread ? "thread" : mode.rawValue), matters: true))
+        }
         if isQuiet { fields.append(Field("quiet", .flag(true))) }
-        return fields + resources.fields + placement.fields
+        return fields + sharingFields + resources.fields + placement.fields
+    }
+
+    private var sharingFields: [Field] {
+        var fields: [Field] = []
+        if let concurrency, concurrency > 1 {
+            fields.append(Field("concurrency", .unsigned(UInt64(concurrency)), matters: true))
+        }
+        switch role {
+        case .host(let name, let restarts, let about):
+            fields.append(Field("actor", .string(name), matters: true))
+            fields.append(Field("restarts", .unsigned(UInt64(restarts)), matters: true))
+            fields.append(Field("actor_about", .string(about), matters: true))
+        case .call(let actor): fields.append(Field("actor_call", .string(actor), matters: true))
+        case nil: break
+        }
+        return fields
     }
 }
 
@@ -104,8 +147,11 @@ extension TaskOptions {
     public enum Mode: String, Sendable {
         /// One task at a time per executor process. Coroutine functions are run to completion.
         case process
-        /// Like `process`, but only coroutine functions are accepted.
+        /// Only coroutine functions are accepted. With `concurrency`, they share one event loop.
         case asyncio
+
+        /// With `concurrency`, each task runs in a thread. It is another name for `process`, the default.
+        public static let thread = Mode.process
     }
 
     /// Retries after the function raised or threw. An integer literal sets only their number:

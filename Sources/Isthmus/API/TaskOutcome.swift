@@ -44,6 +44,9 @@ public struct TaskOutcome: Sendable {
     public let waited: Duration
     /// How long the attempt ran.
     public let ran: Duration
+    /// The cpu time of the attempt, to about a millisecond: that of all threads, and of child processes that
+    /// it waited for. Nil if it is not known, as after a crash or on another engine.
+    public let cpu: Duration?
     /// What happened and what to do, in plain text. Usually empty if there is a value.
     public let detail: String
     /// What the task wrote.
@@ -105,6 +108,7 @@ struct ReceivedOutcome: Sendable {
             choice: hasRun ? choice : nil, estimate: estimate == 0 ? nil : .microseconds(estimate),
             waited: .microseconds(Int64(head.waitedMicroseconds)),
             ran: .microseconds(Int64(head.ranMicroseconds)),
+            cpu: head.cpu.map { .nanoseconds($0.nanoseconds) },
             detail: detail, output: output, error: error(of: entry))
     }
 
@@ -139,7 +143,7 @@ struct ReceivedOutcome: Sendable {
             head.status, head.reason,
             failure(of: entry, detail: detail.isEmpty ? describe(of: entry) : detail),
             // Only Python names the base classes of an exception.
-            isSwift: entry.isAttached ? summary?["bases"] == nil : entry.function.kind == .swift)
+            isSwift: entry.isAttached ? summary?["bases"] == nil : entry.function.kind != .python)
     }
 
     private func error(
@@ -208,7 +212,7 @@ struct ReceivedOutcome: Sendable {
     func exception(
         _ type: String, _ message: String, _ traceback: String, _ entry: TaskEntry
     ) -> IsthmusError {
-        exception(type, message, traceback, failure(of: entry), isSwift: entry.function.kind == .swift)
+        exception(type, message, traceback, failure(of: entry), isSwift: entry.function.kind != .python)
     }
 
     private func exception(

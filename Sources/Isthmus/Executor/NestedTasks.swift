@@ -55,7 +55,8 @@ extension ClientSession {
     /// Awaits something of this session. If the caller is a task of the cluster, its slot is released
     /// meanwhile.
     func lendingSlot<Result: Sendable>(_ wait: () async -> Result) async -> Result {
-        guard let attempt = TaskContext.current?.attemptID else { return await wait() }
+        guard let context = TaskContext.current else { return await wait() }
+        let attempt = context.host ?? context.attemptID
         change(attempt, by: 1)
         defer { change(attempt, by: -1) }
         return await wait()

@@ -21,7 +21,7 @@ struct ArgumentReading<Argument: Decodable & Sendable>: Sendable {
         return ArgumentColumn(all: nil, values: column.values, reading: self)
     }
 
-    fileprivate func read(_ value: NeutralValue) throws(CallFailure) -> Argument {
+    func read(_ value: NeutralValue) throws(CallFailure) -> Argument {
         do throws(NeutralError) {
             return try reading.read(value)
         } catch {
@@ -81,7 +81,7 @@ struct ResultWriting<Value: Encodable & Sendable>: Sendable {
         if let problem { throw problem }
     }
 
-    private func write(_ value: Value) throws(CallFailure) -> NeutralValue {
+    func write(_ value: Value) throws(CallFailure) -> NeutralValue {
         do throws(NeutralError) {
             return try writing.write(value)
         } catch {

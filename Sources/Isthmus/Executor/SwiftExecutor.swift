@@ -1,12 +1,13 @@
 import Dispatch
 import ExecutorRuntime
+import MetricReports
 import Posix
 import Synchronization
 import TaskModel
 import Wire
 
-/// Runs the functions of a `TaskRegistry` for a worker, one at a time. Each call has its own Swift task,
-/// which is cancelled when the worker asks to stop it.
+/// Runs the functions of a `TaskRegistry` for a worker, one at a time unless they are guests of a host. Each
+/// call has its own Swift task, which is cancelled when the worker asks to stop it.
 final class SwiftExecutor: Sendable {
     private struct Running {
         let attempt: AttemptID
@@ -20,34 +21,51 @@ final class SwiftExecutor: Sendable {
         var stopped: AttemptID?
     }
 
-    private struct FunctionKey: Hashable {
+    struct FunctionKey: Hashable {
         let session: SessionID
         let function: UInt32
     }
 
     /// A function that a session has defined.
-    private struct Definition {
+    struct Definition {
         let name: String
         /// Whether the function is called once per row of its argument.
         let isChunked: Bool
     }
 
     /// What the worker has told this executor about sessions and devices.
-    private struct Known {
+    struct Known {
         var definitions: [FunctionKey: Definition] = [:]
         /// Sessions whose initializer threw, with the error text.
         var broken: [SessionID: String] = [:]
         var devices: [String] = []
+        /// While it lives, every attempt is a call of it.
+        var actor: (any HostedActor)?
     }
 
-    private enum Ending {
-        case outcome(ExecutorRuntime.TaskOutcome)
-        /// A large value.
-        case shared(Segment)
+    /// An attempt whose function was found, and whose arguments were read.
+    struct Call: Sendable {
+        let name: String
+        let body: TaskRegistry.Body
+        let isChunked: Bool
+        let arguments: [NeutralValue]
+        let actor: (any HostedActor)?
+
+        /// - Parameter entered: see `HostedActor.call`.
+        func run(entered: @Sendable () -> Void = {}) async throws -> NeutralValue {
+            if let actor { return try await actor.call(arguments, entered: entered) }
+            if isChunked { return try await ChunkedCall(body).run(arguments) }
+            return try await body.call(arguments)
+        }
     }
 
-    private let registry: TaskRegistry
-    private let channel: ExecutorChannel
+    enum Preparation {
+        case ready(Call)
+        case failed(Ending)
+    }
+
+    let registry: TaskRegistry
+    let channel: ExecutorChannel
     private let state = Mutex(State())
     private let executable: String
 
@@ -64,38 +82,55 @@ final class SwiftExecutor: Sendable {
         channel.ready([
             Field("kind", .string("swift")), Field("executable", .string(executable)),
             Field("functions", .string(registry.functions.keys.sorted().joined(separator: "\n"))),
+            Field("hosts", .string("1")),
         ])
+        MetricReporter.shared.open(for: self, isPreferred: true, channel.report(metrics:))
+        defer { MetricReporter.shared.close(for: self) }
         var known = Known()
         while true {
             switch channel.next() {
-            case .function(let function):
-                let key = FunctionKey(session: function.session, function: function.function)
-                known.definitions[key] = definition(of: function)
-            case .attempt(let attempt):
-                switch ending(of: attempt, known) {
-                case .outcome(let outcome): channel.finish(outcome)
-                case .shared(let segment): channel.finish(.neutral, value: segment)
-                }
-            case .setup(let setup):
-                let key = FunctionKey(session: setup.session, function: setup.function)
-                // Initializers without a definition here are Python functions.
-                guard let name = known.definitions[key]?.name else { continue }
-                if let problem = problem(of: setup, name) { known.broken[setup.session] = problem }
-            case .forgetSession(let session):
-                known.definitions = known.definitions.filter { $0.key.session != session }
-                known.broken[session] = nil
-            case .forgetFunction(let session, let function):
-                known.definitions[FunctionKey(session: session, function: function)] = nil
-            case .devices(let list):
-                known.devices = list.split(separator: ",").map(String.init)
-                // Written only if it changes, which is once per process: other threads may read the
-                // environment.
-                for name in ["CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"]
-                where environmentVariable(name) != list {
-                    setEnvironmentVariable(name, list)
-                }
+            case .attempt(let attempt) where attempt.assignment.mode.isHost:
+                guard host(attempt, &known) else { return }
+            case .attempt(let attempt): finish(ending(of: attempt, known))
+            case .hostEnds: endHost(&known)
             case .shutdown: return
+            case let other: learn(other, &known)
             }
+        }
+    }
+
+    /// Takes note of work that is no attempt.
+    func learn(_ work: Work, _ known: inout Known) {
+        switch work {
+        case .function(let function):
+            let key = FunctionKey(session: function.session, function: function.function)
+            known.definitions[key] = definition(of: function)
+        case .setup(let setup):
+            let key = FunctionKey(session: setup.session, function: setup.function)
+            // Initializers without a definition here are Python functions.
+            guard let name = known.definitions[key]?.name else { return }
+            if let problem = problem(of: setup, name) { known.broken[setup.session] = problem }
+        case .forgetSession(let session):
+            known.definitions = known.definitions.filter { $0.key.session != session }
+            known.broken[session] = nil
+        case .forgetFunction(let session, let function):
+            known.definitions[FunctionKey(session: session, function: function)] = nil
+        case .devices(let list):
+            known.devices = list.split(separator: ",").map(String.init)
+            // Written only if it changes, which is once per process: other threads may read the
+            // environment.
+            for name in ["CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"]
+            where environmentVariable(name) != list {
+                setEnvironmentVariable(name, list)
+            }
+        case .attempt, .hostEnds, .shutdown: preconditionFailure("the caller handles these")
+        }
+    }
+
+    func finish(_ ending: Ending) {
+        switch ending {
+        case .outcome(let outcome): channel.finish(outcome)
+        case .shared(let segment): channel.finish(.neutral, value: segment)
         }
     }
 
@@ -107,41 +142,51 @@ final class SwiftExecutor: Sendable {
     }
 
     private func ending(of attempt: ReceivedAttempt, _ known: Known) -> Ending {
+        switch prepare(attempt, known) {
+        case .failed(let ending): return ending
+        case .ready(let call):
+            let context = TaskContext(devices: known.devices, attemptID: attempt.attempt)
+            let result = perform(context) { try await call.run() }
+            BufferedOutput.flush()
+            return Self.ending(result, stopped: channel.takeStop(), isChunked: call.isChunked)
+        }
+    }
+
+    func prepare(_ attempt: ReceivedAttempt, _ known: Known) -> Preparation {
         let session = attempt.attempt.task.session
         if let problem = known.broken[session] {
-            return .outcome(.init(.lost, .initializerFailed, detail: problem))
+            return .failed(.outcome(.init(.lost, .initializerFailed, detail: problem)))
         }
         let key = FunctionKey(session: session, function: attempt.assignment.function)
         let definition = known.definitions[key]
         guard let definition, let body = registry.functions[definition.name] else {
             let offered = registry.functions.keys.sorted().joined(separator: ", ")
-            return Self.failure(
-                "FunctionNotFound", .functionNotLoadable,
-                "no Swift function \"\(definition?.name ?? "")\" is registered in \(executable); it has: "
-                    + offered)
+            return .failed(
+                Self.failure(
+                    "FunctionNotFound", .functionNotLoadable,
+                    "no Swift function \"\(definition?.name ?? "")\" is registered in \(executable); "
+                        + "it has: " + offered))
         }
         guard attempt.record.missing == 0 else {
-            return Self.failure(
-                "OutOfMemory", .argumentsNotLoadable,
-                "\(definition.name): there is no memory in this executor for \(attempt.record.missing) bytes "
-                    + "of arguments")
+            return .failed(
+                Self.failure(
+                    "OutOfMemory", .argumentsNotLoadable,
+                    "\(definition.name): there is no memory in this executor for \(attempt.record.missing) "
+                        + "bytes of arguments"))
         }
         let arguments: [NeutralValue]
         do {
             var decoder = CallDecoder(attempt)
             arguments = try decoder.arguments()
         } catch {
-            return Self.failure(
-                "ArgumentsNotDecodable", .argumentsNotLoadable, "\(definition.name): \(error)")
+            return .failed(
+                Self.failure(
+                    "ArgumentsNotDecodable", .argumentsNotLoadable, "\(definition.name): \(error)"))
         }
-        let context = TaskContext(devices: known.devices, attemptID: attempt.attempt)
-        let result = perform(
-            { arguments in
-                if definition.isChunked { return try await ChunkedCall(body).run(arguments) }
-                return try await body.call(arguments)
-            }, arguments, context)
-        BufferedOutput.flush()
-        return Self.ending(result, stopped: channel.takeStop())
+        return .ready(
+            Call(
+                name: definition.name, body: body, isChunked: definition.isChunked, arguments: arguments,
+                actor: known.actor))
     }
 
     /// Runs an initializer. If it fails, returns the error text for the tasks of its session.
@@ -157,7 +202,7 @@ final class SwiftExecutor: Sendable {
         } catch {
             return opening + "\(error)"
         }
-        let result = perform({ try await body.call($0) }, arguments, nil)
+        let result = perform(nil) { try await body.call(arguments) }
         // Output of an initializer belongs to no task, so it is attributed to the next one.
         BufferedOutput.flush()
         guard case .failure(let error) = result else { return nil }
@@ -170,21 +215,13 @@ final class SwiftExecutor: Sendable {
 
     /// Runs the function in a Swift task, so that it can be cancelled and may be `async`. Blocks until it
     /// has ended. `context` is nil for an initializer, which belongs to no task.
-    private func perform(
-        _ body: @escaping @Sendable ([NeutralValue]) async throws -> NeutralValue,
-        _ arguments: [NeutralValue], _ context: TaskContext?
-    ) -> Result<NeutralValue, any Error> {
-        let box = ResultBox()
+    func perform<Value: Sendable>(
+        _ context: TaskContext?, _ body: @escaping @Sendable () async throws -> Value
+    ) -> Result<Value, any Error> {
+        let box = ResultBox<Value>()
         let done = DispatchSemaphore(value: 0)
         let task = Task {
-            do {
-                let value = try await TaskContext.$current.withValue(context) {
-                    try await AttemptWork.confirming { try await body(arguments) }
-                }
-                box.set(.success(value))
-            } catch {
-                box.set(.failure(error))
-            }
+            box.set(await Self.result(in: context, of: body))
             done.signal()
         }
         if let attempt = context?.attemptID {
@@ -198,6 +235,20 @@ final class SwiftExecutor: Sendable {
         return box.take()
     }
 
+    /// Calls the function in the current Swift task.
+    static func result<Value: Sendable>(
+        in context: TaskContext?, of body: @Sendable () async throws -> Value
+    ) async -> Result<Value, any Error> {
+        do {
+            let value = try await TaskContext.$current.withValue(context) {
+                try await AttemptWork.confirming { try await ClusterMetrics.byDefault { try await body() } }
+            }
+            return .success(value)
+        } catch {
+            return .failure(error)
+        }
+    }
+
     private func cancel(_ attempt: AttemptID) {
         state.withLock { state in
             state.stopped = attempt
@@ -206,56 +257,9 @@ final class SwiftExecutor: Sendable {
     }
 }
 
-private final class ResultBox: Sendable {
-    private let result = Mutex<Result<NeutralValue, any Error>?>(nil)
+private final class ResultBox<Value: Sendable>: Sendable {
+    private let result = Mutex<Result<Value, any Error>?>(nil)
 
-    func set(_ value: Result<NeutralValue, any Error>) { result.withLock { $0 = value } }
-    func take() -> Result<NeutralValue, any Error> { result.withLock { $0.take()! } }
-}
-
-// MARK: Results as outcomes
-
-extension SwiftExecutor {
-    private static func ending(_ result: Result<NeutralValue, any Error>, stopped: StopReason?) -> Ending {
-        switch result {
-        case .success(let value):
-            do {
-                switch OutgoingPayload(try NeutralEncoding(value), isLocal: true) {
-                case .bytes(let bytes):
-                    return .outcome(.init(.value, parts: [.init(.value, .neutral, bytes)]))
-                case .segment(let segment): return .shared(segment)
-                case .original: preconditionFailure("an encoding is no task")
-                }
-            } catch {
-                return failure("ResultTooLarge", .notSerializable, "the result cannot be sent: \(error)")
-            }
-        case .failure(let error):
-            if let stopped { return .outcome(stopped.outcome) }
-            switch error {
-            case CallFailure.argumentsNotDecodable(let text):
-                return failure("ArgumentsNotDecodable", .argumentsNotLoadable, text)
-            case CallFailure.resultNotEncodable(let text):
-                return failure("ResultNotEncodable", .notSerializable, text)
-            default:
-                return failure("\(type(of: error))", .none, "\(error)")
-            }
-        }
-    }
-
-    private static func failure(_ type: String, _ reason: OutcomeReason, _ text: String) -> Ending {
-        var message = text
-        if text.utf8.count > Limits.errorMessageBytesMax {
-            message = String(decoding: text.utf8.prefix(Limits.errorMessageBytesMax), as: UTF8.self)
-            message += " ... \(text.utf8.count - Limits.errorMessageBytesMax) bytes left out"
-        }
-        let summary = NeutralValue.map([
-            NeutralPair(.string("class"), .string(type)), NeutralPair(.string("message"), .string(message)),
-        ])
-        // Encoding cannot fail: two strings always have a neutral form.
-        let parts =
-            (try? summary.encoded()).map {
-                [ExecutorRuntime.TaskOutcome.Part(.exceptionSummary, .neutral, $0)]
-            } ?? []
-        return .outcome(.init(.exception, reason, detail: reason == .none ? "" : message, parts: parts))
-    }
+    func set(_ value: Result<Value, any Error>) { result.withLock { $0 = value } }
+    func take() -> Result<Value, any Error> { result.withLock { $0.take()! } }
 }

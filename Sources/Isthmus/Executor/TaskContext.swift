@@ -19,4 +19,6 @@ public struct TaskContext: Sendable {
     public let devices: [String]
 
     let attemptID: AttemptID
+    /// The attempt that has the slot, if this one runs side by side with others in its executor.
+    var host: AttemptID?
 }

@@ -28,6 +28,7 @@ public struct TaskRegistry: Sendable {
     }
 
     private(set) var functions: [String: Body] = [:]
+    private(set) var actors: [String: RegisteredActor] = [:]
 
     /// An empty registry.
     public init() {}
@@ -220,6 +221,18 @@ public struct TaskRegistry: Sendable {
                 }
                 try result.finish(values, problem, rows, &results)
             })
+    }
+
+    /// An actor is among the functions too, because workers offer those by name.
+    mutating func add(_ name: String, actor: RegisteredActor) {
+        add(
+            name,
+            .plain { _, _ in
+                throw CallFailure.argumentsNotDecodable(
+                    "\(name) is an actor, not a function: create it with `client.actor`, and call its methods"
+                )
+            })
+        actors[name] = actor
     }
 
     mutating func add(_ name: String, _ body: Body) {

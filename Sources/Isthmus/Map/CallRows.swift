@@ -71,7 +71,7 @@ struct CallRows: Sendable {
 
     func expect(_ wanted: Int, _ name: String) throws(CallFailure) {
         guard columns.count == wanted else {
-            throw .argumentsNotDecodable("\(name) takes \(wanted) arguments, \(columns.count) were given")
+            throw .miscounted(name, wanted: wanted, given: columns.count, last: columns.last?.values.first)
         }
     }
 }

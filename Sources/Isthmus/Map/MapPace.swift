@@ -19,6 +19,9 @@ struct MapPace {
     private static let bytesAheadMax = 64 << 20
     private static let chunksAheadMax = 512
 
+    /// For calls that share executors: how many executors the first calls can fill, and all calls in flight.
+    private static let hosts = (first: 4, most: 64)
+
     private var fixed: Int?
     private let bufferSize: Int?
     private let slots = ProcessInfo.processInfo.activeProcessorCount
@@ -26,14 +29,16 @@ struct MapPace {
     private var remaining: Int?
     private var length = 1
     private var chunks: Int
+    private let chunksMax: Int
     private var elementSeconds = 0.0
     private var elementBytes = 0.0
 
-    init(fixed: Int?, bufferSize: Int?, remaining: Int?) {
+    init(fixed: Int?, bufferSize: Int?, remaining: Int?, concurrency: Int = 1) {
         self.fixed = fixed
         self.bufferSize = bufferSize
         self.remaining = remaining
-        chunks = max(Self.probes, 4 * slots)
+        chunks = max(Self.probes, 4 * slots, Self.hosts.first * concurrency)
+        chunksMax = max(Self.chunksAheadMax, Self.hosts.most * concurrency)
     }
 
     /// The number of elements for the next chunk, given the chunks and elements in flight; 0 if none may be
@@ -66,7 +71,7 @@ struct MapPace {
         elementBytes = Double(bytes) / Double(elements)
         if waited < max(ran, Self.target) {
             // The chunk hardly waited, so the cluster has room for more chunks at once.
-            chunks = min(chunks + 1, Self.chunksAheadMax)
+            chunks = min(chunks + 1, chunksMax)
         }
         let fitting = min(
             Self.target / max(elementSeconds, 1e-9), Double(Self.bytesMax) / max(elementBytes, 1))

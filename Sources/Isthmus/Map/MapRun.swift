@@ -18,6 +18,8 @@ final class MapRun {
     private let options: TaskOptions
     private let problem: String?
     private let isChunked: Bool
+    /// For the map of a pool, whose elements are calls of its actors.
+    private let pool: PoolCalls?
     private var pace: MapPace
     /// Those before `firstPending` are nil, because their handles would keep their results in the cluster.
     private var pending: [Chunk?] = []
@@ -36,8 +38,9 @@ final class MapRun {
 
     init(
         _ lease: SessionLease, _ function: TaskFunction, _ rows: MapRows, chunkSize: Int?, bufferSize: Int?,
-        _ options: TaskOptions
+        _ options: TaskOptions, pool: PoolCalls? = nil
     ) {
+        self.pool = pool
         self.lease = lease
         self.rows = rows
         if lease.session.isDetached {
@@ -51,7 +54,8 @@ final class MapRun {
         // The other options apply to single calls, so each call must be a task of its own.
         isChunked =
             options.isIdempotent && options.retries.count == 0 && options.result == .neutral
-            && (options.timeout == nil || chunkSize != nil)
+            && (options.timeout == nil || chunkSize != nil) && !options.isConcurrent
+            && function.kind != .command && pool == nil
         var function = function
         var options = options
         function.isChunked = isChunked
@@ -60,7 +64,8 @@ final class MapRun {
         self.options = options
         pace = MapPace(
             fixed: isChunked ? chunkSize : 1, bufferSize: bufferSize,
-            remaining: rows.known == 0 ? nil : rows.known)
+            remaining: rows.known == 0 ? nil : rows.known,
+            concurrency: options.problem == nil ? options.concurrency ?? 1 : 1)
     }
 
     deinit { cancel() }
@@ -141,14 +146,17 @@ final class MapRun {
         _ rows: MapColumns, _ dependencies: NeutralDependencies, isolation actor: isolated (any Actor)?
     ) async throws -> Chunk {
         let arguments: NeutralValue
+        let target = try pool?.next(options)
         if isChunked {
             arguments = .array([.array(rows.columns.map { CallColumn(packing: $0).neutral })])
         } else {
-            arguments = .array(rows.row(0))
+            arguments = .array((target?.submission.leading ?? []) + rows.row(0))
         }
         let call = try EncodedCall(arguments, dependencies)
         let task = try await lease.session.submit(
-            function, options, call.encoding, dependencies: try call.tasks(), lease: lease)
+            function, target?.submission.options ?? options, call.encoding, dependencies: try call.tasks(),
+            lease: lease)
+        target?.submitted(task.entry)
         // The caller will read every value, so request it even if it is large.
         lease.session.want(task.entry.id)
         room.add(task.entry)

@@ -14,9 +14,9 @@ public struct RemoteValues<Value: Decodable & Sendable>: AsyncSequence {
 
     init(
         lease: SessionLease, function: TaskFunction, rows: MapRows, chunkSize: Int?, bufferSize: Int?,
-        options: TaskOptions
+        options: TaskOptions, pool: PoolCalls? = nil
     ) {
-        run = MapRun(lease, function, rows, chunkSize: chunkSize, bufferSize: bufferSize, options)
+        run = MapRun(lease, function, rows, chunkSize: chunkSize, bufferSize: bufferSize, options, pool: pool)
     }
 
     /// Makes the iterator. Nothing is submitted before the first `next`.

@@ -7,23 +7,7 @@ struct MessageCoding<Value: Codable & Sendable>: Sendable {
     private let writing = NeutralWriting<Value>()
 
     func encode(_ value: Value) throws -> EncodedValue {
-        var dependencies: NeutralDependencies?
-        func collect() -> NeutralDependencies {
-            let made = NeutralDependencies()
-            dependencies = made
-            return made
-        }
-        let encoding: NeutralEncoding
-        do throws(NeutralError) {
-            encoding = try NeutralEncoding(writing.write(value, dependencies: collect()))
-        } catch {
-            let path = error.path.isEmpty ? "the message" : "the message, \(error.path)"
-            throw IsthmusError.argumentNotEncodable(path: path, problem: error.problem)
-        }
-        guard dependencies?.tasks.isEmpty ?? true else {
-            throw IsthmusError.argumentNotEncodable(
-                path: "the message", problem: "it contains a task: await its value and send that")
-        }
+        let encoding = try writing.encodeWhole(value, as: "the message")
         guard encoding.count <= Limits.serviceValueBytesMax else {
             throw ServiceError(
                 .tooLarge,
@@ -56,5 +40,29 @@ struct MessageCoding<Value: Codable & Sendable>: Sendable {
         case .raw: try reading.read(.bytes(payload.bytes))
         case .neutral: try reading.read(NeutralValue(decoding: payload.bytes))
         }
+    }
+}
+
+extension NeutralWriting {
+    /// Encodes a value that a service keeps, and that so cannot refer to tasks.
+    func encodeWhole(_ value: T, as what: String) throws -> NeutralEncoding {
+        var dependencies: NeutralDependencies?
+        func collect() -> NeutralDependencies {
+            let made = NeutralDependencies()
+            dependencies = made
+            return made
+        }
+        let encoding: NeutralEncoding
+        do throws(NeutralError) {
+            encoding = try NeutralEncoding(write(value, dependencies: collect()))
+        } catch {
+            let path = error.path.isEmpty ? what : "\(what), \(error.path)"
+            throw IsthmusError.argumentNotEncodable(path: path, problem: error.problem)
+        }
+        guard dependencies?.tasks.isEmpty ?? true else {
+            throw IsthmusError.argumentNotEncodable(
+                path: what, problem: "it contains a task: await its value and send that")
+        }
+        return encoding
     }
 }

@@ -426,12 +426,13 @@ extension ClientLoop {
         _ record: Record, _ bytes: RawSpan, _ frame: ReceivedFrame, _ transferred: MessagePart?
     ) throws(WireError) -> ReceivedOutcome {
         var body = ByteReader(body: record, of: bytes)
-        let head = try OutcomeHead(decoding: &body)
+        var head = try OutcomeHead(decoding: &body)
         let detail = String(decoding: bytes.copied(head.detail), as: UTF8.self)
         var parts: [ReceivedOutcome.Part] = []
         var attachment = record.firstAttachment
         for _ in 0..<head.parts {
             let part = try body.outcomePart()
+            if parts.isEmpty { head.cpu = part.cpu }
             if let transferred, part.kind == .value {
                 let content = ReceivedBytes(transferred).whole
                 parts.append(ReceivedOutcome.Part(kind: .value, codec: part.payload.codec, bytes: content))

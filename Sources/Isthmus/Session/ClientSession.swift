@@ -89,9 +89,19 @@ final class ClientSession: Sendable {
         } catch {
             throw .connection("the client cannot start: \(error)")
         }
-        if let initializer = settings.initializer {
-            try state.withLock { state throws(IsthmusError) in try state.setUp(initializer) }
+        for case let setup? in [try settings.shipment.begin(id), settings.initializer] {
+            try state.withLock { state throws(IsthmusError) in try state.setUp(setup) }
         }
+    }
+
+    /// Adds a setup, which executors run before the tasks that are submitted afterwards.
+    func add(_ setup: TaskInitializer) throws(IsthmusError) {
+        try state.withLock { state throws(IsthmusError) in
+            if case .over(let error) = state.phase { throw error }
+            if state.isClosing { throw .closed }
+            try state.setUp(setup)
+        }
+        wake.signal()
     }
 
     var id: SessionID { state.withLock { $0.id } }
@@ -285,7 +295,7 @@ extension ClientSession.State {
         return true
     }
 
-    /// Must be called before any task is submitted, because the initializer has to run first.
+    /// It runs before the tasks that are submitted afterwards.
     fileprivate mutating func setUp(_ initializer: TaskInitializer) throws(IsthmusError) {
         let number = try number(of: initializer.function, try initializer.function.definition())
         outbox.append(.setup(function: number, arguments: initializer.arguments.encoding.joined()))

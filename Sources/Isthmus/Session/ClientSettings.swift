@@ -47,6 +47,7 @@ struct ClientSettings: Sendable {
     var purpose = Purpose.program
     /// Only for a detached client.
     var discardsResults = false
+    var shipment = Shipment()
 
     /// Whether the hello names a batch.
     var hasBatch: Bool { !name.isEmpty && purpose != .tasks }
@@ -62,6 +63,9 @@ struct ClientSettings: Sendable {
         do {
             configuration = ConnectorConfiguration(
                 addresses: try Address.list(address), role: .client, fields: fields)
+            if address == environmentVariable("ISTHMUS_SCHEDULER") {
+                configuration.list = environmentVariable(SchedulerList.variable)
+            }
             if let keys { configuration.keys = try PeerKeys(reading: keys) }
         } catch {
             throw .connection("\(error)")

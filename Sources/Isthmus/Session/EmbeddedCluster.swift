@@ -18,6 +18,7 @@ final class EmbeddedCluster: Sendable {
     let address: String
     /// The control socket.
     let control: String
+    let dashboardURL: String
     /// Readable once the child has ended.
     let endDescriptor: Int32
 
@@ -25,15 +26,19 @@ final class EmbeddedCluster: Sendable {
     private struct Ready: Decodable {
         let address: String
         let control: String
+        let dashboard: String?
     }
 
     /// Starts the child and blocks until it is ready. Its log goes to this process's standard error.
     init(
-        binary: String, slots: Int?, python: String?, swiftExecutable: String?, backends: [String]
+        binary: String, slots: Int?, python: String?, swiftExecutable: String?, backends: [String],
+        autoscale: ClosedRange<Int>?, dashboard: Bool
     ) throws(IsthmusError) {
         let directory = Self.newDirectory()
         var arguments = [binary, "up", "--embedded", "--directory", directory]
         if let slots { arguments += ["--slots", String(slots)] }
+        if let autoscale { arguments += ["--autoscale", "\(autoscale.lowerBound):\(autoscale.upperBound)"] }
+        if dashboard { arguments.append("--dashboard") }
         if let python { arguments += ["--python", python] }
         if let swiftExecutable { arguments += ["--swift", swiftExecutable] }
         for address in backends { arguments += ["--backend", address] }
@@ -49,6 +54,7 @@ final class EmbeddedCluster: Sendable {
             let ready = try Self.waitUntilReady(&started)
             address = ready.address
             control = ready.control
+            dashboardURL = ready.dashboard ?? ""
         } catch {
             Self.stop(&started)
             throw .connection("the embedded cluster did not start (\(command)): \(error)")

@@ -1,3 +1,4 @@
+import MetricReports
 import Posix
 import SessionTransport
 import Synchronization
@@ -56,6 +57,7 @@ final class SessionLease: Sendable {
     }
 
     deinit {
+        MetricReporter.shared.close(for: session)
         session.streams.close()
         session.requestClose()
         thread.withLock { $0.take() }?.join()
@@ -64,6 +66,7 @@ final class SessionLease: Sendable {
     /// Sends a goodbye, which ends unfinished tasks, and waits until the loop and the embedded cluster have
     /// ended.
     func close() async {
+        MetricReporter.shared.close(for: session)
         for finished in session.streams.close() { await finished.wait() }
         session.requestClose()
         let waiter = Waiter<Void>()

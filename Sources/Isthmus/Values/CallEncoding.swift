@@ -43,7 +43,7 @@ struct CallEncoder {
     ) throws(IsthmusError) -> EncodedCall {
         var call = NeutralValue.array(positional)
         if !keywords.isEmpty {
-            guard kind == .python else {
+            guard kind != .swift else {
                 throw .argumentNotEncodable(path: "", problem: "Swift functions have no keyword arguments")
             }
             var named: [NeutralPair] = []
@@ -60,7 +60,7 @@ struct CallEncoder {
         let neutral = try encode(value, "the value of put")
         guard dependencies.tasks.isEmpty else { return nil }
         do {
-            return try NeutralEncoding(neutral)
+            return try NeutralEncoding(payload: neutral)
         } catch {
             throw .limit("the value of put cannot be sent: \(error)")
         }
@@ -84,7 +84,7 @@ extension EncodedCall {
                     + "\(Limits.dependenciesPerTaskMax) are allowed: gather them in several steps")
         }
         do {
-            encoding = try NeutralEncoding(call)
+            encoding = try NeutralEncoding(payload: call)
         } catch {
             throw .limit("the arguments cannot be sent: \(error)")
         }

@@ -82,7 +82,12 @@ extension Date: NeutralRepresentable, NeutralInitializable {
         return .instant(try NeutralInstant(microseconds: whole))
     }
 
+    /// Also accepts a date, as its start in UTC.
     package init(_ value: NeutralValue) throws {
+        if let date = NeutralDate(value) {
+            self = CalendarDate(date: date).start
+            return
+        }
         guard case .instant(let instant) = value else {
             throw NeutralError("\(value.kind) where a point in time is expected")
         }

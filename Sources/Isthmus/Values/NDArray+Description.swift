@@ -16,7 +16,8 @@ extension NDArray: CustomStringConvertible {
 
     /// The first elements as text; nil unless they are numbers or bools.
     private var firstElements: [String]? {
-        guard let size = array.elementBytes else { return nil }
+        guard let element = try? ArrayElementType(dtype), "biuf".contains(element.kind) else { return nil }
+        let size = element.bytes
         let count = min(array.elementCount, Self.shownMax)
         let bytes = array.buffer.withBytes { $0.copied(0..<(count * size)) }
         guard let some = try? NDArray(dtype: dtype, shape: [count], bytes: bytes),

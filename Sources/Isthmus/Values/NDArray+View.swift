@@ -10,7 +10,7 @@ private final class Owner {
 extension NDArray {
     /// The elements of an array in C order, read where they are.
     ///
-    /// A received buffer is not aligned for its elements, so this is a collection and not a `Span`.
+    /// Unlike the span of `withSpan`, it can be kept.
     @safe public struct View<Element: BitwiseCopyable>: RandomAccessCollection, @unchecked Sendable {
         // Unchecked because it holds a pointer. `owner` keeps the bytes, and nobody writes to them.
         @usableFromInline let owner: AnyObject

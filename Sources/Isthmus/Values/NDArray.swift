@@ -9,7 +9,7 @@ package import Wire
 ///     let numbers: [Double] = try inverse.elements()
 ///
 /// A received array of 1 MiB or more stays in the memory in which it arrived, and keeps all of that memory.
-/// `view` and `data` read it there; `elements` and `bytes` copy it.
+/// `withSpan`, `view` and `data` read it there; `elements` and `bytes` copy it.
 public struct NDArray: Codable, Hashable, Sendable {
     let array: NeutralArray
 
@@ -20,7 +20,7 @@ public struct NDArray: Codable, Hashable, Sendable {
     /// The elements in C order.
     public var bytes: [UInt8] { array.buffer.array }
     /// The elements in C order. Unlike `bytes`, this does not copy a large array that was received. The
-    /// memory is not aligned for the elements.
+    /// memory may not be aligned for the elements.
     public var data: Data { array.buffer.data }
 
     init(_ array: NeutralArray) { self.array = array }

@@ -35,7 +35,20 @@ enum OutgoingPayload: Sendable {
 }
 
 extension NeutralEncoding {
+    /// Releases up to 93b70f86 cannot read a padded array.
+    private static let alignsArrays = environmentVariable("ISTHMUS_ALIGN_ARRAYS") != "0"
+
+    /// Encodes arguments or a result, whose large arrays the receiver uses in place.
+    init(payload value: NeutralValue) throws(NeutralError) {
+        try self.init(value, aligningArrays: Self.alignsArrays)
+    }
+
     fileprivate func segment() throws(PosixError) -> Segment {
+        if let (head, buffer) = headAndBuffer, case .view(let owner as SharedArray, let range) = buffer,
+            owner.head == head, owner.elements == range
+        {
+            return owner.segment
+        }
         let writer = try SegmentWriter(count: count)
         var position = 0
         try forEachPiece { piece throws(PosixError) in

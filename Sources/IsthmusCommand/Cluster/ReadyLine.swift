@@ -10,6 +10,10 @@ struct ReadyLine: Encodable {
     let pid: Int32
     /// The slots of the worker in the same process, if there is one.
     let slots: Int?
+    /// The UDP address, if it gossips.
+    var gossip: String?
+    /// The URLs of the dashboard, if there is one.
+    var dashboard, dashboardReadOnly: String?
 
     init(addresses: [String], control: String, slots: Int? = nil) {
         let shown = addresses.filter { !$0.hasPrefix("inproc://") }
@@ -28,6 +32,7 @@ struct WorkerReadyLine: Encodable {
     let scheduler: String
     let name: String
     let slots: Int
+    let gossip: String?
     let pid = ProcessInfo.processInfo.processIdentifier
 
     func text() throws -> String { try JSONOutput.text(self, on: .one) }

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import Broker
+internal import CacheService
 internal import Logging
 internal import Posix
 internal import RedisStore
@@ -82,6 +83,8 @@ struct StateOptions: ParsableArguments {
 
     private var isURL: Bool { state?.split(separator: "/").first?.hasSuffix(":") == true }
 
+    var journalFolder: String? { isURL ? nil : state.map(ClusterPlaces.absolute) }
+
     func validate() throws {
         try OptionChecks.text(state, "--state", "a folder or redis://HOST:PORT")
         if isURL { _ = try redis(holder: "") }
@@ -98,7 +101,7 @@ struct StateOptions: ParsableArguments {
 
     func apply(to configuration: inout SchedulerConfiguration) throws {
         configuration.repairsState = stateRepair
-        configuration.services = { brokerServices() }
+        configuration.services = { brokerServices() + [cacheService(newID: randomUInt64)] }
         if let brokerMemory { configuration.serviceBytesMax = Int(clamping: brokerMemory.bytes) }
         if let resultsRetention { configuration.resultsRetention = resultsRetention }
         if let resultsMax { configuration.resultsBytesMax = Int(clamping: resultsMax.bytes) }

@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import ChunkCipher
 internal import ObjectStore
 internal import Posix
 internal import TaskModel
@@ -29,6 +30,24 @@ struct StoreOptions: ParsableArguments {
 
     @Flag(help: "Do not share the memory of large values with processes of this machine that use tcp.")
     var noTransferSharing = false
+
+    @Option(
+        help: ArgumentHelp(
+            "The tcp port on which workers fetch large values fastest, or none. Default: a free one.",
+            valueName: "port"),
+        transform: Self.port)
+    var chunkPort = ChunkPort(number: 0)
+
+    struct ChunkPort {
+        let number: UInt16?
+    }
+
+    private static func port(_ text: String) throws -> ChunkPort {
+        guard text == "none" || UInt16(text) != nil else {
+            throw ValidationError("give a port up to \(UInt16.max), or none")
+        }
+        return ChunkPort(number: UInt16(text))
+    }
 
     func validate() throws { try OptionChecks.text(spill, "--spill", "a folder") }
 
@@ -79,6 +98,7 @@ struct StoreOptions: ParsableArguments {
             memoryMax: objectMemory.map { Int($0.bytes) }, spillFolder: folder,
             spillMax: spillMax.map { Int($0.bytes) })
         settings.sharesWithNeighbours = !noTransferSharing
+        settings.sealing = chunkPort.number.map { Sealing(port: $0, cipher: GCMCipher.self) }
         return settings
     }
 }

@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import CacheServer
 internal import FoundationEssentials
 internal import Logging
 internal import Posix
@@ -18,6 +19,9 @@ struct WorkerOptions: ParsableArguments {
         help: ArgumentHelp(
             "An executable whose main calls `TaskRegistry`: serves its functions.", valueName: "path"))
     var swift: String?
+
+    @Flag(help: "Let tasks run any program as a command. A worker with Python always does.")
+    var commands = false
 
     @Option(
         help: ArgumentHelp(
@@ -58,6 +62,24 @@ struct WorkerOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
+            "Take no more tasks while so much memory is in use: a share of the machine or container, a size "
+                + "such as 8GB for this worker's executors, or never. Default: ISTHMUS_MEMORY_PAUSE, or "
+                + "\(Limits.memoryPausePercent)%.", valueName: "amount"),
+        transform: Self.pause)
+    var memoryPause: MemoryPause?
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
+            "Memory for the entries of all caches in this worker, for example 4GB. Default: "
+                + "ISTHMUS_CACHE_MEMORY, or \(Limits.cacheMemoryPercent)% of the machine or container.",
+            valueName: "size"),
+        transform: ByteCount.parse)
+    var cacheMemory: ByteCount?
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
             "How long the initializer of a client may run in an executor. Default: 60.",
             valueName: "seconds"),
         transform: Seconds.positive)
@@ -93,6 +115,21 @@ struct WorkerOptions: ParsableArguments {
             valueName: "address"),
         transform: Self.transferAddress)
     var transferListen = TransferAddress.automatic
+
+    private static func pause(_ text: String) throws -> MemoryPause {
+        if text == "never" { return .never }
+        if text.hasSuffix("%"), let percent = Double(text.dropLast()), percent > 0, percent <= 100 {
+            return .percent(percent)
+        }
+        // A small number is a share whose sign was forgotten.
+        guard let size = try? ByteCount.ofExecutor(text) else {
+            throw ValidationError(
+                "give a share such as 90%, a size from \(Limits.executorMemoryMin >> 20)MiB "
+                    + "such as 8GB, or never"
+            )
+        }
+        return .bytes(size.bytes)
+    }
 
     private static func transferAddress(_ text: String) throws -> TransferAddress {
         if text == "none" { return .relayed }
@@ -171,13 +208,19 @@ struct WorkerOptions: ParsableArguments {
             scheduler: scheduler, slots: slots ?? min(Machine.cpus, Limits.slotsPerWorkerMax),
             python: try python.choose(), swift: swift.map(ClusterPlaces.absolute),
             executor: place.executor, bridge: place.bridge)
-        if configuration.python == nil && configuration.swift == nil {
-            throw CommandFailure("--no-python without --swift leaves nothing to run", code: .usage)
+        // A Python task can start any program anyway. A worker of Swift functions runs only those.
+        configuration.commands = commands || configuration.python != nil
+        if !configuration.commands && configuration.swift == nil {
+            throw CommandFailure(
+                "--no-python without --swift leaves nothing to run; for a worker of commands, add --commands",
+                code: .usage)
         }
         configuration.name = name
         configuration.adoptsOrphans = true
         configuration.transfers = transferListen
         configuration.executorMemoryMax = memoryMax?.bytes
+        configuration.memoryPause =
+            try memoryPause ?? StoreOptions.variable("ISTHMUS_MEMORY_PAUSE", Self.pause) ?? .usual
         if let initializerTimeout { configuration.initializerTimeout = initializerTimeout }
         if let drainTimeout { configuration.drainTimeout = drainTimeout }
         if let waitingMax { configuration.waitingMax = waitingMax }
@@ -201,13 +244,24 @@ struct WorkerOptions: ParsableArguments {
         return configuration
     }
 
+    /// Call it when the rest of the configuration is complete.
+    func addParts(to configuration: inout WorkerConfiguration) throws {
+        let memory = try cacheMemory ?? StoreOptions.variable("ISTHMUS_CACHE_MEMORY", ByteCount.parse)
+        let bytesMax = memory.map { Int($0.bytes) } ?? Machine.memoryBytes / 100 * Limits.cacheMemoryPercent
+        configuration.parts = [
+            CachePart(for: configuration, bytesMax: bytesMax, logger: Logger(label: "cache"))
+        ]
+    }
+
     /// The names by which tasks select the engines: the part of each address before the colon.
     var backendNames: Set<String> {
         Set(backend.map { String($0.prefix { $0 != ":" && $0 != "?" }) })
     }
 
     /// Creates a service for each engine.
-    func backends(scheduler: String, keys: String? = nil, name: String) throws -> [BackendService] {
+    func backends(
+        scheduler: String, keys: String? = nil, name: String, list: SchedulerList? = nil
+    ) throws -> [BackendService] {
         if backend.isEmpty { return [] }
         guard let python = try python.choose() else {
             throw CommandFailure("--backend needs a Python: leave --no-python out", code: .usage)
@@ -215,7 +269,7 @@ struct WorkerOptions: ParsableArguments {
         return try backend.map { address in
             try BackendService(
                 address: address, python: python, scheduler: scheduler, keys: keys, name: name,
-                labels: labels,
+                labels: labels, list: list,
                 logger: Logger(label: "backend"))
         }
     }

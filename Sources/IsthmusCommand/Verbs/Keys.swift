@@ -15,10 +15,14 @@ struct Keys: ParsableCommand {
     @Option(help: ArgumentHelp("Folder to write to; made with mode 0700 if missing.", valueName: "dir"))
     var directory: String
 
+    @Flag(help: "Only add a gossip key to the scheduler.key and worker.key of a folder that has none.")
+    var addGossip = false
+
     func validate() throws { try OptionChecks.text(directory, "--directory", "a folder") }
 
     func run() throws {
         let folder = ClusterPlaces.absolute(directory)
+        if addGossip { return try addGossipKey(to: folder) }
         do throws(TransportError) {
             try writeNewKeys(folder: folder)
         } catch {
@@ -31,6 +35,17 @@ struct Keys: ParsableCommand {
               worker     isthmus worker --connect tcp://HOST:PORT --keys worker.key
               client     Client("tcp://HOST:PORT", keys="client.key")
             Copy worker.key and client.key to where they are needed, over a safe channel.
+
+            """)
+    }
+
+    private func addGossipKey(to folder: String) throws {
+        let names = try GossipKey.add(toFolder: folder)
+        if names.isEmpty { return try Screen.show("The files in \(folder) have a gossip key already.\n") }
+        try Screen.show(
+            """
+            Added a gossip key to \(names.joined(separator: " and ")) in \(folder).
+            Copy the line `gossip` to all schedulers and workers, and restart the schedulers.
 
             """)
     }

@@ -1,5 +1,7 @@
 internal import ArgumentParser
 internal import ControlAPI
+internal import ControlServer
+internal import Wire
 
 /// `isthmus nodes`
 struct Nodes: AsyncParsableCommand {
@@ -7,6 +9,7 @@ struct Nodes: AsyncParsableCommand {
 
     @OptionGroup var cluster: ControlOptions
     @Flag(help: "Print JSON.") var json = false
+    @Flag(help: "List the executors of the workers instead, with their cpu and memory.") var executors = false
     @OptionGroup var watch: WatchOptions
 
     func run() async throws { try await watch.repeating(list) }
@@ -21,6 +24,7 @@ struct Nodes: AsyncParsableCommand {
             return try JSONOutput.show(
                 NodesReport(nodes: workers.map(WorkerReport.init), clients: clients.map(ClientReport.init)))
         }
+        if executors, !workers.isEmpty { return try show(executorsOf: workers) }
         try show(workers: workers)
         if !clients.isEmpty {
             try Screen.show("\n")
@@ -34,12 +38,15 @@ struct Nodes: AsyncParsableCommand {
                 "no worker is connected; start one with `isthmus worker --connect ADDRESS`\n")
             return
         }
-        var table = Table([
+        let first: [Table.Column] = [
             .text("WORKER"), .text("NAME"), .text("STATE"), .text("HOST"), .number("PID"), .text("PYTHON"),
-            .number("SLOTS"), .number("RUNNING"), .number("QUEUED"), .number("MEMORY"), .number("STORE"),
-            .number("SPILLED"), .text("TRANSFERS"), .number("JOINED"),
+            .number("SLOTS"), .number("RUNNING"), .number("QUEUED"), .number("MEMORY"),
+        ]
+        let last: [Table.Column] = [
+            .number("STORE"), .number("SPILLED"), .text("TRANSFERS"), .number("JOINED"),
             .text("RESOURCES IN USE"), .text("LABELS"), .text("SWIFT FUNCTIONS"),
-        ])
+        ]
+        var table = Table(first + Pretty.usageColumns + last)
         for node in workers {
             let load = [
                 node.id, node.name, state(node), node.host, "\(node.pid)", node.python, "\(node.slots)",
@@ -51,7 +58,23 @@ struct Nodes: AsyncParsableCommand {
                 Pretty.resources(node.resources, gpus: node.gpus), Pretty.labels(node.labels),
                 node.swiftFunctions.joined(separator: ","),
             ]
-            table.add(load + Pretty.storeCells(node) + offer)
+            table.add(load + Pretty.usageCells(node.reportedUsage) + Pretty.storeCells(node) + offer)
+        }
+        try table.show()
+    }
+
+    private func show(executorsOf workers: [Isthmus_Control_V1_Node]) throws {
+        var table = Table([
+            .text("WORKER"), .text("NAME"), .number("PID"), .number("CPU"), .number("MEMORY"),
+            .number("PEAK"),
+        ])
+        for node in workers {
+            for executor in node.usage.executors {
+                table.add([
+                    node.id, node.name, "\(executor.pid)", Pretty.percent(executor.cpu),
+                    Pretty.bytes(executor.residentBytes), Pretty.bytes(executor.peakBytes),
+                ])
+            }
         }
         try table.show()
     }
@@ -71,7 +94,7 @@ struct Nodes: AsyncParsableCommand {
     }
 
     private func state(_ node: Isthmus_Control_V1_Node) -> String {
-        if node.state != .silent { return node.state.text }
+        if node.state != .silent { return Pretty.state(node.state.text, paused: node.paused) }
         return "silent for \(Pretty.duration(microseconds: node.silentUs))"
     }
 }
@@ -104,11 +127,15 @@ struct WorkerReport: Encodable {
     let resources: [ResourceReport]
     let gpus: [GpuReport]
     let store: Nullable<StoreListing>
+    let usage: Nullable<NodeUsage>
+    let paused: [String]
 
     init(_ node: Isthmus_Control_V1_Node) {
         resources = node.resources.map(ResourceReport.init)
         gpus = node.gpus.map { GpuReport(name: $0.name, taken: $0.taken) }
         store = Nullable(value: node.hasStore ? StoreListing(node.store) : nil)
+        usage = Nullable(value: node.reportedUsage)
+        paused = node.paused
         id = node.id
         state = node.state.text
         name = node.name

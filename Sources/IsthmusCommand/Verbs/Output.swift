@@ -9,7 +9,7 @@ struct Output: AsyncParsableCommand {
         abstract: "Print what a task wrote.",
         discussion: """
             What the task wrote to its standard output goes to standard output, everything else (standard \
-            error, log, traceback) to standard error. The output of a task is known when it has ended.
+            error, log, traceback) to standard error. Of a running task, it prints what there is so far.
             """)
 
     enum Stream: String, ExpressibleByArgument, CaseIterable {
@@ -18,11 +18,22 @@ struct Output: AsyncParsableCommand {
 
     @OptionGroup var cluster: ControlOptions
     @Flag(help: "Print JSON.") var json = false
+    @Flag(name: .shortAndLong, help: "Go on printing until the task has ended.") var follow = false
     @Option(help: "Only this stream; may be repeated.") var stream: [Stream] = []
     @Argument(help: "A task's id, as `isthmus tasks` prints it.") var task: String
 
+    func validate() throws {
+        if follow, json { throw ValidationError("--follow prints text as it comes; leave --json out") }
+    }
+
     func run() async throws {
         let task = task
+        if follow {
+            return try await cluster.withCluster { [stream] calls in
+                var follower = OutputFollower(task: task, streams: stream)
+                try await follower.follow(calls)
+            }
+        }
         let output = try await cluster.withCluster {
             try await $0.calls.taskOutput(
                 .with { $0.task = task }, metadata: $0.metadata, options: $0.options)
@@ -45,7 +56,7 @@ struct Output: AsyncParsableCommand {
             let reason =
                 output.state == .ended
                 ? "it wrote nothing, or that is no longer kept"
-                : "it is \(output.state.text); its output is known when it has ended"
+                : "it is \(output.state.text); --follow waits for its output"
             StandardStream.error.write("no output of task \(task): \(reason)\n")
         }
     }

@@ -22,6 +22,20 @@ struct Tasks: AsyncParsableCommand {
         }
     }
 
+    enum Order: String, ExpressibleByArgument, CaseIterable {
+        case ran, age, attempt, name
+
+        func precedes(_ left: Isthmus_Control_V1_TaskSummary, _ right: Isthmus_Control_V1_TaskSummary) -> Bool
+        {
+            switch self {
+            case .ran: left.ranUs > right.ranUs
+            case .age: left.ageUs > right.ageUs
+            case .attempt: left.attempt > right.attempt
+            case .name: left.name < right.name
+            }
+        }
+    }
+
     @OptionGroup var cluster: ControlOptions
     @Flag(help: "Print JSON.") var json = false
     @OptionGroup var watch: WatchOptions
@@ -30,6 +44,7 @@ struct Tasks: AsyncParsableCommand {
     @Option(help: "Only tasks whose latest attempt is on this worker (an id).") var worker: String?
     @Flag(help: "Only tasks of the batches and clients of this user on this machine.") var mine = false
     @Option(parsing: .unconditional, help: "At most this many.") var limit = 50
+    @Option(help: "Sort all known tasks by this column, with the largest numbers first.") var sort: Order?
     @OptionGroup(title: "For --mine") var connection: ClientOptions
 
     /// More than a scheduler can store.
@@ -53,18 +68,20 @@ struct Tasks: AsyncParsableCommand {
         var request = Isthmus_Control_V1_ListTasksRequest()
         request.filter.states = state.map(\.message)
         request.filter.worker = worker ?? ""
-        let limit = limit
+        let (limit, sort) = (limit, sort)
         let clients = mine ? try await OwnSessions.ids(cluster, connection) : [client ?? ""]
         let (tasks, more) = try await cluster.withCluster { [request] calls in
             var request = request
             var (all, more) = ([Isthmus_Control_V1_TaskSummary](), false)
             for client in clients {
                 request.filter.client = client
-                let found = try await Self.pages(request, limit: limit, of: calls)
+                let found = try await Self.pages(
+                    request, limit: sort == nil ? limit : Self.limitMax, of: calls)
                 all += found.tasks
                 more = more || found.more
             }
-            let ordered = all.filter { $0.state != .ended } + all.filter { $0.state == .ended }
+            var ordered = all.filter { $0.state != .ended } + all.filter { $0.state == .ended }
+            if let sort { ordered.sort(by: sort.precedes) }
             return (Array(ordered.prefix(limit)), more || all.count > limit)
         }
         if json { return try JSONOutput.show(TasksReport(tasks: tasks.map(TaskReport.init), more: more)) }

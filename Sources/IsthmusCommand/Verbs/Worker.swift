@@ -1,8 +1,9 @@
 internal import ArgumentParser
-internal import ControlServer
 internal import CoreMetrics
 internal import FoundationEssentials
 internal import Logging
+internal import Membership
+internal import MetricStore
 internal import ServiceLifecycle
 internal import SessionTransport
 internal import TaskModel
@@ -22,23 +23,35 @@ struct Worker: AsyncParsableCommand {
             "The scheduler: tcp://HOST:PORT (needs --keys) or ipc:///PATH/scheduler.ipc. Separate the "
                 + "addresses of a leader and its standbys by commas.",
             valueName: "address"))
-    var connect: String
+    var connect: String?
 
     @Option(help: ArgumentHelp("This worker's key file, worker.key of `isthmus keys`.", valueName: "file"))
     var keys: String?
     @Option(help: "Name of this worker in listings. Default: the name of this machine.") var name: String?
     @OptionGroup var worker: WorkerOptions
+    @OptionGroup(title: "Membership") var gossip: GossipOptions
     @OptionGroup(title: "Large values") var store: StoreOptions
     @OptionGroup(title: "Logs") var log: LogOptions
 
+    @Flag(help: "Stop at once when standard input ends: for an autoscaler that owns this worker.")
+    var embedded = false
+
     func validate() throws {
+        try OptionChecks.text(keys, "--keys", "the worker.key that `isthmus keys` made")
+        try OptionChecks.name(name, "--name")
+        guard let connect else {
+            if gossip.join.isEmpty { throw ValidationError("give --connect ADDRESS or --join HOST") }
+            if keys != nil { return }
+            throw ValidationError("--join needs --keys FILE: the worker.key that `isthmus keys` made")
+        }
+        if gossip.isAskedFor {
+            throw ValidationError("give --connect, or --join with the options of gossip, but not both")
+        }
         do throws(TransportError) {
             _ = try Address.list(connect)
         } catch {
             throw ValidationError("--connect: \(error)")
         }
-        try OptionChecks.text(keys, "--keys", "the worker.key that `isthmus keys` made")
-        try OptionChecks.name(name, "--name")
         if !connect.hasPrefix("tcp://") && keys != nil {
             throw ValidationError(
                 "--keys is for tcp addresses; --connect \(connect) needs none: leave it out")
@@ -50,35 +63,65 @@ struct Worker: AsyncParsableCommand {
     }
 
     func run() async throws {
-        log.bootstrap()
+        log.bootstrap(isEmbedded: embedded)
         MetricsSystem.bootstrap(MetricsRegistry())
         let name = name ?? ProcessInfo.processInfo.hostName
+        // The scheduler's --keys is the folder, so people give it here too.
+        let keys = keys.map { ClusterPlaces.isFolder($0) ? $0 + "/worker.key" : $0 }
+        let member = try gossip.worker(keys: keys, name: name)
+        // A member learns the addresses before its services start.
+        let connect = connect ?? ""
         let backends = try worker.backends(
-            scheduler: connect, keys: keys.map(ClusterPlaces.absolute), name: name)
-        if !backends.isEmpty { return try await serve(backends, name) }
+            scheduler: connect, keys: keys.map(ClusterPlaces.absolute), name: name, list: member?.schedulers)
+        if !backends.isEmpty { return try await serve(backends, name, member) }
         var configuration = try worker.configuration(scheduler: connect, name: name)
         configuration.keys = keys.map(ClusterPlaces.absolute)
         configuration.objects = try store.settings()
+        try worker.addParts(to: &configuration)
+        (configuration.schedulerList, configuration.processToken) = (member?.schedulers, member?.processToken)
         let service = WorkerService(
             configuration: configuration, context: nil, logger: Logger(label: "worker"))
-        let ready = WorkerReadyLine(scheduler: connect, name: name, slots: configuration.slots)
-        try await ServiceRunner(logger: Logger(label: "isthmus")).run(
-            [.init(service: service, successTerminationBehavior: .gracefullyShutdownGroup)]
+        let slots = configuration.slots
+        try await ServiceRunner(isEmbedded: embedded, logger: Logger(label: "isthmus")).run(
+            Self.services(
+                [service], ending: .gracefullyShutdownGroup, of: member, offer: configuration.offerText)
         ) {
+            let ready = try await readyLine(name, slots: slots, member)
             try await Self.wait(for: service, scheduler: ready.scheduler)
             return try ready.text()
         }
     }
 
     /// Runs only the backends. With `--backend`, this process runs no tasks itself.
-    private func serve(_ backends: [BackendService], _ name: String) async throws {
-        let line = try WorkerReadyLine(scheduler: connect, name: name, slots: 0).text()
+    private func serve(_ backends: [BackendService], _ name: String, _ member: WorkerGossip?) async throws {
+        let offer = worker.backendNames.sorted().map { "backend=\($0)" }.joined(separator: ",")
         try await ServiceRunner(logger: Logger(label: "isthmus")).run(
-            backends.map { .init(service: $0, successTerminationBehavior: .ignore) }
+            Self.services(backends, ending: .ignore, of: member, offer: offer)
         ) {
+            let line = try await readyLine(name, slots: 0, member).text()
             for backend in backends { try await backend.accepted() }
             return line
         }
+    }
+
+    private static func services(
+        _ services: [some Service],
+        ending: ServiceGroupConfiguration.ServiceConfiguration.TerminationBehavior,
+        of member: WorkerGossip?, offer: String
+    ) -> [ServiceGroupConfiguration.ServiceConfiguration] {
+        guard let member else {
+            return services.map { .init(service: $0, successTerminationBehavior: ending) }
+        }
+        return [
+            .init(service: member.service(around: services, offer: offer), successTerminationBehavior: ending)
+        ]
+    }
+
+    private func readyLine(_ name: String, slots: Int, _ member: WorkerGossip?) async throws
+        -> WorkerReadyLine
+    {
+        let scheduler = try await member?.started() ?? connect ?? ""
+        return WorkerReadyLine(scheduler: scheduler, name: name, slots: slots, gossip: member?.address)
     }
 
     /// Waits until the worker has joined. It tries forever, because it may be started before its scheduler,

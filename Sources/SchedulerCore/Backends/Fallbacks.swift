@@ -117,7 +117,8 @@ extension Scheduler {
     }
 
     /// Changes the requirement of a task that is in no queue.
-    mutating func require(_ requirement: RequirementID, for task: TaskRow) {
+    mutating func require(_ requirement: RequirementID, for task: TaskRow, evenIfGuest: Bool = false) {
+        if tasks[task].isGuest, !evenIfGuest { return }
         let (session, priority) = (tasks[task].session, tasks[task].priority)
         tasks[task].requirement = requirement
         tasks[task].lane = queues.lane(

@@ -63,7 +63,11 @@ extension Scheduler {
         if backends.isInUse { noteInner(task, on: worker) }
         let holding = Holding(worker: worker, weight: estimates.weight(row.function), charged: 0, since: now)
         tasks.enter(.assigned(holding), task)
-        occupy(task, holding)
+        if row.isGuest {
+            hold(guest: task, on: worker, with: adoptedHost(of: task, on: worker))
+        } else {
+            occupy(task, holding)
+        }
         if survivor.devices != 0 { takeDevices(survivor.devices, for: task, of: worker) }
         if row.flags.contains(.cancelledUnlessStarted) { retract(task, from: worker, into: &actions) }
         return true
@@ -88,6 +92,7 @@ extension Scheduler {
     /// No further worker returns. O(tasks).
     mutating func releaseOrphans(now: Instant, into actions: inout [Action]) {
         awaitsWorkers = false
+        shared.markAll()
         for task in waitingTasks() where pause(of: task) == .forWorker {
             pauses[tasks.handle(task)] = nil
             if !tasks[task].flags.isDisjoint(with: .anyCancel), tasks[task].flags.contains(.idempotent) {
@@ -109,6 +114,7 @@ extension Scheduler {
     }
 
     private func canHold(_ task: TaskRecord, on worker: WorkerRow) -> Bool {
+        if task.isGuest { return true }
         guard !workers[worker].isDraining, placement.requirements(of: worker).contains(task.requirement)
         else { return false }
         if demands.isPlain(task.requirement), !placement.members[Int(worker)].isCounted { return true }

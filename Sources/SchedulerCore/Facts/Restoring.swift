@@ -120,6 +120,7 @@ extension Scheduler {
             session, submission.function, submission.requirement, options, now: submission.at)
         tasks[task].sequence = sequence
         if options.isNested { sessions[session].isNested = true }
+        if options.sharing != .none { share(task, options.sharing) }
         sequences.insert(task, at: sequence, in: &sessions[session].directory)
         sessions[session].watermark = sequence
         sessions[session].unfinished += 1

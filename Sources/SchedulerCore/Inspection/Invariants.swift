@@ -28,6 +28,7 @@ extension Scheduler {
         if !scratch.unannounced.isEmpty {
             return InvariantViolation(rule: "every end is announced", row: scratch.unannounced[0])
         }
+        if let violation = violationOfGroups() { return violation }
         return violationOfTasks() ?? violationOfTimers() ?? violationOfVoidTimers()
             ?? violationOfEdges() ?? violationOfQueues() ?? violationOfWorkers()
             ?? violationOfSessions() ?? violationOfReservations() ?? violationOfHeldValues()
@@ -182,7 +183,9 @@ extension Scheduler {
             return InvariantViolation(rule: "a heap holds lanes of its queue, once", row: 0)
         }
         var counted = 0
-        for row in tasks.rows where row.phase.name == .ready && sessions[row.session].isOpen { counted += 1 }
+        for row in tasks.rows where row.phase.name == .ready && sessions[row.session].isOpen && !row.isGuest {
+            counted += 1
+        }
         return ready == counted && ready == queues.tasksReady
             ? nil : InvariantViolation(rule: "every ready task is in a lane", row: 0)
     }
@@ -223,6 +226,7 @@ extension Scheduler {
         if held != heldOfLevel.reduce(0, { $0 + Int($1) }) {
             return InvariantViolation(rule: "held tasks are counted by priority", row: 0)
         }
+        held += workers.rows.reduce(0) { $0 + Int($1.guests.count) }
         if held != tasks.counts[Int(recording)] + tasks.counts[Int(assigned)] {
             return InvariantViolation(rule: "every held task is in a worker's list", row: 0)
         }
@@ -240,7 +244,7 @@ extension Scheduler {
                     return InvariantViolation(rule: "a session lists its tasks", row: task)
                 }
                 if row.phase.ending == nil, !row.isInternal { unfinished += 1 }
-                if row.phase.holding != nil { held += 1 }
+                if row.phase.holding != nil, !row.isGuest { held += 1 }
                 task = row.nextOfSession
             }
             if held != sessions.rows[index].held {

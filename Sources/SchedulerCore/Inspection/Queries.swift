@@ -51,7 +51,7 @@ extension Scheduler {
             let row = TaskRow(index)
             switch tasks[row].phase {
             case .waiting, .following, .delayed, .ready, .recording, .assigned, .inside:
-                if isOpen(row) { page.append(snapshot(row)) }
+                if isOpen(row), !shared.isPoolHost(row) { page.append(snapshot(row)) }
             case .vacant, .ended, .settled: break
             }
             index += 1
@@ -133,7 +133,7 @@ extension Scheduler {
             if let worker = stored.postponed[taskID(row)] { return .waitsForRoom(worker) }
             return .waitsForRetry(attempt: row.attempt + 1, until: until)
         case .ready:
-            return explainReady(row)
+            return row.isGuest ? explainReady(guest: handle.row) : explainReady(row)
         case .recording(let holding):
             return .recordsDispatch(workers.handle(holding.worker))
         case .following(let holding), .assigned(let holding):
@@ -144,7 +144,7 @@ extension Scheduler {
             if row.flags.contains(.expired) {
                 return .expiring(on: worker, attempt: row.attempt, since: holding.since)
             }
-            let isLent = row.flags.contains(.blocked)
+            let isLent = row.flags.contains(.blocked) && !hasGivenUpSlot(handle.row)
             if isLent || holding.awaits != .none {
                 return .blocked(
                     on: worker, attempt: row.attempt, since: holding.since,
@@ -174,6 +174,7 @@ extension Scheduler {
             let mayFallBack = backends.profile(requirement).substitute != .none
             return .waitsForBackend(requirement, since: since, until: end, mayFallBack: mayFallBack)
         }
+        if let paused = explainPauses(requirement) { return paused }
         let (providers, slots) = (placement.providerCount(row.requirement), placement.slots(row.requirement))
         if providers > 0, !demands.isPlain(row.requirement) {
             let kept = placement.reservation(of: row.requirement)

@@ -48,7 +48,9 @@ extension Scheduler {
     /// The free slots of a worker that plain tasks could use.
     func freeSlots(_ worker: WorkerRow) -> Int {
         let (record, member) = (workers[worker], placement.members[Int(worker)])
-        if member.reservedFor != .none || record.held.count >= record.slots { return 0 }
+        if member.reservedFor != .none || !member.pauses.isEmpty || record.held.count >= record.slots {
+            return 0
+        }
         let free = Int(record.slots - record.held.count)
         if !member.isCounted { return free }
         return min(free, Int(placement.left(worker)[Resources.cpu] / Resources.plain[Resources.cpu]))

@@ -145,6 +145,10 @@ package enum Explanation: Equatable, Sendable, BitwiseCopyable {
     case waitsForItsWorker
     /// It is attached to a task of a batch, which has not ended.
     case waitsForOriginal
+    /// It is a call of this actor, which has not started or is busy.
+    case waitsForActor(TaskHandle?)
+    /// The executors that run such tasks side by side are full.
+    case waitsForSeat(executors: UInt32, concurrency: UInt32)
     /// The function raised an exception. This attempt starts after a delay.
     case waitsForRetry(attempt: UInt32, until: Instant)
     /// No worker that accepts tasks meets the requirement. `workers` are connected, of which `draining`
@@ -155,6 +159,8 @@ package enum Explanation: Equatable, Sendable, BitwiseCopyable {
     /// The engine that the task asks for is away. At the given time, the task runs elsewhere, or is refused
     /// if it may not.
     case waitsForBackend(RequirementID, since: Instant, until: Instant, mayFallBack: Bool)
+    /// `paused` of the `workers` that meet the requirement are paused, such as this one. The others are full.
+    case waitsForPausedWorker(WorkerHandle, paused: UInt32, workers: UInt32)
     /// Some workers meet the requirement, but all of them are full.
     case waitsForSlot(RequirementID, SlotWait)
     /// Some workers have the requested resources, but other tasks are using them. One worker may be reserved

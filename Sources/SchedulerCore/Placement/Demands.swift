@@ -28,6 +28,8 @@ package struct Demand: Hashable, Sendable {
     package var requestedBase: RequirementID?
     /// For tasks that have turned out to be too large for some object stores.
     package var store: StoreDemand?
+    /// Whether the worker must be able to keep an executor for guests.
+    package var needsHost = false
 
     package init(
         base: RequirementID, resources: Resources = .plain, labels: [UInt32] = [], avoids: [UInt32] = [],
@@ -103,6 +105,7 @@ struct Offer {
     var byChoice: [RequirementID] = []
     /// The size of its object store; 0 without one.
     var storeBytes = 0
+    var canHost = true
 
     /// Whether the worker could run a task with this requirement if it had no other tasks.
     func serves(_ requirement: RequirementID, _ demands: borrowing Demands) -> Bool {
@@ -111,6 +114,7 @@ struct Offer {
                 && Resources.plain.fits(in: resources)
         }
         if let store = demand.store, storeBytes <= store.exceeds { return false }
+        if demand.needsHost, !canHost { return false }
         let isChosen =
             byChoice.contains(demand.base) && demand.resources == .plain && !demand.isNative
         guard provides.contains(demand.base) || isChosen, demand.resources.fits(in: resources) else {

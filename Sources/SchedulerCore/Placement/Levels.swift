@@ -49,7 +49,7 @@ extension Placement {
             free = min(free, UInt32(clamping: plainTasks))
             if free == 0 { level = Self.noLevel }
         }
-        if member.reservedFor != .none {
+        if member.reservedFor != .none || !member.pauses.isEmpty {
             free = 0
             level = Self.noLevel
         }

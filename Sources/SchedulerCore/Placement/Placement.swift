@@ -42,6 +42,7 @@ struct Placement: ~Copyable {
         var special: UInt32 = 0
         /// Whether it has fewer cpus than slots.
         var isTight = false
+        var pauses: PauseReasons = []
         /// The requirement for which the worker is reserved, or none.
         var reservedFor = RequirementID.none
         /// The last requirement for which it was reserved, until it gets a task with another one; or none.
@@ -62,6 +63,7 @@ struct Placement: ~Copyable {
         var requirements: [RequirementID]
         var backend = Backends.native
         var workers: UInt32 = 0
+        var paused: UInt32 = 0
         var slots: UInt32 = 0
         var freeSlots: UInt32 = 0
         /// Bit sets of the load levels (`low`, `high`) and of the levels of excess at which the group has
@@ -100,6 +102,7 @@ struct Placement: ~Copyable {
     var indexes: [RoomIndex] = []
     var indexOfKind = [Int?](repeating: nil, count: Limits.resourceKindsMax)
     var reservations: [Reservation] = []
+    var lastResorts: [LastResort] = []
     var hasFreed = false
     /// The worker that was just chosen because it was reserved, until it holds the attempt; or none.
     var servedByReservation = WorkerRow.none
@@ -132,6 +135,7 @@ struct Placement: ~Copyable {
         cancelReservation(of: worker)
         leaveGroup(worker)
         workerCount -= 1
+        lastResorts.removeAll { $0.worker == worker }
     }
 
     /// Regroups the workers that can serve a new requirement. O(workers).
@@ -169,6 +173,7 @@ struct Placement: ~Copyable {
     private mutating func enter(_ worker: WorkerRow, _ group: GroupRow) {
         members[Int(worker)].group = group
         groups[group].workers += 1
+        if !members[Int(worker)].pauses.isEmpty { groups[group].paused += 1 }
         groups[group].slots += members[Int(worker)].load.slots
         groupWorkers.move(worker, to: BucketRow(group.rawValue))
         update(worker, members[Int(worker)].load)
@@ -182,6 +187,7 @@ struct Placement: ~Copyable {
         for position in indexes.indices { indexes[position].move(worker, of: group, to: Self.noLevel) }
         groupWorkers.move(worker, to: .none)
         groups[group].workers -= 1
+        if !members[Int(worker)].pauses.isEmpty { groups[group].paused -= 1 }
         groups[group].slots -= members[Int(worker)].load.slots
         members[Int(worker)].group = .none
         if groups[group].workers == 0 { freeGroup(group) }

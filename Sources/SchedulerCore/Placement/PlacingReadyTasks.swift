@@ -29,15 +29,20 @@ extension Scheduler {
         scratch.heldUp.removeAll(keepingCapacity: true)
     }
 
-    private mutating func place(level: Int, now: Instant, into actions: inout [Action]) {
+    /// Orders the queues of a level that has some.
+    mutating func collectCandidates(level: Int) {
         let first = queues.turns[level]
-        if first == .none { return }
         scratch.candidates.removeAll()
         var queue = first
         repeat {
             if let entry = queues.entry(queue) { scratch.candidates.push(entry) }
             queue = queues.queues[queue].next
         } while queue != first
+    }
+
+    private mutating func place(level: Int, now: Instant, into actions: inout [Action]) {
+        if queues.turns[level] == .none { return }
+        collectCandidates(level: level)
         while let candidate = scratch.candidates.first {
             placeAged(now: now, into: &actions)
             guard let entry = queues.entry(candidate.queue) else {
@@ -61,15 +66,17 @@ extension Scheduler {
         let isConversion = row.flags.contains(.conversion)
         var weight = isConversion ? Estimates.weightOfUnknown : estimates.weight(row.function)
         if backends.isInUse { weight = self.weight(of: row, in: backends.named(by: row.requirement)) }
+        let isHost = shared.isHost(task)
+        if isHost { weight = Estimates.weightOfLong }
         let isLong = weight >= Estimates.weightOfLong
         // If there are other engines, a task may be long in one backend only; see `take`.
-        let limit = loadLimit(row, isLong: isLong && !backends.isInUse)
+        let limit = loadLimit(row, isLong: isHost || isLong && !backends.isInUse)
         let worker = worker(for: row, limit, isLong: isLong)
         guard worker != .none else { return false }
         if stored.missing > 0, waitIfValueIsMissing(task) { return true }
         if !loadFailures.isEmpty, waitIfTried(task, on: worker, now: now) { return true }
         var charge = isConversion ? Estimates.ofUnknown : estimates.expected(row.function)
-        if backends.isInUse {
+        if backends.isInUse, !isHost {
             charge = expected(row, on: worker) ?? charge
             weight = self.weight(of: row, in: workers[worker].backend)
         }
@@ -163,6 +170,7 @@ extension Scheduler {
     /// Adds the attempt to those that its worker holds.
     mutating func occupy(_ task: TaskRow, _ holding: Holding) {
         let worker = holding.worker
+        if shared.isHost(task) { noteHeld(host: task) }
         sessions[tasks[task].session].held += 1
         heldOfLevel[ReadyQueues.level(tasks[task].priority)] += 1
         tasks.append(task, to: &workers[worker].held)
@@ -181,7 +189,7 @@ extension Scheduler {
         guard isLive(handle), tasks[handle.row].attempt == attempt,
             case .recording(var holding) = tasks[handle.row].phase
         else { return }
-        if workers[holding.worker].isDraining {
+        if workers[holding.worker].isDraining, !tasks[handle.row].isGuest {
             // The attempt could cross the worker's goodbye.
             unhold(handle.row)
             return requeue(handle.row, now: now)
@@ -196,7 +204,7 @@ extension Scheduler {
         supplyValues(to: task, on: worker, into: &actions)
         let row = tasks[task]
         let isCounted =
-            row.phase.holding != nil
+            row.phase.holding != nil && !row.isGuest
             && (!demands.isPlain(row.requirement) || placement.members[Int(worker)].isTight)
         actions.append(
             .assign(

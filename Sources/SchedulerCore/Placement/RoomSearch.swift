@@ -57,7 +57,7 @@ extension Placement {
 
     mutating func updateIndexes(_ worker: WorkerRow) {
         let member = members[Int(worker)]
-        let hasSlot = member.load.held < member.load.slots
+        let hasSlot = member.load.held < member.load.slots && member.pauses.isEmpty
         let left = left(worker)
         for position in indexes.indices {
             let level = hasSlot ? RoomIndex.level(left[indexes[position].kind]) : Self.noLevel
@@ -112,6 +112,7 @@ extension Placement {
 
     /// Whether the worker has room that is not reserved for another requirement.
     func isOpen(_ worker: WorkerRow, for requirement: RequirementID, _ resources: Resources) -> Bool {
+        guard members[Int(worker)].pauses.isEmpty else { return false }
         let reservedFor = members[Int(worker)].reservedFor
         return (reservedFor == .none || reservedFor == requirement) && hasRoom(worker, resources)
     }
@@ -153,7 +154,8 @@ extension Placement {
                 probes -= 1
                 let member = members[Int(worker)]
                 let isBetter = best == .none || member.load.held < members[Int(best)].load.held
-                let isFree = member.reservedFor == .none && member.lastKeptFor == .none
+                let isFree =
+                    member.reservedFor == .none && member.lastKeptFor == .none && member.pauses.isEmpty
                 // The tasks that a blocked attempt waits for may need this worker.
                 let isLent = rooms[Int(worker)].lent != Resources()
                 if isFree, isBetter, !isLent, lacksOnlyCpu(worker, resources) { best = worker }

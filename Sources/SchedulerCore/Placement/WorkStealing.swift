@@ -76,7 +76,7 @@ extension Scheduler {
         return staysWithValues(row, inputs, at: victim)
     }
 
-    private func isStealable(_ row: TaskRecord) -> Bool {
+    func isStealable(_ row: TaskRecord) -> Bool {
         guard case .assigned = row.phase, row.steals < Limits.stealsPerTaskMax, sessions[row.session].isOpen
         else { return false }
         return row.flags.isDisjoint(with: [.started, .retracting]) && row.flags.isDisjoint(with: .unwanted)

@@ -157,6 +157,8 @@ struct ReadyQueues: ~Copyable {
 
     mutating func remove(_ task: TaskRow, _ tasks: inout TaskTable) {
         let lane = tasks[task].lane
+        // The queues of guests drop their entries when they get to them.
+        if tasks[task].isGuest { return }
         tasks.dequeue(task, from: &lanes[lane])
         removed(lane)
     }

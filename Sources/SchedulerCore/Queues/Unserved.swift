@@ -58,6 +58,9 @@ package struct ExpectedWorker: Hashable, Sendable {
     package var resources: Resources
     /// The numbers of labels, which the server assigns.
     package var labels: [UInt32]
+    /// For a pool of the autoscaler, the label of its workers. While one of them is connected, its executors
+    /// are known, and nothing else is expected of the pool.
+    package var poolLabel: UInt32?
 
     package init(resources: Resources, labels: [UInt32] = []) {
         self.resources = resources
@@ -76,7 +79,7 @@ extension Scheduler {
         let base = demands.base(requirement)
         for expected in expectedWorkers {
             let offer = Offer(provides: [base], resources: expected.resources, labels: expected.labels)
-            if offer.serves(requirement, demands) { return true }
+            if offer.serves(requirement, demands), !hasMember(expected) { return true }
         }
         return false
     }

@@ -30,6 +30,7 @@ extension Scheduler {
         queues.dropLanes(session: session, firstOfSession: &sessions[session].firstLane)
         sessions.startClosing(session)
         closing.append(session)
+        shared.markAll()
     }
 
     /// Continues to remove the rows of closed sessions.

@@ -19,6 +19,7 @@ package struct TaskOptions: Hashable, Sendable, BitwiseCopyable {
     package var backoffMaxMilliseconds: UInt32
     /// The time from the submission to the end, including everything in between. 0 for no deadline.
     package var deadlineMilliseconds: UInt32
+    package var sharing = Sharing.none
 
     package init(
         retries: UInt16 = 0, idempotent: Bool = true, needsNeutral: Bool = false, isNested: Bool = false,

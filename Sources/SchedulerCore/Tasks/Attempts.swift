@@ -24,12 +24,14 @@ extension Scheduler {
             return .stale
         }
         let task = report.task.row
-        learn(task, report)
-        if backends.isInUse { judgeBackend(task, report, now: now) }
-        let sequel = sequel(task, report)
+        let isHost = shared.isHost(task)
+        if !isHost { learn(task, report) }
+        if backends.isInUse, !isHost, !tasks[task].isGuest { judgeBackend(task, report, now: now) }
+        let sequel = isHost ? sequelOfHost(task, report) : sequel(task, report)
         settleShare(task, report)
         moveFollowerAside(task)
         unhold(task)
+        if isHost, goesOn(host: task, after: report, now: now, into: &actions) { return .dropped }
         workers[report.worker.row].finished += 1
         if sequel != .commit { dropUncommitted(report, into: &actions) }
         switch sequel {
@@ -70,6 +72,12 @@ extension Scheduler {
         case runElsewhere
     }
 
+    /// For an actor that does not start again.
+    private func sequelOfHost(_ task: TaskRow, _ report: AttemptReport) -> Sequel {
+        if tasks[task].flags.contains(.cancelled) { return report.status == .cancelled ? .commit : .cancel }
+        return tasks[task].flags.contains(.expired) ? .expire : .commit
+    }
+
     private func sequel(_ task: TaskRow, _ report: AttemptReport) -> Sequel {
         let row = tasks[task]
         if row.flags.contains(.cancelled) { return report.status == .cancelled ? .commit : .cancel }
@@ -85,6 +93,7 @@ extension Scheduler {
         case .lost:
             switch report.reason {
             case .executorCrashed, .memoryLimit:
+                if isCallOfEndingActor(task) { return .lose }
                 let again =
                     row.flags.contains(.idempotent) && isWanted && row.crashes < Limits.executorCrashesMax
                 return again ? .repeatAfterCrash : .commit
@@ -118,6 +127,8 @@ extension Scheduler {
     /// Charges the session for the real run time. If the executor was lost, the run time is unknown.
     private mutating func settleShare(_ task: TaskRow, _ report: AttemptReport) {
         guard report.status != .lost, let holding = tasks[task].phase.holding else { return }
+        // Guests take no slot, and the whole life of an actor would be charged at once.
+        if tasks[task].isGuest || shared.isActorHost(task) { return }
         queues.shares.correct(
             tasks[task].session, charged: .microseconds(Int64(holding.charged)),
             ran: .microseconds(Int64(report.ranMicroseconds)))
@@ -145,6 +156,10 @@ extension Scheduler {
         if tasks[handle.row].flags.contains(.started) { return }
         tasks[handle.row].flags.insert(.started)
         tasks[handle.row].flags.remove(.cancelledUnlessStarted)
+        if tasks[handle.row].isGuest {
+            tasks[handle.row].flags.remove(.retracting)
+            return actions.append(.notifyStarted(handle))
+        }
         workers[worker.row].started += 1
         if tasks[handle.row].flags.contains(.retracting) {
             // The attempt started before the worker was asked to return it, so it will not be returned.
@@ -153,6 +168,7 @@ extension Scheduler {
         }
         refresh(worker.row)
         if !tasks[handle.row].isInternal { actions.append(.notifyStarted(handle)) }
+        if shared.isHost(handle.row) { started(host: handle.row, into: &actions) }
     }
 
     mutating func returned(
@@ -282,6 +298,8 @@ extension Scheduler {
     /// Removes the attempt from its worker. The caller decides what happens to the task.
     mutating func unhold(_ task: TaskRow) {
         guard let holding = tasks[task].phase.holding else { preconditionFailure("no worker holds it") }
+        if tasks[task].isGuest { return unhold(guest: task, from: holding.worker) }
+        if shared.isHost(task) { noteUnheld(host: task) }
         let flags = tasks[task].flags
         tasks.unlink(task, from: &workers[holding.worker].held)
         workers[holding.worker].load -= holding.weight
@@ -299,7 +317,7 @@ extension Scheduler {
 
     mutating func retract(_ task: TaskRow, from worker: WorkerRow, into actions: inout [Action]) {
         tasks[task].flags.insert(.retracting)
-        if tasks[task].phase.holding != nil { workers[worker].retracting += 1 }
+        if tasks[task].phase.holding != nil, !tasks[task].isGuest { workers[worker].retracting += 1 }
         counters.retracted += 1
         refresh(worker)
         actions.append(

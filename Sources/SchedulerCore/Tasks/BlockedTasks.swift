@@ -27,9 +27,11 @@ extension Scheduler {
         }
         guard let worker = workerRunning(handle, attempt) else { return }
         let flags = tasks[handle.row].flags
-        guard !flags.contains(.blocked) else { return }
+        guard !flags.contains(.blocked), !tasks[handle.row].isGuest else { return }
         if !flags.contains(.started) {
             started(handle, attempt, workers.handle(worker), into: &actions)
+            // An actor gives up its slot when it starts.
+            if tasks[handle.row].flags.contains(.blocked) { return }
         }
         if !flags.contains(.resumed) {
             actions.append(.freeSlot(of: handle, attempt: attempt, on: workers.handle(worker)))
@@ -44,15 +46,18 @@ extension Scheduler {
     mutating func resumed(_ handle: TaskHandle, _ attempt: UInt32) {
         blockedEarly.removeAll { $0 == BlockedAttempt(task: handle, attempt: attempt) }
         guard let worker = workerRunning(handle, attempt) else { return }
-        if case .assigned(var holding) = tasks[handle.row].phase {
-            holding.awaits = .none
-            tasks.update(.assigned(holding), handle.row)
-        }
-        guard tasks[handle.row].flags.contains(.blocked) else { return }
+        forgetWait(of: handle.row)
+        guard tasks[handle.row].flags.contains(.blocked), !hasGivenUpSlot(handle.row) else { return }
         takeSlotBack(of: handle.row, on: worker)
         tasks[handle.row].flags.remove(.blocked)
         tasks[handle.row].flags.insert(.resumed)
         refresh(worker)
+    }
+
+    mutating func forgetWait(of task: TaskRow) {
+        guard case .assigned(var holding) = tasks[task].phase else { return }
+        holding.awaits = .none
+        tasks.update(.assigned(holding), task)
     }
 
     /// Handles attempts that reported that they are blocked before they counted as running.

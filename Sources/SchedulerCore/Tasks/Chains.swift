@@ -37,7 +37,9 @@ extension Scheduler {
     private mutating func growChain(
         from start: TaskHandle, now: Instant, into actions: inout [Action]
     ) -> TaskHandle? {
-        guard isLive(start), let worker = chainWorker(start.row) else { return nil }
+        guard isLive(start), !shared.isInUse || shared[start.row].kind == .none,
+            let worker = chainWorker(start.row)
+        else { return nil }
         var end = start.row
         while true {
             let next = follower(of: end)
@@ -58,7 +60,7 @@ extension Scheduler {
         // Other engines cannot pass on values.
         let isOpen =
             !workers[worker].isDraining && !placement.members[Int(worker)].isCounted
-            && workers[worker].backend == Backends.native
+            && workers[worker].backend == Backends.native && placement.members[Int(worker)].pauses.isEmpty
         return isOpen ? worker : nil
     }
 
@@ -72,7 +74,8 @@ extension Scheduler {
         let follower = tasks[next]
         guard case .waiting(missing: 1) = follower.phase, follower.requirement == row.requirement,
             follower.flags.contains(.idempotent), !follower.flags.contains(.needsNeutral),
-            estimates.isShort(follower.function), isInnocent(follower)
+            estimates.isShort(follower.function), isInnocent(follower),
+            !shared.isInUse || shared[next].kind == .none
         else { return .none }
         return next
     }

@@ -33,6 +33,10 @@ extension Scheduler {
             causeGeneration: end.cause == .none ? 0 : tasks[end.cause].generation)
         tasks.enter(.ended(ending), task)
         voidDeadline(task)
+        if shared.isInUse, shared[task].kind != .none {
+            shared[groupOf: task].endedCalls += 1
+            shared.mark(shared[task].group)
+        }
         if !loadFailures.isEmpty { loadFailures[taskID(task)] = nil }
         remember(task, end, now: now)
         if tasks[task].isInternal {
@@ -59,6 +63,7 @@ extension Scheduler {
         now: Instant,
         into actions: inout [Action]
     ) {
+        if shared.isPoolHost(task) { return dismiss(task, reason, now: now, into: &actions) }
         let handle = tasks.handle(task)
         actions.append(.conclude(handle, status, reason, cause: cause == .none ? nil : tasks.handle(cause)))
         end(task, TaskEnd(status: status, reason: reason, cause: cause), now: now, into: &actions)
@@ -158,12 +163,15 @@ extension Scheduler {
     /// Puts the task back at the front of its session's queue.
     mutating func requeue(_ task: TaskRow, now: Instant) {
         tasks.enter(.ready(since: now), task)
+        if tasks[task].isGuest { return enqueue(guest: task, again: true) }
         queues.addAgain(task, now: now, &tasks)
         noteIfUnserved(tasks[task].requirement)
     }
 
     mutating func requeueIfWanted(_ task: TaskRow, now: Instant, into actions: inout [Action]) {
-        if tasks[task].flags.isDisjoint(with: .unwanted) {
+        if shared.isInUse, shared[task].isRefused {
+            conclude(task, .refused, .unservable, now: now, into: &actions)
+        } else if tasks[task].flags.isDisjoint(with: .unwanted) {
             requeue(task, now: now)
         } else {
             concludeUnwanted(task, now: now, into: &actions)
@@ -185,10 +193,12 @@ extension Scheduler {
     mutating func lose(
         _ task: TaskRow, _ loss: Loss, with worker: WorkerHandle, now: Instant, into actions: inout [Action]
     ) {
+        if shared.isHost(task) { return lose(host: task, now: now, into: &actions) }
         let row = tasks[task]
         if !row.flags.isDisjoint(with: .unwanted) {
             return concludeUnwanted(task, now: now, into: &actions)
         }
+        if isCallOfEndingActor(task) { return requeue(task, now: now) }
         if !row.flags.contains(.idempotent) {
             conclude(task, .lost, .notIdempotent, now: now, into: &actions)
             return
@@ -236,6 +246,7 @@ extension Scheduler {
     mutating func drop(_ task: TaskRow, into actions: inout [Action]) {
         if isOpen(task) { dropValue(of: task, into: &actions) } else { dropValueOfClosed(task) }
         actions.append(.forget(tasks.handle(task)))
+        if shared.isInUse { shared.leave(task) }
         if !pauses.isEmpty { pauses[tasks.handle(task)] = nil }
         if !attemptsBeforeAdoption.isEmpty { attemptsBeforeAdoption[tasks.handle(task)] = nil }
         let row = tasks[task]

@@ -13,7 +13,8 @@ extension Scheduler {
         for _ in 0..<Limits.innerTaskSearchMax where task != .none {
             switch tasks[task].phase {
             case .ready(let since):
-                guard let grace = settings.unservableGrace, now >= since + grace,
+                // A guest uses what its host has.
+                guard let grace = settings.unservableGrace, now >= since + grace, !tasks[task].isGuest,
                     holder(neededBy: task) != .none
                 else { return .none }
                 return task

@@ -22,6 +22,8 @@ extension Scheduler {
         guard note(handle, attempt, awaits: awaited), let worker = tasks[handle.row].phase.holding?.worker
         else { return blocked(handle, attempt, into: &actions) }
         started(handle, attempt, workers.handle(worker), into: &actions)
+        if shared.isInUse { breakCycle(of: handle.row, awaiting: awaited.row, now: now, into: &actions) }
+        guard isLive(awaited) else { return }
         let stuck = neverStarting(for: awaited.row, now: now)
         if stuck != .none {
             queues.remove(stuck, &tasks)
@@ -30,7 +32,9 @@ extension Scheduler {
             return
         }
         // If an inner task has ended the process, it gets a process of its own next time.
-        guard canRunInside, tasks[handle.row].crashes == 0, isCrowded(worker) else {
+        guard canRunInside, tasks[handle.row].crashes == 0, isCrowded(worker),
+            !shared.isInUse || shared[handle.row].kind == .none
+        else {
             return blocked(handle, attempt, into: &actions)
         }
         // This also helps a task that has released its slot: all other slots may be kept by tasks that
@@ -101,6 +105,8 @@ extension Scheduler {
         var task = awaited
         for _ in 0..<Limits.innerTaskSearchMax {
             let row = tasks[task]
+            // Its host may need a slot.
+            if shared.isInUse, shared[task].kind != .none, row.phase.ending == nil { return .lendSlot }
             switch row.phase {
             case .ready:
                 return canRunInside(row, on: worker) && missingValues(of: task).isEmpty

@@ -27,6 +27,7 @@ extension Scheduler {
         let task = makeTask(session.row, function, requirement, options, now: now)
         if options.isNested { sessions[session.row].isNested = true }
         admit(task, as: sequence, options, into: &actions)
+        if options.sharing != .none { share(task, options.sharing) }
         if options.deadlineMilliseconds > 0 {
             setDeadline(task, at: now + .milliseconds(Int64(options.deadlineMilliseconds)))
         }
@@ -247,6 +248,7 @@ extension Scheduler {
     mutating func becomeReady(_ task: TaskRow, now: Instant) {
         tasks.enter(.ready(since: now), task)
         if hasLargeValues(tasks[task]) { tasks[task].flags.insert(.needsLargeValues) }
+        if tasks[task].isGuest { return enqueue(guest: task, again: tasks[task].attempt > 0) }
         queues.add(task, now: now, &tasks)
         noteIfUnserved(tasks[task].requirement)
     }

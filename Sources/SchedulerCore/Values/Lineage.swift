@@ -92,7 +92,8 @@ extension Scheduler {
 
     /// Whether a task may run more than once.
     package func isIdempotent(_ task: TaskHandle) -> Bool {
-        isLive(task) && tasks[task.row].flags.contains(.idempotent)
+        // A call may be repeated after a loss, but not later, when its actor's state is another one.
+        isLive(task) && tasks[task.row].flags.contains(.idempotent) && !shared.isCall(task.row)
     }
 
     /// The number of stored values, including missing ones, and what their lineage counts for.

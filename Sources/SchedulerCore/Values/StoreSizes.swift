@@ -21,7 +21,8 @@ extension Scheduler {
     /// It names the largest store that is too small and not the size, so that few requirements are needed.
     /// - Parameter tooSmall: the size of the store that it was placed at.
     package func demand(of task: TaskHandle, needing bytes: Int, tooSmall: Int) -> Demand? {
-        guard isLive(task) else { return nil }
+        // A guest stays with its host.
+        guard isLive(task), !tasks[task.row].isGuest else { return nil }
         let requirement = tasks[task.row].requirement
         var (exceeds, fits) = (tooSmall, false)
         for index in placement.members.indices

@@ -13,9 +13,11 @@ extension Scheduler {
     ///     which `provides` names.
     ///   - byChoice: the bases of ordinary tasks that an engine can also run.
     ///   - storeBytes: the size of its object store, if it has one.
+    ///   - canHost: false for a worker of a release without shared executors.
     package mutating func openWorker(
         _ id: SessionID, slots: UInt32, provides: [RequirementID], resources: Resources? = nil,
-        labels: [UInt32] = [], backend: UInt8 = 0, byChoice: [RequirementID] = [], storeBytes: Int? = nil
+        labels: [UInt32] = [], backend: UInt8 = 0, byChoice: [RequirementID] = [], storeBytes: Int? = nil,
+        canHost: Bool = true
     ) -> WorkerHandle {
         precondition(workers.openCount < Limits.workersMax, "workers within Limits.workersMax")
         let worker = workers.open(id, slots: slots)
@@ -24,7 +26,7 @@ extension Scheduler {
         let offer = Offer(
             provides: provides.sorted(),
             resources: resources ?? Resources(cpu: UInt64(slots) * Resources.plain[Resources.cpu]),
-            labels: labels, byChoice: byChoice, storeBytes: storeBytes ?? 0)
+            labels: labels, byChoice: byChoice, storeBytes: storeBytes ?? 0, canHost: canHost)
         placement.add(worker, offer, demands, load: load(worker), backend: backend)
         return workers.handle(worker)
     }
@@ -41,10 +43,11 @@ extension Scheduler {
         // If all slots are known to be busy, the other attempts had certainly not started.
         let isFull = workers[worker].started >= workers[worker].slots
         // From the newest to the oldest, so that the oldest will be first in its queue.
-        while workers[worker].held.tail != .none {
-            let task = workers[worker].held.tail
+        while workers[worker].held.tail != .none || workers[worker].guests.tail != .none {
+            let guest = workers[worker].guests.tail
+            let task = guest == .none ? workers[worker].held.tail : guest
             let hadLeft = tasks[task].phase.name == .assigned
-            let mayRun = tasks[task].flags.contains(.started) || !isFull
+            let mayRun = tasks[task].flags.contains(.started) || !isFull || guest != .none
             unhold(task)
             if !isOpen(task) {
                 // Its session is closed, and its row will be dropped with the session.
@@ -84,6 +87,7 @@ extension Scheduler {
     mutating func startDraining(_ handle: WorkerHandle) {
         guard workers.isCurrent(handle), !workers[handle.row].isDraining else { return }
         workers[handle.row].isDraining = true
+        shared.markAll()
         let backend = workers[handle.row].backend
         if backend != Backends.native { backends[backend].workers -= 1 }
         let provided = placement.requirements(of: handle.row)

@@ -19,6 +19,8 @@ struct WorkerRecord: BitwiseCopyable {
     /// How many attempts have released their slots; see `BlockedTasks.swift`.
     var lent: UInt32 = 0
     var held = TaskList()
+    /// They are not among `held`, because they take no slot; see `GuestGroups.swift`.
+    var guests = TaskList()
     /// The total weight of the attempts that it holds; see `Estimates`.
     var load: UInt32 = 0
     /// The total expected run time of these attempts, in microseconds.
@@ -86,7 +88,7 @@ struct WorkerTable: ~Copyable {
 
     mutating func close(_ row: WorkerRow) {
         precondition(
-            rows[row].held.count == 0 && rows[row].following.count == 0,
+            rows[row].held.count == 0 && rows[row].following.count == 0 && rows[row].guests.count == 0,
             "a closed worker holds nothing")
         let generation = rows[row].generation
         rowOf[rows[row].id] = nil

@@ -73,18 +73,23 @@ extension SchedulerLoop {
         case .recompute(let task, let original): recompute(task, of: original)
         case .discardValue(let task): discardValue(of: task)
         case .deliverLoss(let task): deliverLoss(of: task)
-        case .blame(let task, let handle):
-            guard let worker = peers.worker(handle) else { return }
-            ensureEntry(task)
-            blames[tasks[task].id, default: []].append(Blame(worker: handle, name: worker.displayName))
+        case .blame(let task, let handle): blame(task, for: handle)
         case .forgetSession(let handle, let session):
             guard let worker = peers.worker(handle) else { return }
             forget(session, on: worker)
         case .drain(let handle):
             guard let worker = peers.worker(handle) else { return }
             worker.isDraining = true
-            sendDrain(to: worker, flags: 0)
+            sendDrain(to: worker, flags: worker.drainFlags)
         }
+    }
+
+    private mutating func blame(_ task: TaskHandle, for handle: WorkerHandle) {
+        guard let worker = peers.worker(handle) else { return }
+        ensureEntry(task)
+        blames[tasks[task].id, default: []].append(Blame(worker: handle, name: worker.displayName))
+        feed?.lost(
+            task, AttemptID(task: tasks[task].id, number: tasks[task].attempt), with: worker, at: now)
     }
 
     private mutating func sendInside(_ task: TaskHandle, attempt: UInt32, on worker: WorkerPeer) {
@@ -105,6 +110,7 @@ extension SchedulerLoop {
     /// and its reference to the function.
     mutating func releaseArguments(of task: TaskHandle) {
         guard tasks.holds(task), tasks[task].dropArguments() else { return }
+        feed?.closed(task)
         arguments.remove(task, counted: tasks[task].submissionBytes)
         if let client = peers.client(tasks[task].client) {
             client.payloadBytes -= Int(tasks[task].submissionBytes)
@@ -116,6 +122,7 @@ extension SchedulerLoop {
     mutating func forget(_ task: TaskHandle) {
         if let objects = objectsInUse { forgetObjects(of: task, objects) }
         if batches.isInUse, tasks.holds(task) { forgetResult(of: task) }
+        if core.sharesExecutors, tasks.holds(task) { forgetIfActor(task) }
         releaseArguments(of: task)
         if !blames.isEmpty, tasks.holds(task) { blames[tasks[task].id] = nil }
         tasks.remove(task)

@@ -31,14 +31,15 @@ extension SchedulerLoop {
         }
         let predecessor = predecessor()
         introduce(entry.function, of: client, to: worker)
-        if !client.setups.isEmpty { setUp(client, function.kind, on: worker) }
 
-        let assignment = Assignment(
+        var assignment = Assignment(
             attempt: AttemptID(task: entry.id, number: attempt), function: function.number,
             kind: function.kind, resultCodec: resultCodec(function, options, client), mode: options.mode,
             rank: rank, timeoutMilliseconds: options.timeoutMilliseconds,
             graceMilliseconds: options.graceMilliseconds, dependencies: supplied.count,
             devices: core.devices(of: task), isCounted: isCounted, predecessor: predecessor)
+        if core.sharesExecutors { assignment.apply(core.sharingOrder(of: task)) }
+        if !client.setups.isEmpty { setUp(client, assignment.kind, on: worker) }
         let isWhole = client.isLasting && worker.store != nil && needsWholeValue(task, of: client)
         let wholeFlag = isWhole ? Record.needsWholeValue : 0
         let engineFlags = worker.about.backend.isEmpty ? 0 : flagsForEngine(task)

@@ -15,6 +15,7 @@ extension SchedulerLoop {
         // needs its outcome.
         guard tasks.holds(task) || core.isCurrent(task) else { return }
         ensureEntry(task)
+        let watchedName = feed?.name(of: task)
         releaseArguments(of: task)
         if tasks[task].attempt > 0 {
             (tasks[task].choice, tasks[task].estimatedMicroseconds) = core.placement(of: task)
@@ -24,7 +25,10 @@ extension SchedulerLoop {
         let detail: String
         var first: FirstCause?
         var payload: StoredRecord?
-        if reason == .valueLost, let cause {
+        if core.sharesExecutors, let told = describe(actorOf: entry, reason, cause: cause) {
+            (detail, first) = told
+            if let cause, first?.status == .exception { payload = tasks[cause].outcome }
+        } else if reason == .valueLost, let cause {
             detail = "task \(entry.id) was not run: \(describeLoss(of: cause))"
         } else if let bytes = objectsInUse?.tasks[task.index]?.lackedBytes {
             detail = "task \(entry.id) was refused: \(SubmitRefusal(lacking: bytes).message)"
@@ -39,11 +43,11 @@ extension SchedulerLoop {
             detail =
                 reason == .unservable ? unservableText(task, entry) : describe(of: entry, status, reason)
         }
-        tasks.make(
-            MadeOutcome(
-                status: status, reason: reason, attempt: entry.attempt, worker: workerSession(of: entry),
-                detail: detail, firstCause: first),
-            payload: payload, for: task)
+        let outcome = MadeOutcome(
+            status: status, reason: reason, attempt: entry.attempt, worker: workerSession(of: entry),
+            detail: detail, firstCause: first)
+        tasks.make(outcome, payload: payload, for: task)
+        if let watchedName { feed?.concluded(entry.id, named: watchedName, outcome, at: now) }
         if status == .lost {
             logger.warning("task lost", metadata: ["task": "\(entry.id)", "reason": "\(reason)"])
         }

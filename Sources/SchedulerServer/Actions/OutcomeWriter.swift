@@ -160,29 +160,35 @@ extension SchedulerLoop {
         var head = outcome.head()
         let detail = outcome.detail()
         let parts = outcome.parts { $0 != .value }
-        head.parts = parts.count + (value.flags == Record.valueIsLeft ? 0 : 1)
+        let cpu = outcome.parts { _ in true }.first?.view.cpu
+        // The cpu time needs a part to be sent with.
+        let needsEmptyPart = parts.isEmpty && cpu != nil
+        head.parts = parts.count + (value.flags != Record.valueIsLeft || needsEmptyPart ? 1 : 0)
         entry.complete(&head)
         link.writer.outcomeHead(head)
         link.writer.text(detail)
         switch value {
+        case .left where needsEmptyPart:
+            link.writer.outcomePartHead(.log, cpu: cpu)
+            link.writer.inlinePayload(.raw, [])
         case .left: break
         case .whole(let value):
-            link.writer.outcomePartHead(.value)
+            link.writer.outcomePartHead(.value, cpu: cpu)
             link.appendPayload(value)
         case .transferred(let value):
-            link.writer.outcomePartHead(.value)
+            link.writer.outcomePartHead(.value, cpu: cpu)
             link.writer.payloadHeader(value.codec, .attached, buffers: value.buffers, count: 0)
         }
-        append(parts, of: outcome, over: link)
+        append(parts, of: outcome, cpu: cpu, over: link)
         link.endRecord()
     }
 
     private static func append(
         _ parts: [(view: OutcomePartView, firstAttachment: Int)], of outcome: StoredRecord,
-        over link: OutgoingLink
+        cpu: Interval? = nil, over link: OutgoingLink
     ) {
         for part in parts {
-            link.writer.outcomePartHead(part.view.kind)
+            link.writer.outcomePartHead(part.view.kind, cpu: cpu)
             link.appendPayload(part.view.payload, of: outcome.frame, firstAttachment: part.firstAttachment)
         }
     }
@@ -218,6 +224,11 @@ extension SchedulerLoop {
             task: id, function: name, status: .refused, reason: refusal.reason, message: refusal.message)
         client.refused.keep(refusal.cause ?? own, of: sequence)
         let detail = "task \(id) was refused: \(refusal.message)"
+        feed?.concluded(
+            id, named: name,
+            MadeOutcome(
+                status: .refused, reason: refusal.reason, attempt: 0, worker: SessionID(0), detail: detail),
+            at: now)
         client.link.beginRecord(.outcome)
         client.link.writer.outcomeHead(
             OutcomeHead(

@@ -46,8 +46,10 @@ extension SchedulerLoop {
     // MARK: Nodes
 
     func nodes() -> [NodeStatus] {
-        peers.allWorkers().map { node($0) } + peers.allClients().filter { !$0.hasLeft }.map { node($0) }
+        workerNodes() + peers.allClients().filter { !$0.hasLeft }.map { node($0) }
     }
+
+    func workerNodes() -> [NodeStatus] { peers.allWorkers().map { node($0) } }
 
     private func node(_ worker: WorkerPeer) -> NodeStatus {
         let held = core.snapshot(of: worker.handle)
@@ -64,7 +66,7 @@ extension SchedulerLoop {
             silentFor: now - worker.lastHeard, resources: resources(of: worker), gpus: gpus(of: worker),
             store: worker.store.map {
                 StoreStatus(session: worker.about.session, name: worker.about.name, report: $0)
-            })
+            }, usage: worker.usage, pauses: core.pauses(of: worker.handle))
     }
 
     private func node(_ client: ClientPeer) -> NodeStatus {
@@ -184,10 +186,7 @@ extension SchedulerLoop {
     // MARK: Output
 
     func output(of id: TaskID) -> TaskOutput? {
-        guard let summary = summary(of: id) else {
-            return outputs[id].map { TaskOutput(id: id, state: .ended, parts: $0) }
-        }
-        return TaskOutput(id: id, state: summary.state, parts: outputs[id] ?? [])
+        watch.output.output(of: id, summary(of: id), ended: outputs[id])
     }
 
     // MARK: Commands

@@ -1,3 +1,4 @@
+package import SchedulerCore
 package import TaskModel
 package import Wire
 
@@ -145,6 +146,9 @@ package struct NodeStatus: Hashable, Sendable {
     package var gpus: [ResourceUse] = []
     /// Nil for a client, and for a worker without an object store.
     package var store: StoreStatus?
+    /// Nil for a client, an engine, and a worker that has not reported it.
+    package var usage: NodeUsage?
+    package var pauses: PauseReasons = []
 }
 
 /// The state of a task. Ended tasks are known until `Limits.endedTasksKeptMax` others have ended after them.
@@ -241,6 +245,8 @@ package struct TaskOutput: Hashable, Sendable {
     package var state: TaskState
     /// In the order of the outcome: standard output, standard error, log, traceback.
     package var parts: [TaskOutputPart]
+    /// The streams of all attempts with their positions, for followers.
+    package var pieces: [OutputPiece] = []
 }
 
 /// An event for operators. Tasks that succeed have no events of their own; they are counted in `progress`.
@@ -256,6 +262,7 @@ package struct ClusterEvent: Hashable, Sendable {
         case taskFailed(TaskID, OutcomeStatus, OutcomeReason, detail: String)
         /// Published at most once a second, and only if something has changed.
         case progress(TaskCounts, SchedulerCounters)
+        case alert(AlertEvent)
         case stopping
     }
 

@@ -26,6 +26,7 @@ extension SchedulerLoop {
             details.append("submitted task \(child), which \(describeState(child))")
         }
         details += backendDetails(of: handle) + recomputationDetails(of: handle) + objectDetails(of: handle)
+        details += pools.details(of: handle, core)
         if let trouble = leadership.trouble { details.append("nothing can be recorded for now: \(trouble)") }
         if tasks.holds(handle), let made = tasks.made(handle) { details.append(made.detail) }
         if tasks.holds(handle), !tasks[handle].isMade, let detail = tasks[handle].outcome?.detail(),
@@ -67,6 +68,9 @@ extension SchedulerLoop {
         case .waitsForItsWorker:
             return "waits for the workers of the previous scheduler to return, because one of them may run it"
         case .waitsForOriginal: return "waits for the task of a batch to which it is attached"
+        case .waitsForActor(let host): return describe(waitForActor: host)
+        case .waitsForSeat(let executors, let concurrency):
+            return "waits for a seat: \(executors) executors run up to \(concurrency) such tasks each"
         case .waitsForRoom(let worker):
             return
                 "waits for room: the object store of worker \(name(worker)) could not take its arguments and "
@@ -81,11 +85,11 @@ extension SchedulerLoop {
             return describeMissingWorker(requirements[requirement], workers: workers, draining: draining)
                 + refusal
         case .waitsForExpectedWorker(let requirement):
-            return
-                "waits for a worker with \(requirements.describe(requirements[requirement])): one that was "
-                + "announced with --expect has not joined yet"
+            return describeExpectedWorker(requirement)
         case .waitsForBackend(let requirement, let since, let until, let mayFallBack):
             return describeAbsence(requirement, since: since, until: until, mayFallBack: mayFallBack)
+        case .waitsForPausedWorker(let worker, let paused, let workers):
+            return core.pauses(of: worker).explanation(worker: name(worker), paused: paused, workers: workers)
         case .waitsForSlot(_, let wait): return describe(wait)
         case .waitsForResources(let requirement, let workers, let keptFree):
             return describeResourceWait(requirement, workers: workers, keptFree: keptFree)
@@ -122,6 +126,15 @@ extension SchedulerLoop {
             let because = cause.map { ", because of task \(core.id(of: $0))" } ?? ""
             return "ended: \(describe(status, reason))\(because)"
         }
+    }
+
+    private func describeExpectedWorker(_ requirement: RequirementID) -> String {
+        let source =
+            pools.fitting(requirement, core).isEmpty
+            ? "that was announced with --expect" : "of the autoscaler"
+        return
+            "waits for a worker with \(requirements.describe(requirements[requirement])): one \(source) "
+            + "has not joined yet"
     }
 
     private func describeDependencies(missing: UInt32, first: TaskID) -> String {

@@ -69,7 +69,7 @@ package struct SchedulerControl: Sendable {
         }
     }
 
-    private func askAnyRole<Answer: Sendable>(
+    func askAnyRole<Answer: Sendable>(
         _ question: @escaping @Sendable (inout SchedulerLoop) -> Result<Answer, ControlError>
     ) async throws(ControlError) -> Answer {
         let result: Result<Answer, ControlError> = await withCheckedContinuation { continuation in

@@ -26,6 +26,7 @@ extension SchedulerLoop {
         if peers.workerCount == 0 {
             return "\(wanted), and none that is expected has it; ask for less, or announce one that has it "
                 + "with --expect"
+                + (pools.entries.isEmpty ? "" : ", or add a pool to the file of --autoscale")
         }
         let expected = configuration.expected.isEmpty ? "" : ", nor one that is expected,"
         let grace = configuration.unservableGrace ?? .zero
@@ -61,6 +62,8 @@ extension SchedulerLoop {
         case .swift(let function):
             return "\(registered(near: function)); check the name, or start a worker with "
                 + "`isthmus worker --swift EXECUTABLE` whose TaskRegistry contains it"
+        case .command:
+            return "start a worker of this release with Python, or with `isthmus worker --commands`"
         case .refined(let demand):
             let able = peers.allWorkers().filter { has($0, requirements[demand.base]) }
             if able.isEmpty { return remedy(requirements[demand.base]) }
@@ -78,6 +81,7 @@ extension SchedulerLoop {
         case .backend(let name, let python):
             worker.about.backend == name && (python == nil || worker.about.python == python)
         case .swift(let function): worker.swiftFunctions.contains(function)
+        case .command: worker.runsCommands
         case .refined: false
         }
     }

@@ -14,7 +14,7 @@ package struct ServiceGuest: Sendable {
     /// The number of the request must not be that of an open call.
     package func send(_ call: ServiceCall) async throws(ControlError) {
         try await post { loop in
-            try? loop.services.take(call, from: session) { Caller(session, .guest) }
+            try? loop.take(call, from: session) { Caller(session, .guest) }
         }
     }
 

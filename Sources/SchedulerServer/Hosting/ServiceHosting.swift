@@ -15,6 +15,7 @@ import Wire
 
 final class ServiceHosting {
     let host: ServiceHost
+    let actors = ActorService()
     var isInUse = false
     var guests: [SessionID: AsyncStream<ServiceReply>.Continuation] = [:]
     /// The jobs whose function and options this leader has defined in their sessions.
@@ -34,7 +35,8 @@ final class ServiceHosting {
     init(_ configuration: SchedulerConfiguration, _ state: StateLog) {
         let writer = state.writer
         host = ServiceHost(
-            configuration.services(), bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
+            configuration.services() + [actors], bytesMax: configuration.serviceBytesMax,
+            problem: { $0.problem },
             write: state.isDurable ? { writer.write($0) } : nil)
     }
 
@@ -66,7 +68,7 @@ extension SchedulerLoop {
         guard hosting.toldAt != now else { return hosting.host }
         (hosting.toldAt, hosting.isInUse) = (now, true)
         let time = configuration.wallClock?().nanoseconds ?? (now + configuration.clockOrigin).nanoseconds
-        hosting.host.now = time / 1_000
+        (hosting.host.now, hosting.host.instant) = (time / 1_000, now)
         return hosting.host
     }
 
@@ -78,9 +80,9 @@ extension SchedulerLoop {
         return names.isEmpty ? [] : [Field("services", .string(names.joined(separator: "\n")))]
     }
 
-    func take(_ call: ServiceCall, from client: ClientPeer) throws(WireError) {
+    mutating func take(_ call: ServiceCall, from client: ClientPeer) throws(WireError) {
         let about = client.about
-        try services.take(call, from: about.session) {
+        try take(call, from: about.session) {
             Caller(
                 about.session, client.isDurable ? .durableClient : .client, python: about.python,
                 cloudpickle: about.cloudpickle)
@@ -162,6 +164,10 @@ extension SchedulerLoop {
                 absorb(.released(session, first: task.sequence, count: 1))
             }
         case .closeJob(let session): closeJob(session)
+        case .message(let message, let session):
+            if let worker = core.worker(session).flatMap({ peers.worker($0) }), !worker.isClosed {
+                worker.link.write(message)
+            }
         case .warn(let text): logger.warning("\(text)")
         }
     }

@@ -97,8 +97,9 @@ extension SchedulerLoop {
         guard flags & Record.goesOn == 0 else {
             return absorb(.taskResumed(task, attempt: attempt.number))
         }
-        // Only executors run the initializers of a session.
-        let canRunInside = flags & Record.canRunInside != 0 && client.setups.isEmpty
+        // Only executors run the initializers of a session, but those that it has inherited have run there.
+        let canRunInside =
+            flags & Record.canRunInside != 0 && client.setups.allSatisfy { $0.record.flags & 1 != 0 }
         absorb(
             .taskBlocked(
                 task, attempt: attempt.number,
@@ -170,6 +171,7 @@ extension SchedulerLoop {
             guard missing == 0 else { throw SubmitRefusal(lacking: missing) }
             asked = try usable(options, size: size, of: client)
             if record.flags & Submission.isValue != 0 { try checkRoom(forPut: size, of: client) }
+            if asked.sharing.isShared { try check(asked.sharing, of: submission.kind) }
             let base = try self.requirement(function, codec: arguments.codec)
             requirement = try refine(base, asked.placement, options: options, of: client)
         } catch {
@@ -182,7 +184,7 @@ extension SchedulerLoop {
         let admission =
             isPut
             ? try put(submission, bytes: upload == nil ? size : nil, function, requirement, of: client)
-            : try admit(submission, bytes, function, requirement, asked, of: client)
+            : try admit(submission, bytes, function, requirement, asked, index: options, of: client)
         observer?.submitted(taskID(submission.sequence, client), admission)
         switch admission {
         case .admitted(let task):
@@ -220,6 +222,7 @@ extension SchedulerLoop {
         of client: ClientPeer
     ) {
         functions[function].tasks += 1
+        feed?.opened(task, named: displayName(options, function, of: client))
         let counted = min(bytes, Limits.countedPayloadBytesMax)
         client.payloadBytes += counted
         if !isObject(bytes: bytes, of: client) { arguments.add(bytes, of: task) }
@@ -228,11 +231,12 @@ extension SchedulerLoop {
                 id: core.id(of: task), client: client.handle, submission: submission,
                 submissionBytes: UInt32(counted), function: function, options: options),
             at: task)
+        if core.sharesExecutors { noteIfActor(task, of: client) }
     }
 
     private mutating func admit(
         _ submission: Submission, _ bytes: RawSpan, _ function: FunctionKey, _ requirement: RequirementID,
-        _ asked: borrowing SubmitOptions, of client: ClientPeer
+        _ asked: borrowing SubmitOptions, index: UInt32, of client: ClientPeer
     ) throws(WireError) -> Admission {
         sequences.removeAll(keepingCapacity: true)
         if submission.dependencies > 0 {
@@ -241,7 +245,8 @@ extension SchedulerLoop {
         }
         return core.submit(
             client.handle, sequence: submission.sequence, function: function, requirement: requirement,
-            options: TaskOptions(submission, asked), dependencies: sequences, now: now, into: &actions)
+            options: TaskOptions(submission, asked, index: index), dependencies: sequences, now: now,
+            into: &actions)
     }
 
     /// - Parameter bytes: nil if the value is still to be uploaded.
@@ -325,8 +330,9 @@ extension SchedulerLoop {
             if let requirement = entry.whenPickled { return requirement }
             throw SubmitRefusal(
                 reason: .unservable,
-                message: entry.kind == .swift
-                    ? "a Swift function takes neutral arguments, and these are pickled"
+                message: entry.kind != .python
+                    ? "a \(entry.kind == .swift ? "Swift function" : "command") takes neutral arguments, and "
+                        + "these are pickled"
                     : "its arguments are pickled, but its client named no Python version in its hello")
         case .neutral, .raw:
             if let requirement = entry.whenNeutral { return requirement }

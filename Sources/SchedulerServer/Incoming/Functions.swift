@@ -60,15 +60,15 @@ extension SchedulerLoop {
             throw WireError("a client does not send references")
         }
         let stored = StoredRecord(record, of: frame)
-        var name = ""
+        var (name, isChunked) = ("", false)
         if definition.definition.codec == .neutral {
-            name = try Self.functionName(definition.definition, bytes, record, of: frame)
+            (name, isChunked) = try Self.functionName(definition.definition, bytes, record, of: frame)
         } else if definition.definition.codec == .pickle, definition.definition.form == .inline {
             name = PickledName.read(bytes.extracting(definition.definition.inline)) ?? ""
         }
         client.functions[number] = try insert(
             number, definition.kind, stored, named: name, pickled: definition.definition.codec == .pickle,
-            of: client)
+            isChunked: isChunked, of: client)
     }
 
     mutating func forgetFunction(_ number: UInt32, of client: ClientPeer) {
@@ -125,8 +125,7 @@ extension SchedulerLoop {
 
     private mutating func insert(
         _ number: UInt32, _ kind: ExecutorKind, _ definition: StoredRecord?, named name: String,
-        pickled: Bool,
-        of client: ClientPeer
+        pickled: Bool, isChunked: Bool = false, of client: ClientPeer
     ) throws(WireError) -> FunctionKey {
         var whenPickled: RequirementID?
         var whenNeutral: RequirementID?
@@ -138,13 +137,15 @@ extension SchedulerLoop {
             if number == 0 { whenNeutral = nil }
         case .swift:
             whenNeutral = try intern(.swift(function: name))
+        case .command:
+            whenNeutral = try intern(.command)
         }
         return functions.insert(
             FunctionEntry(
                 client: client.handle, number: number, kind: kind, definition: definition,
                 whenPickled: whenPickled,
                 whenNeutral: whenNeutral),
-            name: name)
+            name: isChunked ? "map(\(name))" : name)
     }
 
     private mutating func intern(_ requirement: Requirement) throws(WireError) -> RequirementID {
@@ -157,7 +158,7 @@ extension SchedulerLoop {
     /// The import path or registered name of a function, or the name that is sent with its source text.
     private static func functionName(
         _ payload: PayloadView, _ bytes: RawSpan, _ record: Record, of frame: ReceivedFrame
-    ) throws(WireError) -> String {
+    ) throws(WireError) -> (name: String, isChunked: Bool) {
         let value: NeutralValue
         do throws(NeutralError) {
             if payload.form == .attached {
@@ -173,10 +174,10 @@ extension SchedulerLoop {
         }
         switch value {
         case .string(let name):
-            return name
+            return (name, false)
         case .map(let pairs):
             if case .string(let name) = pairs.first(where: { $0.key == .string("name") })?.value {
-                return name
+                return (name, value["chunks"] == .bool(true))
             }
             throw WireError("a function's source has no name")
         case .null, .bool, .int, .unsigned, .float, .bytes, .array, .ndArray, .uuid, .decimal, .instant,

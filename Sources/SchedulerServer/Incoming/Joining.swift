@@ -3,6 +3,7 @@
 
 import Logging
 import SchedulerCore
+import Services
 import SessionTransport
 import StateStore
 import TaskModel
@@ -140,6 +141,7 @@ extension SchedulerLoop {
             known: [
                 "slots", "host", "pid", "name", "python", "cloudpickle", "python_executable", "swift",
                 "labels", "gpus", "memory", "life", "backend", "unavailable", "object_memory", "transport",
+                "commands", "hosts",
             ])
         try checkAvailable(hello)
         try checkUnknown(hello)
@@ -165,7 +167,8 @@ extension SchedulerLoop {
         let storeBytes = storeBytes(of: hello)
         let handle = core.openWorker(
             hello.session, slots: UInt32(slots), provides: provides, resources: resources, labels: labels,
-            backend: backend, byChoice: byChoice, storeBytes: storeBytes.map { Int(clamping: $0) })
+            backend: backend, byChoice: byChoice, storeBytes: storeBytes.map { Int(clamping: $0) },
+            canHost: hello.fields["hosts"]?.flag == true)
         observer?.accepted(hello.session, link)
         let worker = WorkerPeer(
             transport: transport, handle: handle, link: link, about: about, hello: hello,
@@ -179,6 +182,8 @@ extension SchedulerLoop {
         }
         recordJoining(of: worker, hello)
         clearBlameIfRejoined(hello)
+        WorkerWatch.applySuspicion(to: worker, in: &self)
+        hosting.host.workerJoined(hello.session, parts: WorkerPeer.names(hello.fields["services"]?.string))
         var details = metadata(about)
         details["slots"] = "\(slots)"
         details["python"] = "\(about.python ?? "none")"
@@ -215,6 +220,7 @@ extension SchedulerLoop {
         let ordinary = about.backend.isEmpty ? [] : requirements
         if !about.backend.isEmpty { requirements = requirements.compactMap { $0.on(about.backend) } }
         requirements += WorkerPeer.names(hello.fields["swift"]?.string).map { .swift(function: $0) }
+        if hello.fields["commands"]?.flag == true { requirements.append(.command) }
         return (try numbers(of: requirements), try numbers(of: ordinary))
     }
 

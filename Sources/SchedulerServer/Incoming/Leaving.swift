@@ -86,6 +86,8 @@ extension SchedulerLoop {
         if !hasRejoined(worker) { recordLeaving(worker.processToken) }
         if let since = worker.link.interruptedAt { absorb(.workerCutOff(worker.handle, since: since)) }
         if lost { counters.workersLost &+= 1 }
+        feed?.note(worker, isLost: lost)
+        hosting.host.workerLeft(worker.about.session)
         absorb(.workerLeft(worker.handle, departure))
         if worker.store != nil { objects?.absorb(.left(worker.about.session), now) }
         peers.disconnect(worker)

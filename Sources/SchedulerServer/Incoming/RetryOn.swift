@@ -23,8 +23,18 @@ extension SchedulerLoop {
                 ["TaskNotLoadable"] + (names.contains("ModuleNotFoundError") ? ["TaskModuleNotFound"] : [])
             names += own.flatMap { ["isthmus.errors.\($0)", "isthmus.\($0)"] }
         }
+        if functions[entry.function].kind == .command {
+            if names == ["CommandFailed"] { names += Self.namesOfFailedCommand }
+            names += ["Exception", "BaseException"]
+        }
         return names.contains { wanted.contains($0) }
     }
+
+    /// The class that the Python client raises for an exit status, and its base classes in that package.
+    private static let namesOfFailedCommand = [
+        "isthmus.CommandFailed", "isthmus._command_outcomes.CommandFailed", "isthmus.RemoteError",
+        "isthmus.errors.RemoteError", "isthmus.IsthmusError", "isthmus.errors.IsthmusError",
+    ]
 
     /// The names of the exception's class and its base classes, from the executor's summary; empty if there
     /// is none.

@@ -4,6 +4,7 @@
 import Logging
 import ObjectCore
 import SchedulerCore
+import Services
 import SessionTransport
 import TaskModel
 import Wire
@@ -37,6 +38,7 @@ extension SchedulerLoop {
             for attempt in try attempts(record, bytes) {
                 guard let task = core.task(attempt.task) else { continue }
                 absorb(.attemptStarted(task, attempt: attempt.number, by: worker.handle))
+                feed?.started(task, attempt, on: worker.about.session, at: now)
             }
         case .returned:
             for attempt in try attempts(record, bytes) {
@@ -52,6 +54,9 @@ extension SchedulerLoop {
             try report(record, bytes, from: worker)
         case .store:
             try takeStoreRecord(record, of: frame, from: worker)
+        case .serviceMessage:
+            var body = Self.body(record, bytes)
+            services.take(try ServiceMessage(decoding: &body), from: worker.about.session)
         }
     }
 
@@ -154,6 +159,10 @@ extension SchedulerLoop {
             ? core.finishInside(ended.report, now: now, into: &actions)
             : core.finish(ended.report, storage: storage, now: now, into: &actions)
         observer?.finished(head.attempt, head.status, verdict)
+        if verdict != .stale {
+            if ended.hasOutput { keepOutput(of: head.attempt, ended.outcome, isLast: verdict == .committed) }
+            feed?.finished(ended, isLast: verdict == .committed, submitted: submitted, at: now)
+        }
         guard verdict == .committed else { return false }
         let ran = Interval.microseconds(Int64(head.ranMicroseconds))
         let waited = Interval(nanoseconds: (now - submitted).nanoseconds - ran.nanoseconds)
@@ -164,7 +173,6 @@ extension SchedulerLoop {
         if ended.report.valueBytes > objectBytesMin, ended.stored == nil {
             noteRecordedValue(of: ended.report)
         }
-        if ended.hasOutput { keepOutput(of: head.attempt.task, ended.outcome) }
         if head.status != .value { noteFailure(head, ended.outcome) }
         if head.status == .value, let objects = objectsInUse {
             storeRecomputed(ended.outcome, of: task, objects)
@@ -199,7 +207,7 @@ extension SchedulerLoop {
         publish(.taskFailed(head.attempt.task, head.status, head.reason, detail: outcome.detail()))
     }
 
-    private mutating func keepOutput(of task: TaskID, _ outcome: StoredRecord) {
+    private mutating func keepOutput(of attempt: AttemptID, _ outcome: StoredRecord, isLast: Bool) {
         var kept: [TaskOutputPart] = []
         outcome.forEachPart { part, bytes in
             switch part.kind {
@@ -209,7 +217,9 @@ extension SchedulerLoop {
                 break
             }
         }
-        outputs.keep(kept, of: task)
+        if isLast { outputs.keep(kept, of: attempt.task) }
+        guard !isLast || watch.output[attempt.task] != nil else { return }
+        for part in kept { watch.output.add(OutputPiece(attempt, part.kind, part: part.bytes)) }
     }
 
     private mutating func report(
@@ -220,6 +230,15 @@ extension SchedulerLoop {
         try body.skip(4, "zero")
         let fields = try body.fields(count: count)
         try Self.expectEnd(body, record)
+        if case .bytes(let report)? = fields["metrics"]?.value { return configuration.takeMetrics(report) }
+        if let piece = OutputPiece(fields) {
+            let task = core.task(piece.attempt.task).flatMap { core.snapshot(of: $0) }
+            if task?.attempt == piece.attempt.number, task?.worker == worker.handle {
+                watch.output.add(piece)
+            }
+            return
+        }
+        try WorkerWatch.take(report: fields, of: worker, in: &self)
         worker.reportedRunning = Int(clamping: fields["running"]?.unsigned ?? 0)
         worker.reportedQueued = Int(clamping: fields["queued"]?.unsigned ?? 0)
         worker.residentBytes = fields["rss"]?.unsigned ?? worker.residentBytes

@@ -105,6 +105,7 @@ extension SchedulerLoop {
     private mutating func lead(_ epoch: Epoch) {
         (leadership.role, leadership.epoch) = (.leader, epoch)
         acceptor.lead(epoch)
+        if configuration.isWatched { feed = TaskFeed(of: self) }
         // Without stored entries, the services only note that they lead.
         if !hosting.isInUse { hosting.host.leads(isOpen: { _ in true }, isAwaited: { _ in true }) }
         guard state.isDurable else { return }

@@ -150,7 +150,7 @@ extension SchedulerLoop {
         for _ in 0..<submission.dependencies { dependencies.append(try reader.uint64("dependency")) }
         let fact = Fact.Submission(
             task: id, at: time, function: function, requirement: requirement,
-            options: TaskOptions(submission, asked))
+            options: TaskOptions(submission, asked, index: options))
         let task = try replay(fact, dependencies: dependencies, of: client)
         let size = Self.byteCount(submission.arguments, of: record, in: entry.frame)
         addEntry(task, stored, bytes: size, function: function, options: options, of: client)

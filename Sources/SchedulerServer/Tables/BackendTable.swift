@@ -70,8 +70,9 @@ extension SchedulerLoop {
 
     /// The demand of a task whose backend the scheduler chooses, or that runs on the cluster's own workers.
     func chosen(_ demand: Demand, _ placement: PlacementRequest) -> Demand {
-        // Other engines run no Swift functions, so there is no choice.
+        // Other engines run no Swift functions and no commands, so there is no choice.
         if case .swift = requirements[demand.base] { return demand }
+        if case .command = requirements[demand.base] { return demand }
         var demand = demand
         demand.isNative = placement.backend == BackendTable.native
         if !demand.isNative { demand.kind = placement.kind }

@@ -26,16 +26,19 @@ struct SubmitOptions: Hashable, Sendable {
     var quiet = false
     /// How many stores keep the value, if it is an object.
     var replicas = 1
+    var sharing = SharingRequest()
 }
 
 extension TaskOptions {
-    init(_ submission: Submission, _ asked: borrowing SubmitOptions) {
+    /// - Parameter index: that of `asked` in the session's table.
+    init(_ submission: Submission, _ asked: borrowing SubmitOptions, index: UInt32) {
         self.init(
             retries: UInt16(clamping: asked.retries), idempotent: asked.idempotent,
-            needsNeutral: submission.kind == .swift, isNested: submission.parent != nil,
+            needsNeutral: submission.kind != .python, isNested: submission.parent != nil,
             priority: asked.priority, backoffMilliseconds: asked.backoffMilliseconds,
             backoffMaxMilliseconds: asked.backoffMaxMilliseconds,
             deadlineMilliseconds: asked.deadlineMilliseconds)
+        if asked.sharing.isShared { sharing = asked.sharing(of: submission.kind, index: index) }
     }
 }
 
@@ -102,6 +105,7 @@ struct OptionTable {
                 return .failure(error)
             }
         }
+        if let refusal = options.settleSharing() { return .failure(refusal) }
         if options.placement.backendOptions.isEmpty { return .success(options) }
         if ["", BackendTable.native].contains(options.placement.backend) {
             let message = "backend_options are those of another engine: name it with the option backend"
@@ -132,7 +136,9 @@ struct OptionTable {
         case "fallback": options.placement.fallback = try expect(field, field.flag, "true or false")
         case "spread": options.placement.spread = try expect(field, field.flag, "true or false")
         case "idempotent": options.idempotent = try expect(field, field.flag, "true or false")
-        case "mode": options.mode = try mode(field)
+        case "mode": (options.mode, options.sharing.usesThreads) = (try mode(field), field.string == "thread")
+        case "concurrency": try options.sharing.read(field)
+        case "actor", "actor_about", "restarts", "actor_call": try options.sharing.read(field)
         case "name": options.name = try expect(field, field.string, "text")
         case "priority": options.priority = try priority(field)
         case "quiet": options.quiet = try expect(field, field.flag, "true or false")
@@ -161,7 +167,7 @@ struct OptionTable {
         }
     }
 
-    private static func expect<T>(_ field: Field, _ value: T?, _ what: String) throws(SubmitRefusal) -> T {
+    static func expect<T>(_ field: Field, _ value: T?, _ what: String) throws(SubmitRefusal) -> T {
         guard let value else {
             throw SubmitRefusal(reason: .malformed, message: "the option \(field.name) must be \(what)")
         }
@@ -213,10 +219,10 @@ struct OptionTable {
 
     private static func mode(_ field: Field) throws(SubmitRefusal) -> ExecutionMode {
         switch field.string {
-        // Released clients send "thread", and their tasks ran like those with "process".
+        // Without a concurrency, "thread" runs tasks like "process", as released clients expect.
         case "process", "thread": return .process
         case "asyncio": return .asyncio
-        default: return try expect(field, nil, "process or asyncio")
+        default: return try expect(field, nil, "process, thread or asyncio")
         }
     }
 }

@@ -22,6 +22,8 @@ struct PlacementRequest: Hashable, Sendable {
     var kind = WorkKind.unknown
     /// Options of the engine itself, as a JSON object that only its worker reads. Empty if there are none.
     var backendOptions = ""
+    /// See `Demand.needsHost`.
+    var needsHost = false
 
     /// What the worker of an engine is told with each attempt.
     var engineFields: [Field] {
@@ -56,6 +58,7 @@ extension SchedulerLoop {
         makeRoomForRequirements(
             resources: Array(placement.resources.keys), labels: placement.affinity + placement.avoids)
         var demand = Demand(base: asked, isSpread: placement.spread)
+        demand.needsHost = placement.needsHost
         for (name, amount) in placement.resources.sorted(by: { $0.key < $1.key }) {
             guard let kind = requirements.kind(ofResource: name) else {
                 throw SubmitRefusal(
@@ -137,13 +140,16 @@ extension SchedulerLoop {
 
     /// Adds a worker that is expected to join. Resources and labels that exceed the limits are ignored,
     /// because no task can ask for them either.
-    mutating func expect(_ offer: ExpectedOffer) {
+    mutating func expect(_ offer: ExpectedOffer) { core.expect(expectedWorker(offer)) }
+
+    mutating func expectedWorker(_ offer: ExpectedOffer) -> ExpectedWorker {
         var worker = ExpectedWorker(resources: .plain)
         for (name, amount) in offer.resources.sorted(by: { $0.key < $1.key }) {
             if let kind = requirements.kind(ofResource: name) { worker.resources[kind] = amount }
         }
         worker.labels = offer.labels.compactMap { requirements.number(ofLabel: $0) }
-        core.expect(worker)
+        worker.poolLabel = offer.poolLabel.flatMap { requirements.number(ofLabel: $0) }
+        return worker
     }
 
     private mutating func numbers(of labels: [String]) throws(SubmitRefusal) -> [UInt32] {

@@ -10,6 +10,8 @@ enum Requirement: Hashable, Sendable {
     /// Everything is in neutral form, so any version of Python will do.
     case anyPython
     case swift(function: String)
+    /// The worker must run programs.
+    case command
     /// A backend, and the version of Python whose pickles it must read, if any.
     case backend(String, python: String?)
     /// One of the above, with specific resources or labels.
@@ -22,7 +24,7 @@ extension Requirement {
         switch self {
         case .pickle(let python): .backend(backend, python: python)
         case .anyPython: .backend(backend, python: nil)
-        case .swift, .backend, .refined: nil
+        case .swift, .command, .backend, .refined: nil
         }
     }
 }
@@ -144,6 +146,7 @@ extension RequirementTable {
         case .pickle(let python): return "Python \(python)"
         case .anyPython: return "Python"
         case .swift(let function): return "the Swift function \(function)"
+        case .command: return "the permission to run commands"
         case .backend(let name, let python):
             return "the backend \(name)" + (python.map { " and Python \($0)" } ?? "")
         case .refined(let demand):

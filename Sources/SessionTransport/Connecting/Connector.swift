@@ -7,6 +7,8 @@ package import ZeroMQ
 package struct ConnectorConfiguration: Sendable {
     /// The schedulers of one cluster, at least one. See `Address.list`.
     package var addresses: [Address]
+    /// The path of a `SchedulerList`, whose addresses replace these before each reconnection.
+    package var list: String?
     /// Required for tcp.
     package var keys: PeerKeys?
     package var role: Role
@@ -255,6 +257,7 @@ package final class Connector {
     private func perform(_ action: SessionAction, _ now: Instant) {
         switch action {
         case .connect:
+            followList(now)
             do {
                 try connect()
             } catch {
@@ -284,6 +287,15 @@ package final class Connector {
         case .deliver, .ask, .sendWelcome, .sendRefusal:
             preconditionFailure("\(action) is not for the connecting side")
         }
+    }
+
+    private func followList(_ now: Instant) {
+        guard connection == nil, let text = configuration.list.flatMap(SchedulerList.read),
+            let addresses = try? Address.list(text), addresses != configuration.addresses
+        else { return }
+        configuration.addresses = addresses
+        troubles = Troubles(addresses: addresses.count)
+        link.session.absorb(.addressesReplaced(count: addresses.count), now: now, into: &actions)
     }
 
     private func connect() throws(TransportError) {

@@ -154,6 +154,12 @@ package final class OutgoingLink {
         endRecord()
     }
 
+    package func write(_ message: ServiceMessage) {
+        beginRecord(.serviceMessage)
+        message.encode(into: &writer)
+        endRecord()
+    }
+
     /// Whether too much is unacknowledged, so that no further work should be accepted for this peer
     /// (backpressure).
     package var isBlocked: Bool {

@@ -48,6 +48,7 @@ package func writeNewKeys(folder: String) throws(TransportError) {
     do {
         try makePrivateDirectory(folder)
         let scheduler = try makeCurveKeyPair()
+        let gossip = GossipKey().line
         var authorized = "# ROLE PUBLIC-KEY NAME: who may connect. Delete a line to lock its owner out.\n"
         for role in [Role.client, .worker, .operator] {
             let pair = try makeCurveKeyPair()
@@ -58,12 +59,12 @@ package func writeNewKeys(folder: String) throws(TransportError) {
                 scheduler \(scheduler.publicKey)
 
                 """
-            try writeNewFile("\(folder)/\(role).key", Array(text.utf8))
+            try writeNewFile("\(folder)/\(role).key", Array((role == .worker ? text + gossip : text).utf8))
             authorized += "\(role) \(pair.publicKey) \(role)\n"
         }
         let text = "role scheduler\npublic \(scheduler.publicKey)\nsecret \(scheduler.secretKey)\n"
         try writeNewFile("\(folder)/authorized", Array(authorized.utf8))
-        try writeNewFile("\(folder)/scheduler.key", Array(text.utf8))
+        try writeNewFile("\(folder)/scheduler.key", Array((text + gossip).utf8))
     } catch let error as PosixError where error.isExists {
         throw TransportError("\(error): keys are never overwritten; choose another folder or delete it")
     } catch {
@@ -137,7 +138,7 @@ private func readAuthorized(_ path: String) throws(TransportError) -> [Authorize
 }
 
 /// The lines of a file that only this user can access, without empty lines and comments.
-private func privateLines(_ path: String) throws(TransportError) -> [TypedLine] {
+func privateLines(_ path: String) throws(TransportError) -> [TypedLine] {
     do {
         let bytes = try readPrivateFile(path, bytesMax: Limits.keyFileBytesMax)
         return TypedLine.all(in: bytes).filter { !$0.text.hasPrefix("#") }

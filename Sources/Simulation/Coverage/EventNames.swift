@@ -9,8 +9,8 @@ enum SchedulerEventName: UInt8, CaseIterable {
     case functionForgotten, workerCutOff, workersReturned, leadTaken, sequencesSkipped
     case substituteDefined, backendExpected, backendPreferred
 
-    /// Nil for what this world does not have: object stores, uploads, batches, and workers that return with
-    /// their attempts.
+    /// Nil for what this world does not have: object stores, uploads, batches, pauses, and workers that
+    /// return with their attempts.
     init?(_ event: SchedulerCore.Event) {
         switch event {
         case .attemptStarted: self = .attemptStarted
@@ -34,7 +34,7 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .backend(.substituteDefined): self = .substituteDefined
         case .backend(.expected): self = .backendExpected
         case .backend(.preferred): self = .backendPreferred
-        case .value, .upload, .taskAttached, .sessionKnown: return nil
+        case .value, .upload, .taskAttached, .sessionKnown, .pause: return nil
         }
     }
 }
@@ -46,10 +46,10 @@ enum WorkerEventName: UInt8, CaseIterable {
     case executorDied, executorBroke, executorUnfit, memoryExceeded, attemptReturned, probed, initializerEnded
     case workerStarted, functionRemoved
 
-    /// Nil for the event of a worker that returns with its attempts, which these workers do not.
+    /// Nil for what these workers do not do: return with their attempts, or host guests.
     init?(_ event: WorkerCore.Event) {
         switch event {
-        case .attemptDisowned: return nil
+        case .attemptDisowned, .hostBegan: return nil
         case .workerStarted: self = .workerStarted
         case .functionRemoved: self = .functionRemoved
         case .retractRequested: self = .retractRequested

@@ -81,7 +81,7 @@ struct ReadRecords {
         case .assign: records.append(.assign(try assignment(&body, record, bytes)))
         // These workers keep no outcomes for another scheduler.
         case .recorded: return
-        case .store, .disown: throw WireError("no worker here has a use for \(type)")
+        case .store, .disown, .serviceMessage: throw WireError("no worker here has a use for \(type)")
         }
     }
 

@@ -141,7 +141,8 @@ extension NeutralArray {
         return load(type)
     }
 
-    /// The same values as nested lists, one level per dimension. Only numbers and bools are supported.
+    /// The same values as nested lists, one level per dimension. Times become dates, points in time or
+    /// seconds. Complex numbers and raw elements are not supported.
     package func nested() throws(NeutralError) -> NeutralValue {
         var position = 0
         let scalars = try self.scalars()
@@ -168,7 +169,18 @@ extension NeutralArray {
         func swapped<T: FixedWidthInteger>(_ number: T) -> T {
             element.bigEndian ? number.byteSwapped : number
         }
+        if element.kind == "U" {
+            return try NeutralValue.texts(load(UInt32.self).map(swapped), width: element.bytes / 4)
+        }
+        if element.kind == "M" || element.kind == "m" {
+            let unit = ArrayTimeUnit(dtype)
+            let isTime = element.kind == "M"
+            return try load(Int64.self).map { count throws(NeutralError) in
+                try isTime ? unit.time(swapped(count)) : unit.seconds(swapped(count))
+            }
+        }
         return switch (element.kind, element.bytes) {
+        case ("S", _): NeutralValue.unpadded(buffer.array, width: element.bytes).map { .bytes(Array($0)) }
         case ("b", 1): buffer.array.map { .bool($0 != 0) }
         case ("i", 1): load(Int8.self).map { .init($0) }
         case ("i", 2): load(Int16.self).map { .init(swapped($0)) }
@@ -178,6 +190,7 @@ extension NeutralArray {
         case ("u", 2): load(UInt16.self).map { .init(swapped($0)) }
         case ("u", 4): load(UInt32.self).map { .init(swapped($0)) }
         case ("u", 8): load(UInt64.self).map { .init(swapped($0)) }
+        case ("f", 2): load(UInt16.self).map { .float(Double(Float16(bitPattern: swapped($0)))) }
         case ("f", 4): load(UInt32.self).map { .float(Double(Float(bitPattern: swapped($0)))) }
         case ("f", 8): load(UInt64.self).map { .float(Double(bitPattern: swapped($0))) }
         case (_, _):

@@ -6,7 +6,7 @@ import TaskModel
 extension ByteWriter {
     /// Large buffers are left out and added to `large`.
     mutating func neutral(
-        _ value: NeutralValue, depth: Int, _ large: inout [NeutralEncoding.Insertion]
+        _ value: NeutralValue, depth: Int, _ large: inout NeutralEncoding.LargeBuffers
     ) throws(NeutralError) {
         switch value {
         case .null: uint8(0xc0)
@@ -71,20 +71,26 @@ extension ByteWriter {
         }
     }
 
-    private mutating func neutralArray(_ array: NeutralArray, _ large: inout [NeutralEncoding.Insertion]) {
+    private mutating func neutralArray(_ array: NeutralArray, _ large: inout NeutralEncoding.LargeBuffers) {
+        if large.alignsArrays, array.buffer.count >= Limits.neutralViewBytesMin {
+            raw(
+                NeutralArray.paddedHead(
+                    dtype: array.dtype, shape: array.shape, byteCount: array.buffer.count,
+                    at: count + large.byteCount))
+            return neutralBuffer(array.buffer, &large)
+        }
         let headBytes = 2 + array.dtype.utf8.count + 8 * array.shape.count
         neutralLength(headBytes + array.buffer.count, fix: nil, 0xc7, 0xc8, 0xc9)
         uint8(NeutralExtension.array)
-        uint8(UInt8(array.dtype.utf8.count))
-        text(array.dtype)
-        uint8(UInt8(array.shape.count))
-        for dimension in array.shape { uint64(UInt64(dimension)) }
+        arrayHead(dtype: array.dtype, shape: array.shape)
         neutralBuffer(array.buffer, &large)
     }
 
-    private mutating func neutralBuffer(_ buffer: NeutralBuffer, _ large: inout [NeutralEncoding.Insertion]) {
+    private mutating func neutralBuffer(_ buffer: NeutralBuffer, _ large: inout NeutralEncoding.LargeBuffers)
+    {
         if buffer.count >= Limits.inlineBytesMax {
-            large.append((count, buffer))
+            large.insertions.append((count, buffer))
+            large.byteCount += buffer.count
         } else {
             buffer.withBytes { raw($0) }
         }
@@ -92,7 +98,7 @@ extension ByteWriter {
 
     /// Writes a length in its shortest form: inside the marker (`fix`: the marker and the first length that
     /// does not fit), or in 8, 16, 32 or 64 bits.
-    private mutating func neutralLength(
+    mutating func neutralLength(
         _ count: Int, fix: (UInt8, Int)?, _ short: UInt8?, _ medium: UInt8, _ long: UInt8
     ) {
         if let (base, bound) = fix, count < bound {
@@ -121,6 +127,7 @@ enum NeutralExtension {
     static let uuid: UInt8 = 3
     static let decimal: UInt8 = 4
     static let instant: UInt8 = 5
+    static let paddedArray: UInt8 = 6
 }
 
 private func checkNeutralDepth(_ depth: Int) throws(NeutralError) {
@@ -270,8 +277,9 @@ extension ByteReader {
         case NeutralExtension.dependency:
             guard count == 4 else { throw NeutralError("a dependency of \(count) bytes instead of 4") }
             return .dependency(try uint32("dependency"))
-        case NeutralExtension.array:
+        case NeutralExtension.array, NeutralExtension.paddedArray:
             let end = offset + count
+            if type == NeutralExtension.paddedArray { _ = try range(Int(try uint8("padding")), "padding") }
             let dtype = try string(Int(try uint8("length of dtype")), "dtype")
             let dimensions = Int(try uint8("dimensions"))
             var shape: [Int] = []

@@ -52,7 +52,7 @@ struct NeutralReader: Decoder, SingleValueDecodingContainer {
     }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
-        guard case .map(let pairs) = value else { throw mismatch([String: NeutralValueKind].self, "a map") }
+        guard let pairs = value.entries else { throw mismatch([String: NeutralValueKind].self, "a map") }
         return KeyedDecodingContainer(NeutralMapReader<Key>(pairs, codingPath))
     }
 
@@ -104,7 +104,7 @@ extension NeutralReader {
         return flag
     }
     func decode(_ type: String.Type) throws -> String {
-        guard case .string(let text) = value else { throw mismatch(type, "a string") }
+        guard case .string(let text) = plain else { throw mismatch(type, "a string") }
         return text
     }
     func decode(_ type: Double.Type) throws -> Double {

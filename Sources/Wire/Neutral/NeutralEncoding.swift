@@ -6,23 +6,37 @@ package struct NeutralEncoding: Sendable {
     /// A buffer that belongs before this offset of the other bytes.
     typealias Insertion = (offset: Int, buffer: NeutralBuffer)
 
+    /// What is left out while the other bytes are written.
+    struct LargeBuffers {
+        let alignsArrays: Bool
+        var insertions: [Insertion] = []
+        var byteCount = 0
+    }
+
     private let small: [UInt8]
     private let large: [Insertion]
     /// The size in bytes.
     package let count: Int
 
     /// Throws if the value is nested too deeply, or if it is too large.
-    package init(_ value: NeutralValue) throws(NeutralError) {
+    ///
+    /// - Parameter aligningArrays: whether large arrays are padded, so that a reader can use them in place.
+    package init(_ value: NeutralValue, aligningArrays: Bool = false) throws(NeutralError) {
         var writer = ByteWriter()
-        var large: [Insertion] = []
+        var large = LargeBuffers(alignsArrays: aligningArrays)
         try writer.neutral(value, depth: 0, &large)
-        let count = large.reduce(writer.count) { $0 + $1.buffer.count }
+        let count = writer.count + large.byteCount
         guard count <= Limits.payloadBytesMax else {
             throw NeutralError("\(count) bytes, more than payloadBytesMax (\(Limits.payloadBytesMax) bytes)")
         }
         self.small = writer.take()
-        self.large = large
+        self.large = large.insertions
         self.count = count
+    }
+
+    /// Nil unless the bytes end with a large buffer, and have no other one.
+    package var headAndBuffer: (head: [UInt8], buffer: NeutralBuffer)? {
+        large.count == 1 && large[0].offset == small.count ? (small, large[0].buffer) : nil
     }
 
     /// Calls `body` with all bytes, in order.

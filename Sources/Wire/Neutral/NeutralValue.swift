@@ -42,7 +42,7 @@ package enum NeutralValue: Hashable, Sendable {
         case .string: "a string"
         case .bytes: "bytes"
         case .array: "a list"
-        case .map: "a map"
+        case .map: NeutralDate(self) == nil ? "a map" : "a date"
         case .ndArray(let array): "an array of dtype \(array.dtype) and shape \(array.shape)"
         case .uuid: "a UUID"
         case .decimal: "a decimal number"

@@ -20,6 +20,8 @@ package struct OutcomeHead: Hashable, Sendable, BitwiseCopyable {
     package var estimatedMicroseconds: UInt32 = 0
     /// The offset of the detail. The parts follow the detail.
     package var detailStart = 0
+    /// The cpu time of the attempt. It is sent with the first part, so whoever handles the parts sets it.
+    package var cpu: Interval?
 
     package init(
         attempt: AttemptID, status: OutcomeStatus, reason: OutcomeReason, parts: Int, worker: SessionID,
@@ -69,15 +71,18 @@ package struct OutcomeHead: Hashable, Sendable, BitwiseCopyable {
 package struct OutcomePartView: Hashable, Sendable, BitwiseCopyable {
     package let kind: OutcomePart
     package let payload: PayloadView
+    /// The cpu time of the attempt. Only that of the first part counts.
+    package let cpu: Interval?
 }
 
 extension ByteReader {
     @_lifetime(self: copy self)
     package mutating func outcomePart() throws(WireError) -> OutcomePartView {
-        let rawKind = try uint8("part kind")
+        let word = try uint64("part kind")
+        let rawKind = UInt8(truncatingIfNeeded: word)
         guard let kind = OutcomePart(rawValue: rawKind) else { throw WireError("unknown part \(rawKind)") }
-        try skip(7, "zero")
-        return OutcomePartView(kind: kind, payload: try payload())
+        let cpu: Interval? = word & 0x100 == 0 ? nil : .microseconds(Int64(word >> 16))
+        return OutcomePartView(kind: kind, payload: try payload(), cpu: cpu)
     }
 }
 
@@ -103,8 +108,9 @@ extension ByteWriter {
     }
 
     /// Writes the 8 bytes that precede the payload of a part.
-    package mutating func outcomePartHead(_ kind: OutcomePart) {
-        packed((kind.rawValue, UInt8(0), UInt16(0), UInt32(0)))
+    package mutating func outcomePartHead(_ kind: OutcomePart, cpu: Interval? = nil) {
+        let time: UInt64 = cpu.map { UInt64(clamping: $0.nanoseconds / 1_000) << 16 | 0x100 } ?? 0
+        uint64(time | UInt64(kind.rawValue))
     }
 
     /// Writes a complete outcome without a value, for tasks that the system itself ends.

@@ -44,6 +44,7 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case store = 60
     case disown = 61
     case recorded = 62
+    case serviceMessage = 63
     case greeting = 64
     case ready = 65
     case failed = 66
@@ -85,6 +86,8 @@ package struct Record: Hashable, Sendable, BitwiseCopyable {
     package static let lacksRoom: UInt8 = 1
     /// Flag of `drain`: it is no request, but answers the worker's report that it drains.
     package static let confirmsDrain: UInt8 = 1
+    /// Flag of `drain`: the worker waits for its attempts and objects however long they take.
+    package static let drainsWithoutTimeout: UInt8 = 2
 
     package let type: RecordType
     package let flags: UInt8

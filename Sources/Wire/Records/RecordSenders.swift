@@ -39,6 +39,7 @@ extension RecordType {
         case report = 36
         case holding = 37
         case store = 60
+        case serviceMessage = 63
     }
 
     /// Records from a scheduler to a client.
@@ -72,11 +73,14 @@ extension RecordType {
         case store = 60
         case disown = 61
         case recorded = 62
+        case serviceMessage = 63
     }
 
     package enum OfExecutor: UInt8, RecordSubset {
         case workerFinished = 33
+        case workerStarted = 34
         case returned = 35
+        case report = 36
         case ready = 65
         case failed = 66
     }

@@ -1,5 +1,5 @@
-// The three records through which every service is used; see docs/internals/services.md. They have no
-// attachments, so a service can keep and store their bytes as they are.
+// The records through which every service is used; see docs/internals/services.md. They have no attachments,
+// so a service can keep and store their bytes as they are.
 
 package import TaskModel
 
@@ -132,6 +132,29 @@ package struct ServiceDemand: Hashable, Sendable, BitwiseCopyable {
     }
 
     package func encode(into writer: inout ByteWriter) { writer.packed((request, received, limit)) }
+}
+
+/// What a service and its part in a worker tell each other. Only they can read the bytes.
+package struct ServiceMessage: Hashable, Sendable {
+    package let service: String
+    package let bytes: [UInt8]
+
+    package init(service: String, _ bytes: [UInt8]) {
+        self.service = service
+        self.bytes = bytes
+    }
+
+    @_lifetime(body: copy body)
+    package init(decoding body: inout ByteReader) throws(WireError) {
+        service = try body.string(Int(try body.uint8("length of the service")), "service")
+        bytes = try body.numbers(body.remaining, as: UInt8.self)
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.uint8(UInt8(service.utf8.count))
+        writer.text(service)
+        writer.raw(bytes)
+    }
 }
 
 extension ByteReader {

@@ -117,6 +117,10 @@ package struct Assignment: Hashable, Sendable, BitwiseCopyable {
     package var isCounted: Bool
     /// The attempt that this one follows in the same executor, which passes on the value.
     package var predecessor: Predecessor?
+    /// For a host, how many guests it runs at once.
+    package var concurrency: UInt32 = 1
+    /// For a guest, the attempt in whose executor it runs.
+    package var host: AttemptID?
     /// The offset of the payloads: first the arguments, then one payload per dependency.
     package var payloadsStart: Int
 
@@ -197,6 +201,16 @@ package struct Assignment: Hashable, Sendable, BitwiseCopyable {
             }
             predecessor = Predecessor(attempt: attempt, dependency: dependency)
         }
+        if mode.isHost {
+            concurrency = try body.uint32("concurrency")
+            guard (1...Limits.concurrencyMax).contains(concurrency) else {
+                throw WireError("a host for \(concurrency) guests")
+            }
+        } else if mode == .guest {
+            let session = SessionID(try body.uint64("session of the host"))
+            let task = TaskID(session: session, sequence: try body.uint64("sequence of the host"))
+            host = AttemptID(task: task, number: try body.uint32("attempt of the host"))
+        }
         payloadsStart = body.offset
     }
 }
@@ -217,6 +231,12 @@ extension ByteWriter {
             uint64(predecessor.attempt.task.sequence)
             uint32(predecessor.attempt.number)
             uint32(UInt32(predecessor.dependency))
+        }
+        if assignment.mode.isHost { uint32(assignment.concurrency) }
+        if let host = assignment.host {
+            uint64(host.task.session.rawValue)
+            uint64(host.task.sequence)
+            uint32(host.number)
         }
     }
 }

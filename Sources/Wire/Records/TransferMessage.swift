@@ -105,6 +105,21 @@ package struct StoreEndpoint: Hashable, Sendable {
     }
 }
 
+/// Where and with which key the chunks of one transfer can be read under AES-GCM.
+package struct SealedOffer: Hashable, Sendable {
+    package static let keyBytes = 32
+
+    /// On the host of the offer's endpoint, or on the scheduler's if that is the holder.
+    package let port: UInt16
+    package let key: [UInt8]
+
+    package init(port: UInt16, key: [UInt8]) {
+        precondition(key.count == Self.keyBytes)
+        self.port = port
+        self.key = key
+    }
+}
+
 /// What a receiver needs to read an object.
 package struct TransferOffer: Hashable, Sendable {
     package let transfer: UInt64
@@ -113,15 +128,19 @@ package struct TransferOffer: Hashable, Sendable {
     package let layout: ObjectLayout
     /// Nil if the holder can only be reached through the scheduler.
     package let endpoint: StoreEndpoint?
+    /// It ends the message, where peers that do not know it ignore it.
+    package let sealed: SealedOffer?
 
     package init(
-        transfer: UInt64, object: ObjectID, permit: Permit, layout: ObjectLayout, endpoint: StoreEndpoint?
+        transfer: UInt64, object: ObjectID, permit: Permit, layout: ObjectLayout, endpoint: StoreEndpoint?,
+        sealed: SealedOffer? = nil
     ) {
         self.transfer = transfer
         self.object = object
         self.permit = permit
         self.layout = layout
         self.endpoint = endpoint
+        self.sealed = sealed
     }
 
     @_lifetime(body: copy body)
@@ -139,6 +158,14 @@ package struct TransferOffer: Hashable, Sendable {
         layout = ObjectLayout(codec: codec, isMainInline: isMainInline, sizes: sizes)
         let (address, key) = (try body.shortText("address"), try body.shortText("key"))
         endpoint = address.isEmpty ? nil : StoreEndpoint(address: address, key: key)
+        if body.remaining >= 2 + SealedOffer.keyBytes {
+            let port = try body.uint16("chunk port")
+            var key: [UInt8] = []
+            for _ in 0..<SealedOffer.keyBytes { key.append(try body.uint8("key of a transfer")) }
+            sealed = SealedOffer(port: port, key: key)
+        } else {
+            sealed = nil
+        }
     }
 
     fileprivate func encode(into writer: inout ByteWriter) {
@@ -153,6 +180,9 @@ package struct TransferOffer: Hashable, Sendable {
             writer.uint16(UInt16(text.utf8.count))
             writer.text(text)
         }
+        guard let sealed else { return }
+        writer.uint16(sealed.port)
+        writer.raw(sealed.key)
     }
 }
 

@@ -77,23 +77,25 @@ extension WorkerLoop {
         switch type {
         case .workerFinished:
             try finished(record, of: process)
-        case .returned:
+        case .returned, .workerStarted:
             let attempts = try process.input.withBody(record) { (body) throws(WireError) in
                 var reader = ByteReader(body)
                 return try reader.attempts()
             }
             for attempt in attempts {
                 guard let handle = core.find(attempt) else { continue }
-                core.absorb(.attemptReturned(handle, by: process.index), now: now, into: &actions)
+                let event: Event =
+                    type == .returned
+                    ? .attemptReturned(handle, by: process.index) : .hostBegan(handle, in: process.index)
+                core.absorb(event, now: now, into: &actions)
             }
         case .ready:
-            process.fields = try process.input.withBody(record) { (body) throws(WireError) in
-                var reader = ByteReader(body)
-                let count = try reader.uint32("number of fields")
-                try reader.skip(4, "zero")
-                return try reader.fields(count: count)
-            }
+            process.fields = try fields(record, of: process)
             ready(process)
+        case .report:
+            if case .bytes(let report)? = try fields(record, of: process)["metrics"]?.value {
+                forward(report)
+            }
         case .failed:
             process.failure = try process.input.withBody(record) { (body) throws(WireError) in
                 var reader = ByteReader(body)
@@ -105,9 +107,35 @@ extension WorkerLoop {
             // begun run in another one.
             if !process.fields.isEmpty {
                 process.killed = process.failure
+                // Such as `max_tasks_per_child`, which is no reason for a warning.
+                if process.failure?.hasPrefix("planned: ") == true { process.isRetired = true }
                 core.absorb(.executorUnfit(process.index), now: now, into: &actions)
             }
         }
+    }
+
+    private func fields(_ record: ExecutorRecord, of process: ExecutorProcess) throws(WireError) -> [Field] {
+        try process.input.withBody(record) { (body) throws(WireError) in
+            var reader = ByteReader(body)
+            let count = try reader.uint32("number of fields")
+            try reader.skip(4, "zero")
+            return try reader.fields(count: count)
+        }
+    }
+
+    /// Passes users' metrics on. They are dropped while there is no scheduler, so that they cannot pile up.
+    private func forward(_ metrics: [UInt8]) {
+        guard let link = connector?.link, isWelcome else { return }
+        // An older scheduler reads the load from every report.
+        let load = core.snapshot()
+        link.beginRecord(.report)
+        link.writer.uint32(3)
+        link.writer.uint32(0)
+        link.writer.fields([
+            Field("metrics", .bytes(metrics)), Field("running", .unsigned(UInt64(load.running.count))),
+            Field("queued", .unsigned(UInt64(load.queued + load.waitingInPipelines + waiting.count))),
+        ])
+        link.endRecord()
     }
 
     private func ready(_ process: ExecutorProcess) {
@@ -263,6 +291,16 @@ extension WorkerLoop {
             ? " The main of an executable for --swift calls `TaskRegistry`, which serves tasks."
             : ""
         return "The executor \(commandLine(of: process)) does not start: \(how).\(advice)\(output)"
+    }
+
+    /// Nil if the executors of this kind can keep guests. A Swift executable may be of an earlier release.
+    func whyNoHost(of kind: ExecutorKind) -> String? {
+        for case let process? in processes where core.kind(of: process.index) == kind {
+            guard !process.fields.isEmpty, process.fields["hosts"] == nil else { continue }
+            return "\(commandLine(of: process)) on worker \(configuration.name) cannot run actors or several "
+                + "tasks at once; build it with this release."
+        }
+        return nil
     }
 
     func commandLine(of process: ExecutorProcess) -> String {

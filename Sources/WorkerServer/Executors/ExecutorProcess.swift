@@ -114,11 +114,28 @@ final class ExecutorProcess {
     /// The session that `activity` refers to.
     var initializing: SessionID { SessionID(journalNumber(16..<24)) }
 
-    private func journalNumber(_ bytes: Range<Int>) -> UInt64 {
+    private func journalNumber(_ bytes: Range<Int>) -> UInt64 { journalNumbers([bytes])[0] }
+
+    private func journalNumbers(_ places: [Range<Int>]) -> [UInt64] {
         var header = [UInt8](repeating: 0, count: Self.journalHeader)
         guard case .bytes(let read)? = try? journal.read(into: &header, position: 0), read == header.count
-        else { return 0 }
-        return header[bytes].reversed().reduce(0) { $0 << 8 | UInt64($1) }
+        else { return places.map { _ in 0 } }
+        return places.map { header[$0].reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) } }
+    }
+
+    /// Nil between attempts, and while another task runs inside the attempt.
+    var outputMark: OutputMark? {
+        let numbers = journalNumbers([24..<32, 32..<40, 40..<44, 44..<46, 46..<48, 48..<55, 56..<63])
+        guard numbers[2] != 0, numbers[3] == 0 else { return nil }
+        let task = TaskID(session: SessionID(numbers[0]), sequence: numbers[1])
+        return OutputMark(
+            attempt: AttemptID(task: task, number: UInt32(numbers[2])), sections: numbers[4],
+            starts: [.standardOutput: Int(numbers[5]), .standardError: Int(numbers[6])])
+    }
+
+    func output(_ kind: OutcomePart, from position: Int) -> (position: Int, bytes: [UInt8]) {
+        if kind == .standardOutput { return newest(of: standardOutput, from: position) }
+        return newest(of: standardError, from: position)
     }
 
     /// The last bytes that the process wrote after its last finished attempt.

@@ -16,18 +16,23 @@ extension WorkerLoop {
             PythonEnvironment.cleanEnvironment().filter {
                 !$0.hasPrefix("SWIFT_BACKTRACE=") && !$0.hasPrefix(Self.generationVariable + "=")
                     && !$0.hasPrefix(Self.schedulerVariable + "=")
+                    && !$0.hasPrefix(SchedulerList.variable + "=")
             }
             + ["SWIFT_BACKTRACE=enable=no"]
             + ["\(Self.schedulerVariable)=\(configuration.clientAddress ?? configuration.scheduler)"]
+        if let list = configuration.schedulerList {
+            environment.append("\(SchedulerList.variable)=\(list.path)")
+        }
+        environment = parts.adding(to: environment)
         environment += NativeThreads.variables(beside: environment, cpus: cpusPerSlot)
         if !configuration.devices.isEmpty {
             environment = environment.filter { !Devices.isListed($0) } + Devices.none
         }
+        if configuration.python != nil || configuration.commands, !isExecutable(configuration.executor) {
+            throw WorkerError(
+                "There is no isthmus-executor at \(configuration.executor); set ISTHMUS_EXECUTOR to it.")
+        }
         if let python = configuration.python {
-            guard isExecutable(configuration.executor) else {
-                throw WorkerError(
-                    "There is no isthmus-executor at \(configuration.executor); set ISTHMUS_EXECUTOR to it.")
-            }
             let library: String
             if let known = configuration.library {
                 library = known
@@ -45,10 +50,14 @@ extension WorkerLoop {
             commandLines[.swift] = ExecutorCommandLine(
                 arguments: [swift, "--isthmus-executor"], environment: environment)
         }
+        if configuration.commands {
+            commandLines[.command] = ExecutorCommandLine(
+                arguments: [configuration.executor, "--commands"], environment: environment)
+        }
     }
 
     /// The variable that tells tasks the address of the scheduler.
-    private static let schedulerVariable = "ISTHMUS_SCHEDULER"
+    static let schedulerVariable = "ISTHMUS_SCHEDULER"
 
     /// One cpu per slot, unless configured otherwise.
     private var cpusPerSlot: UInt64 {
@@ -88,6 +97,7 @@ extension WorkerLoop {
             Field("wire", .unsigned(UInt64(ProtocolVersion.highest))),
             Field("worker", .unsigned(connector?.session.rawValue ?? 0)),
             Field("bridge", .string(configuration.bridge)),
+            Field("metrics", .flag(true)),
             Field("memory_max", .unsigned(configuration.executorMemoryMax ?? 0)),
         ]
         let body = process.output.tail.beginRecord(.greeting)
@@ -186,6 +196,10 @@ extension WorkerLoop {
         killClosed()
         if now >= memoryAt { checkMemory() }
         if now >= reportAt { report() }
+        if now >= selfWatch.output.dueAt {
+            let link = isWelcome && core.attemptCount > 0 ? connector?.link : nil
+            selfWatch.output.relay(processes, over: link, now: now)
+        }
     }
 
     private func checkMemory() {
@@ -215,17 +229,13 @@ extension WorkerLoop {
             Field("rss", .unsigned(resident)),
             Field("draining", .flag(snapshot.isDraining)),
         ]
-        link.beginRecord(.report)
-        link.writer.uint32(UInt32(fields.count))
-        link.writer.uint32(0)
-        link.writer.fields(fields)
-        link.endRecord()
+        link.report(fields + selfWatch.fields(processes, now: now))
     }
 
     /// Reports all running attempts after a reconnect, so that the scheduler knows what it still has here.
     func reportRunning() {
         guard let link = connector?.link else { return }
-        let running = core.snapshot().running.map(\.attempt)
+        let running = core.snapshot().running.map(\.attempt) + core.runningGuests()
         guard !running.isEmpty else { return }
         link.beginRecord(.workerStarted)
         link.writer.uint32(UInt32(running.count))
@@ -245,8 +255,9 @@ extension WorkerLoop {
             let keys = try configuration.keys.map { (path) throws(TransportError) in
                 try PeerKeys(reading: path)
             }
-            let settings = ConnectorConfiguration(
+            var settings = ConnectorConfiguration(
                 addresses: addresses, keys: keys, role: .worker, fields: helloFields())
+            settings.list = configuration.schedulerList?.path
             let connector = try Connector(
                 settings, session: SessionID(randomUInt64()), context: context, now: now)
             try poller.watch(connector.pollDescriptor, token: Token.connector)
@@ -265,6 +276,8 @@ extension WorkerLoop {
             Field("life", .unsigned(processToken)),
             Field("transport", .string(String(configuration.scheduler.prefix { $0 != ":" }))),
             Field("object_memory", .unsigned(UInt64(configuration.objects.memoryMax))),
+            Field("hosts", .flag(true)),
+            Field("commands", .flag(configuration.commands)),
         ]
         if let python = readyFields(.python) {
             for (name, source) in [
@@ -287,7 +300,7 @@ extension WorkerLoop {
             fields.append(Field("gpus", .string(configuration.devices.joined(separator: "\n"))))
         }
         if let memory = configuration.executorMemoryMax { fields.append(Field("memory", .unsigned(memory))) }
-        return fields
+        return fields + parts.helloFields
     }
 
     private func readyFields(_ kind: ExecutorKind) -> [Field]? {

@@ -10,14 +10,19 @@ enum MemoryUse {
     /// has ended.
     static func resident(ofTree process: Int32) -> UInt64 {
         var bytes = pages(process)?.resident ?? 0
-        var pending = children(of: process)
-        var looked = 0
-        while let child = pending.popLast(), looked < processesMax {
-            looked += 1
+        for child in descendants(of: process) {
             if let use = pages(child) { bytes += use.resident &- min(use.shared, use.resident) }
-            pending.append(contentsOf: children(of: child))
         }
         return bytes
+    }
+
+    static func descendants(of process: Int32) -> [Int32] {
+        var (pending, found) = (children(of: process), [Int32]())
+        while let child = pending.popLast(), found.count < processesMax {
+            found.append(child)
+            pending.append(contentsOf: children(of: child))
+        }
+        return found
     }
 
     static func resident(of process: Int32) -> UInt64 { pages(process)?.resident ?? 0 }

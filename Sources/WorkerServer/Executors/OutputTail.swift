@@ -13,6 +13,19 @@ func tail(of file: borrowing FileDescriptor, bytesMax: Int) -> [UInt8] {
     return Array(present[afterHole...])
 }
 
+/// What a running process has written from a position on, or the end of it if that is more than is kept.
+func newest(of file: borrowing FileDescriptor, from first: Int) -> (position: Int, bytes: [UInt8]) {
+    guard let size = try? file.size(), size > first else { return (first, []) }
+    let start = max(first, size - Limits.outputBytesPerTaskMax)
+    var bytes = [UInt8](repeating: 0, count: size - start)
+    guard case .bytes(size - start)? = try? file.read(into: &bytes, position: start),
+        let grown = try? file.size()
+    else { return (first, []) }
+    // The executor may have released meanwhile what is not the end any more.
+    let released = bytes.prefix(max(0, grown - Limits.outputBytesPerTaskMax - start)).lastIndex(of: 0) ?? -1
+    return (start + released + 1, Array(bytes[(released + 1)...]))
+}
+
 /// The last lines, for an error message. Empty if nothing was written.
 func lastLines(of file: borrowing FileDescriptor) -> String {
     let text = String(decoding: tail(of: file, bytesMax: Limits.outputTailBytesMax), as: UTF8.self)

@@ -89,6 +89,7 @@ extension WorkerLoop {
             do throws(TransportError) {
                 let address = try store.listen(host: host, port: port)
                 logger.info("serving objects", metadata: ["address": "\(address)"])
+                parts.host = host
             } catch {
                 throw WorkerError("The worker cannot serve objects at --transfer-listen: \(error)")
             }
@@ -101,6 +102,12 @@ extension WorkerLoop {
                     "no address for other workers was found, so objects are relayed; give --transfer-listen")
             }
             logger.info("serving objects", metadata: ["address": "\(address)"])
+            parts.host = own.contains(":") ? "[\(own)]" : own
+        }
+        do throws(TransportError) {
+            if let host = parts.host { try store.listenForSealedReads(host: host) }
+        } catch {
+            throw WorkerError("The worker \(error)")
         }
     }
 }

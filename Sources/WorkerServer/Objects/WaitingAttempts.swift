@@ -19,10 +19,14 @@ extension WorkerLoop {
     /// Admits the attempt when the store is ready for it. Returns false if it does not need the store.
     func waitForStore(_ order: AttemptOrder, _ payload: AttemptPayload) throws(WireError) -> Bool {
         var payload = payload
-        payload.resultBytes = resultSizes.expected(of: payload.function)
+        payload.resultBytes = order.hosting == nil ? resultSizes.expected(of: payload.function) : 0
+        let isBehind = order.host.map { heldBackGuests.has(guestsOf: $0) } ?? false
         let needsObjects = payload.record.flags & Record.needsObjects != 0
-        guard needsObjects || payload.resultBytes > 0, let frame = payload.frame else { return false }
-        guard drainDeadline == .distantFuture, waiting.isEmpty || waitingClaims[order.id] == nil else {
+        guard needsObjects || payload.resultBytes > 0 || isBehind, let frame = payload.frame else {
+            return false
+        }
+        // An actor that cannot be moved goes on during a drain.
+        guard !isDraining || order.host != nil, waiting.isEmpty || waitingClaims[order.id] == nil else {
             writeAttempt(.returned, order.id)
             return true
         }
@@ -38,6 +42,9 @@ extension WorkerLoop {
         definitions.retain(payload.function)
         waiting[claim] = WaitingAttempt(order: order, payload: payload, objects: objects)
         waitingClaims[order.id] = claim
+        if let host = order.host, core.find(host).map({ core.belongsToActor($0) }) == true {
+            heldBackGuests.add(claim, of: host)
+        }
         // At once, so that the attempts that follow it in a chain find it.
         if waiting.count == 1 { tendStore() }
         return true
@@ -65,10 +72,15 @@ extension WorkerLoop {
             case .message(let message, let attachments):
                 if storesValues { connector?.link.write(message, attachments) }
             case .warning(let text): logger.warning("\(text)")
-            case .ready(let claim): admitWaiting(claim)
+            case .ready(let claim): if !heldBackGuests.noteReady(claim) { admitWaiting(claim) }
             case .failed(let claim, let failure): failWaiting(claim, failure)
             }
         }
+        admitHeldBack()
+    }
+
+    private func admitHeldBack() {
+        while let claim = heldBackGuests.next() { admitWaiting(claim) }
     }
 
     private func admitWaiting(_ claim: ClaimID) {
@@ -90,12 +102,17 @@ extension WorkerLoop {
 
     /// Drops an attempt that waits here. Returns false if it does not.
     func dropWaiting(_ attempt: AttemptID) -> Bool {
-        !waiting.isEmpty && waitingClaims[attempt].flatMap { dropWaiting($0) } != nil
+        guard !waiting.isEmpty, waitingClaims[attempt].flatMap({ dropWaiting($0) }) != nil else {
+            return false
+        }
+        admitHeldBack()
+        return true
     }
 
     /// Drops the attempts that wait here, or those of one session, and returns them, oldest first.
     @discardableResult func dropAllWaiting(of session: SessionID? = nil) -> [AttemptID] {
         let claims = waiting.filter { session == nil || $0.value.order.id.task.session == session }.keys
+        defer { admitHeldBack() }
         return claims.sorted { $0.rawValue < $1.rawValue }.compactMap { dropWaiting($0) }
     }
 
@@ -109,6 +126,7 @@ extension WorkerLoop {
     private func takeWaiting(_ claim: ClaimID) -> WaitingAttempt? {
         guard let attempt = waiting.removeValue(forKey: claim) else { return nil }
         waitingClaims[attempt.order.id] = nil
+        if let host = attempt.order.host { heldBackGuests.remove(claim, of: host) }
         return attempt
     }
 

@@ -18,7 +18,9 @@ extension WorkerLoop {
                 isWelcome = true
                 storesValues = welcome.fields["objects"]?.flag == true
                 noteDurability(of: welcome)
+                store.schedulerAddress = connector.address
                 store.reportAgain()
+                selfWatch.output.startOver()
                 giveUpAt = .distantFuture
                 reportRunning()
                 reportAt = now
@@ -96,6 +98,7 @@ extension WorkerLoop {
         isDrainConfirmed = false
         reportAt = .distantFuture
         heldValues.removeAll()
+        parts.endSession()
         return dropAllWaiting()
     }
 
@@ -174,6 +177,7 @@ extension WorkerLoop {
             let (frameNumber, _) = try read(record, of: frame)
             connector?.link.noteRecorded(through: frameNumber)
         case .value: try hold(record, of: frame)
+        case .serviceMessage: try parts.take(record, of: frame)
         case .store:
             let (message, attachments) = try frame.storeMessage(record)
             frame.dropAttachments(of: record)
@@ -191,7 +195,7 @@ extension WorkerLoop {
             isDrainConfirmed = true
             if record.flags & Record.confirmsDrain != 0 { return }
             logger.info("draining on request", metadata: ["attempts": "\(core.attemptCount)"])
-            drain()
+            drain(withTimeout: record.flags & Record.drainsWithoutTimeout == 0)
         }
     }
 
@@ -211,6 +215,9 @@ extension WorkerLoop {
             writeOutcome(attempt, .lost, .initializerFailed, words, parts: [])
             return
         }
+        if assignment.mode.isHost, let why = whyNoHost(of: assignment.kind) {
+            return writeOutcome(attempt, .lost, .unservable, why, parts: [])
+        }
         guard frame.missingBytes(of: record) == 0 else {
             return writeShortOfMemory(attempt, bytes: frame.missingBytes(of: record))
         }
@@ -228,12 +235,17 @@ extension WorkerLoop {
             core.addFunction()
         }
         let milliseconds = Int64(assignment.timeoutMilliseconds)
-        let order = AttemptOrder(
+        var order = AttemptOrder(
             id: attempt, function: function, kind: assignment.kind,
             timeout: milliseconds == 0 ? nil : .milliseconds(milliseconds),
             grace: .milliseconds(Int64(assignment.graceMilliseconds)), rank: assignment.rank,
             devices: assignment.devices, isCounted: assignment.isCounted,
             predecessor: assignment.predecessor?.attempt)
+        order.host = assignment.host
+        if assignment.mode.isHost {
+            order.hosting = HostOrder(
+                concurrency: assignment.concurrency, isActor: assignment.mode == .actorHost)
+        }
         let payload = AttemptPayload(frame: frame, record: record, function: function, values: values)
         if try !waitForStore(order, payload) { admit(order, payload) }
     }

@@ -69,11 +69,7 @@ enum AttemptWork {
             return work.session
         }
         await session?.wait(for: idle, within: timeout)
-        // An executor runs one attempt at a time, so any other entry is of one that has ended.
-        let work = attempts.withLock { attempts in
-            defer { attempts = [:] }
-            return attempts[attempt]
-        }
+        let work = attempts.withLock { $0.removeValue(forKey: attempt) }
         if session != nil, !idle.isDone { return CancellationError() }
         return work?.failures.lazy.compactMap { $0() }.first
     }

@@ -124,6 +124,19 @@ package enum Isthmus_Control_V1_Control: Sendable {
                 type: .serverStreaming
             )
         }
+        /// Namespace for "Inspect" metadata.
+        package enum Inspect: Sendable {
+            /// Request type for "Inspect".
+            package typealias Input = Isthmus_Control_V1_InspectRequest
+            /// Response type for "Inspect".
+            package typealias Output = Isthmus_Control_V1_InspectResponse
+            /// Descriptor for "Inspect".
+            package static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "isthmus.control.v1.Control"),
+                method: "Inspect",
+                type: .unary
+            )
+        }
         /// Descriptors for all methods in the "isthmus.control.v1.Control" service.
         package static let descriptors: [GRPCCore.MethodDescriptor] = [
             Status.descriptor,
@@ -133,7 +146,8 @@ package enum Isthmus_Control_V1_Control: Sendable {
             TaskOutput.descriptor,
             CancelTask.descriptor,
             DrainNode.descriptor,
-            WatchEvents.descriptor
+            WatchEvents.descriptor,
+            Inspect.descriptor
         ]
     }
 }
@@ -318,6 +332,24 @@ extension Isthmus_Control_V1_Control {
             request: GRPCCore.StreamingServerRequest<Isthmus_Control_V1_WatchEventsRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Isthmus_Control_V1_Event>
+
+        /// Handle the "Inspect" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Isthmus_Control_V1_InspectRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Isthmus_Control_V1_InspectResponse` messages.
+        func inspect(
+            request: GRPCCore.StreamingServerRequest<Isthmus_Control_V1_InspectRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Isthmus_Control_V1_InspectResponse>
     }
 
     /// Service protocol for the "isthmus.control.v1.Control" service.
@@ -486,6 +518,24 @@ extension Isthmus_Control_V1_Control {
             request: GRPCCore.ServerRequest<Isthmus_Control_V1_WatchEventsRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Isthmus_Control_V1_Event>
+
+        /// Handle the "Inspect" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Isthmus_Control_V1_InspectRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Isthmus_Control_V1_InspectResponse` message.
+        func inspect(
+            request: GRPCCore.ServerRequest<Isthmus_Control_V1_InspectRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Isthmus_Control_V1_InspectResponse>
     }
 
     /// Simple service protocol for the "isthmus.control.v1.Control" service.
@@ -653,6 +703,24 @@ extension Isthmus_Control_V1_Control {
             response: GRPCCore.RPCWriter<Isthmus_Control_V1_Event>,
             context: GRPCCore.ServerContext
         ) async throws
+
+        /// Handle the "Inspect" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+        ///
+        /// - Parameters:
+        ///   - request: A `Isthmus_Control_V1_InspectRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Isthmus_Control_V1_InspectResponse` to respond with.
+        func inspect(
+            request: Isthmus_Control_V1_InspectRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Isthmus_Control_V1_InspectResponse
     }
 }
 
@@ -743,6 +811,17 @@ extension Isthmus_Control_V1_Control.StreamingServiceProtocol {
             serializer: GRPCProtobuf.ProtobufSerializer<Isthmus_Control_V1_Event>(),
             handler: { request, context in
                 try await self.watchEvents(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Isthmus_Control_V1_Control.Method.Inspect.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Isthmus_Control_V1_InspectRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Isthmus_Control_V1_InspectResponse>(),
+            handler: { request, context in
+                try await self.inspect(
                     request: request,
                     context: context
                 )
@@ -840,6 +919,17 @@ extension Isthmus_Control_V1_Control.ServiceProtocol {
             context: context
         )
         return response
+    }
+
+    package func inspect(
+        request: GRPCCore.StreamingServerRequest<Isthmus_Control_V1_InspectRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Isthmus_Control_V1_InspectResponse> {
+        let response = try await self.inspect(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
     }
 }
 
@@ -951,6 +1041,19 @@ extension Isthmus_Control_V1_Control.SimpleServiceProtocol {
                 )
                 return [:]
             }
+        )
+    }
+
+    package func inspect(
+        request: GRPCCore.ServerRequest<Isthmus_Control_V1_InspectRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Isthmus_Control_V1_InspectResponse> {
+        return GRPCCore.ServerResponse<Isthmus_Control_V1_InspectResponse>(
+            message: try await self.inspect(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
         )
     }
 }
@@ -1161,6 +1264,29 @@ extension Isthmus_Control_V1_Control {
             deserializer: some GRPCCore.MessageDeserializer<Isthmus_Control_V1_Event>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Isthmus_Control_V1_Event>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "Inspect" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Isthmus_Control_V1_InspectRequest` message.
+        ///   - serializer: A serializer for `Isthmus_Control_V1_InspectRequest` messages.
+        ///   - deserializer: A deserializer for `Isthmus_Control_V1_InspectResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func inspect<Result>(
+            request: GRPCCore.ClientRequest<Isthmus_Control_V1_InspectRequest>,
+            serializer: some GRPCCore.MessageSerializer<Isthmus_Control_V1_InspectRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Isthmus_Control_V1_InspectResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Isthmus_Control_V1_InspectResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable
     }
 
@@ -1464,6 +1590,40 @@ extension Isthmus_Control_V1_Control {
                 onResponse: handleResponse
             )
         }
+
+        /// Call the "Inspect" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Isthmus_Control_V1_InspectRequest` message.
+        ///   - serializer: A serializer for `Isthmus_Control_V1_InspectRequest` messages.
+        ///   - deserializer: A deserializer for `Isthmus_Control_V1_InspectResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        package func inspect<Result>(
+            request: GRPCCore.ClientRequest<Isthmus_Control_V1_InspectRequest>,
+            serializer: some GRPCCore.MessageSerializer<Isthmus_Control_V1_InspectRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Isthmus_Control_V1_InspectResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Isthmus_Control_V1_InspectResponse>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Isthmus_Control_V1_Control.Method.Inspect.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
     }
 }
 
@@ -1695,6 +1855,35 @@ extension Isthmus_Control_V1_Control.ClientProtocol {
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Isthmus_Control_V1_WatchEventsRequest>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Isthmus_Control_V1_Event>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "Inspect" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Isthmus_Control_V1_InspectRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    package func inspect<Result>(
+        request: GRPCCore.ClientRequest<Isthmus_Control_V1_InspectRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Isthmus_Control_V1_InspectResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.inspect(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Isthmus_Control_V1_InspectRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Isthmus_Control_V1_InspectResponse>(),
             options: options,
             onResponse: handleResponse
         )
@@ -1960,6 +2149,39 @@ extension Isthmus_Control_V1_Control.ClientProtocol {
             metadata: metadata
         )
         return try await self.watchEvents(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "Inspect" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    package func inspect<Result>(
+        _ message: Isthmus_Control_V1_InspectRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Isthmus_Control_V1_InspectResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Isthmus_Control_V1_InspectRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.inspect(
             request: request,
             options: options,
             onResponse: handleResponse

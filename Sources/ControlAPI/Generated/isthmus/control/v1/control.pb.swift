@@ -568,11 +568,82 @@ package nonisolated struct Isthmus_Control_V1_Node: @unchecked Sendable {
   /// Clears the value of `store`. Subsequent reads from it will return its default value.
   package mutating func clearStore() {_uniqueStorage()._store = nil}
 
+  /// Likewise, and not set for a worker that does not report it.
+  package var usage: Isthmus_Control_V1_Usage {
+    get {_storage._usage ?? Isthmus_Control_V1_Usage()}
+    set {_uniqueStorage()._usage = newValue}
+  }
+  /// Returns true if `usage` has been explicitly set.
+  package var hasUsage: Bool {_storage._usage != nil}
+  /// Clears the value of `usage`. Subsequent reads from it will return its default value.
+  package mutating func clearUsage() {_uniqueStorage()._usage = nil}
+
+  /// Why a worker gets no new tasks for now: "short of memory", "suspected by gossip".
+  package var paused: [String] {
+    get {_storage._paused}
+    set {_uniqueStorage()._paused = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+/// The machine or container of a worker in the last second. Shares are from 0 to 1.
+package nonisolated struct Isthmus_Control_V1_Usage: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var cpus: Double = 0
+
+  package var cpuShare: Double = 0
+
+  package var load: Double = 0
+
+  /// Without the page cache.
+  package var memoryShare: Double = 0
+
+  package var memoryUsedBytes: UInt64 = 0
+
+  package var memoryTotalBytes: UInt64 = 0
+
+  /// Of the disk for spilling. Both are 0 if that is not known.
+  package var diskShare: Double = 0
+
+  package var diskFreeBytes: UInt64 = 0
+
+  package var receivedBytesPerSecond: UInt64 = 0
+
+  package var sentBytesPerSecond: UInt64 = 0
+
+  package var executors: [Isthmus_Control_V1_Usage.Executor] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  /// With its child processes.
+  package nonisolated struct Executor: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    package var pid: UInt32 = 0
+
+    /// 1 for one busy cpu.
+    package var cpu: Double = 0
+
+    package var residentBytes: UInt64 = 0
+
+    package var peakBytes: UInt64 = 0
+
+    package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    package init() {}
+  }
+
+  package init() {}
 }
 
 /// So much of something is offered to tasks.
@@ -773,6 +844,9 @@ package nonisolated struct Isthmus_Control_V1_TaskOutputRequest: Sendable {
 
   package var task: String = String()
 
+  /// For following: the parts of this attempt and of later ones, with their positions. 0: the latest attempt.
+  package var fromAttempt: UInt32 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -802,6 +876,11 @@ package nonisolated struct Isthmus_Control_V1_OutputPart: Sendable {
 
   /// As written: a task may print bytes that are not UTF-8. The newest are kept.
   package var content: Data = Data()
+
+  /// Only with `from_attempt`: the attempt, and how many bytes it had written to the stream before these.
+  package var attempt: UInt32 = 0
+
+  package var offset: UInt64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -990,6 +1069,14 @@ package nonisolated struct Isthmus_Control_V1_Event: Sendable {
     set {kind = .stopping(newValue)}
   }
 
+  package var alert: Isthmus_Control_V1_Alert {
+    get {
+      if case .alert(let v)? = kind {return v}
+      return Isthmus_Control_V1_Alert()
+    }
+    set {kind = .alert(newValue)}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated enum OneOf_Kind: Equatable, Sendable {
@@ -1000,6 +1087,7 @@ package nonisolated struct Isthmus_Control_V1_Event: Sendable {
     case taskFailed(Isthmus_Control_V1_TaskFailed)
     case progress(Isthmus_Control_V1_Progress)
     case stopping(Isthmus_Control_V1_Stopping)
+    case alert(Isthmus_Control_V1_Alert)
 
   }
 
@@ -1124,6 +1212,53 @@ package nonisolated struct Isthmus_Control_V1_Stopping: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+/// A rule has begun to fire, fires for more series, or is over.
+package nonisolated struct Isthmus_Control_V1_Alert: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var rule: String = String()
+
+  /// "info", "warning" or "critical".
+  package var severity: String = String()
+
+  package var resolved: Bool = false
+
+  /// Why it fires, and what to do.
+  package var text: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct Isthmus_Control_V1_InspectRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var view: String = String()
+
+  package var arguments: Dictionary<String,String> = [:]
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct Isthmus_Control_V1_InspectResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var json: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1664,7 +1799,7 @@ nonisolated extension Isthmus_Control_V1_ListNodesResponse: SwiftProtobuf.Messag
 
 nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Node"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}kind\0\u{1}state\0\u{1}name\0\u{1}host\0\u{1}pid\0\u{1}python\0\u{3}python_executable\0\u{1}cloudpickle\0\u{3}swift_functions\0\u{1}labels\0\u{1}slots\0\u{1}running\0\u{1}queued\0\u{3}resident_bytes\0\u{3}memory_limit_bytes\0\u{1}tasks\0\u{3}connected_us\0\u{3}silent_us\0\u{1}resources\0\u{1}gpus\0\u{1}store\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}kind\0\u{1}state\0\u{1}name\0\u{1}host\0\u{1}pid\0\u{1}python\0\u{3}python_executable\0\u{1}cloudpickle\0\u{3}swift_functions\0\u{1}labels\0\u{1}slots\0\u{1}running\0\u{1}queued\0\u{3}resident_bytes\0\u{3}memory_limit_bytes\0\u{1}tasks\0\u{3}connected_us\0\u{3}silent_us\0\u{1}resources\0\u{1}gpus\0\u{1}store\0\u{1}usage\0\u{1}paused\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -1689,6 +1824,8 @@ nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProto
     var _resources: [Isthmus_Control_V1_Resource] = []
     var _gpus: [Isthmus_Control_V1_Gpu] = []
     var _store: Isthmus_Control_V1_Store? = nil
+    var _usage: Isthmus_Control_V1_Usage? = nil
+    var _paused: [String] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1721,6 +1858,8 @@ nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProto
       _resources = source._resources
       _gpus = source._gpus
       _store = source._store
+      _usage = source._usage
+      _paused = source._paused
     }
   }
 
@@ -1761,6 +1900,8 @@ nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProto
         case 20: try { try decoder.decodeRepeatedMessageField(value: &_storage._resources) }()
         case 21: try { try decoder.decodeRepeatedMessageField(value: &_storage._gpus) }()
         case 22: try { try decoder.decodeSingularMessageField(value: &_storage._store) }()
+        case 23: try { try decoder.decodeSingularMessageField(value: &_storage._usage) }()
+        case 24: try { try decoder.decodeRepeatedStringField(value: &_storage._paused) }()
         default: break
         }
       }
@@ -1839,6 +1980,12 @@ nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProto
       try { if let v = _storage._store {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 22)
       } }()
+      try { if let v = _storage._usage {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 23)
+      } }()
+      if !_storage._paused.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._paused, fieldNumber: 24)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1870,10 +2017,137 @@ nonisolated extension Isthmus_Control_V1_Node: SwiftProtobuf.Message, SwiftProto
         if _storage._resources != rhs_storage._resources {return false}
         if _storage._gpus != rhs_storage._gpus {return false}
         if _storage._store != rhs_storage._store {return false}
+        if _storage._usage != rhs_storage._usage {return false}
+        if _storage._paused != rhs_storage._paused {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Isthmus_Control_V1_Usage: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".Usage"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}cpus\0\u{3}cpu_share\0\u{1}load\0\u{3}memory_share\0\u{3}memory_used_bytes\0\u{3}memory_total_bytes\0\u{3}disk_share\0\u{3}disk_free_bytes\0\u{3}received_bytes_per_second\0\u{3}sent_bytes_per_second\0\u{1}executors\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularDoubleField(value: &self.cpus) }()
+      case 2: try { try decoder.decodeSingularDoubleField(value: &self.cpuShare) }()
+      case 3: try { try decoder.decodeSingularDoubleField(value: &self.load) }()
+      case 4: try { try decoder.decodeSingularDoubleField(value: &self.memoryShare) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.memoryUsedBytes) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.memoryTotalBytes) }()
+      case 7: try { try decoder.decodeSingularDoubleField(value: &self.diskShare) }()
+      case 8: try { try decoder.decodeSingularUInt64Field(value: &self.diskFreeBytes) }()
+      case 9: try { try decoder.decodeSingularUInt64Field(value: &self.receivedBytesPerSecond) }()
+      case 10: try { try decoder.decodeSingularUInt64Field(value: &self.sentBytesPerSecond) }()
+      case 11: try { try decoder.decodeRepeatedMessageField(value: &self.executors) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.cpus.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.cpus, fieldNumber: 1)
+    }
+    if self.cpuShare.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.cpuShare, fieldNumber: 2)
+    }
+    if self.load.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.load, fieldNumber: 3)
+    }
+    if self.memoryShare.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.memoryShare, fieldNumber: 4)
+    }
+    if self.memoryUsedBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.memoryUsedBytes, fieldNumber: 5)
+    }
+    if self.memoryTotalBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.memoryTotalBytes, fieldNumber: 6)
+    }
+    if self.diskShare.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.diskShare, fieldNumber: 7)
+    }
+    if self.diskFreeBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.diskFreeBytes, fieldNumber: 8)
+    }
+    if self.receivedBytesPerSecond != 0 {
+      try visitor.visitSingularUInt64Field(value: self.receivedBytesPerSecond, fieldNumber: 9)
+    }
+    if self.sentBytesPerSecond != 0 {
+      try visitor.visitSingularUInt64Field(value: self.sentBytesPerSecond, fieldNumber: 10)
+    }
+    if !self.executors.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.executors, fieldNumber: 11)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: Isthmus_Control_V1_Usage, rhs: Isthmus_Control_V1_Usage) -> Bool {
+    if lhs.cpus != rhs.cpus {return false}
+    if lhs.cpuShare != rhs.cpuShare {return false}
+    if lhs.load != rhs.load {return false}
+    if lhs.memoryShare != rhs.memoryShare {return false}
+    if lhs.memoryUsedBytes != rhs.memoryUsedBytes {return false}
+    if lhs.memoryTotalBytes != rhs.memoryTotalBytes {return false}
+    if lhs.diskShare != rhs.diskShare {return false}
+    if lhs.diskFreeBytes != rhs.diskFreeBytes {return false}
+    if lhs.receivedBytesPerSecond != rhs.receivedBytesPerSecond {return false}
+    if lhs.sentBytesPerSecond != rhs.sentBytesPerSecond {return false}
+    if lhs.executors != rhs.executors {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Isthmus_Control_V1_Usage.Executor: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = Isthmus_Control_V1_Usage.protoMessageName + ".Executor"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}pid\0\u{1}cpu\0\u{3}resident_bytes\0\u{3}peak_bytes\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt32Field(value: &self.pid) }()
+      case 2: try { try decoder.decodeSingularDoubleField(value: &self.cpu) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.residentBytes) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.peakBytes) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.pid != 0 {
+      try visitor.visitSingularUInt32Field(value: self.pid, fieldNumber: 1)
+    }
+    if self.cpu.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.cpu, fieldNumber: 2)
+    }
+    if self.residentBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.residentBytes, fieldNumber: 3)
+    }
+    if self.peakBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.peakBytes, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: Isthmus_Control_V1_Usage.Executor, rhs: Isthmus_Control_V1_Usage.Executor) -> Bool {
+    if lhs.pid != rhs.pid {return false}
+    if lhs.cpu != rhs.cpu {return false}
+    if lhs.residentBytes != rhs.residentBytes {return false}
+    if lhs.peakBytes != rhs.peakBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2243,7 +2517,7 @@ nonisolated extension Isthmus_Control_V1_ExplainTaskResponse: SwiftProtobuf.Mess
 
 nonisolated extension Isthmus_Control_V1_TaskOutputRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".TaskOutputRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}task\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}task\0\u{3}from_attempt\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2252,6 +2526,7 @@ nonisolated extension Isthmus_Control_V1_TaskOutputRequest: SwiftProtobuf.Messag
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularStringField(value: &self.task) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.fromAttempt) }()
       default: break
       }
     }
@@ -2261,11 +2536,15 @@ nonisolated extension Isthmus_Control_V1_TaskOutputRequest: SwiftProtobuf.Messag
     if !self.task.isEmpty {
       try visitor.visitSingularStringField(value: self.task, fieldNumber: 1)
     }
+    if self.fromAttempt != 0 {
+      try visitor.visitSingularUInt32Field(value: self.fromAttempt, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: Isthmus_Control_V1_TaskOutputRequest, rhs: Isthmus_Control_V1_TaskOutputRequest) -> Bool {
     if lhs.task != rhs.task {return false}
+    if lhs.fromAttempt != rhs.fromAttempt {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2308,7 +2587,7 @@ nonisolated extension Isthmus_Control_V1_TaskOutputResponse: SwiftProtobuf.Messa
 
 nonisolated extension Isthmus_Control_V1_OutputPart: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".OutputPart"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}stream\0\u{1}content\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}stream\0\u{1}content\0\u{1}attempt\0\u{1}offset\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2318,6 +2597,8 @@ nonisolated extension Isthmus_Control_V1_OutputPart: SwiftProtobuf.Message, Swif
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularEnumField(value: &self.stream) }()
       case 2: try { try decoder.decodeSingularBytesField(value: &self.content) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.attempt) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.offset) }()
       default: break
       }
     }
@@ -2330,12 +2611,20 @@ nonisolated extension Isthmus_Control_V1_OutputPart: SwiftProtobuf.Message, Swif
     if !self.content.isEmpty {
       try visitor.visitSingularBytesField(value: self.content, fieldNumber: 2)
     }
+    if self.attempt != 0 {
+      try visitor.visitSingularUInt32Field(value: self.attempt, fieldNumber: 3)
+    }
+    if self.offset != 0 {
+      try visitor.visitSingularUInt64Field(value: self.offset, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: Isthmus_Control_V1_OutputPart, rhs: Isthmus_Control_V1_OutputPart) -> Bool {
     if lhs.stream != rhs.stream {return false}
     if lhs.content != rhs.content {return false}
+    if lhs.attempt != rhs.attempt {return false}
+    if lhs.offset != rhs.offset {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2486,7 +2775,7 @@ nonisolated extension Isthmus_Control_V1_WatchEventsRequest: SwiftProtobuf.Messa
 
 nonisolated extension Isthmus_Control_V1_Event: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Event"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}at_us\0\u{3}node_joined\0\u{3}node_left\0\u{3}node_draining\0\u{3}session_refused\0\u{3}task_failed\0\u{1}progress\0\u{1}stopping\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}at_us\0\u{3}node_joined\0\u{3}node_left\0\u{3}node_draining\0\u{3}session_refused\0\u{3}task_failed\0\u{1}progress\0\u{1}stopping\0\u{1}alert\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2587,6 +2876,19 @@ nonisolated extension Isthmus_Control_V1_Event: SwiftProtobuf.Message, SwiftProt
           self.kind = .stopping(v)
         }
       }()
+      case 10: try {
+        var v: Isthmus_Control_V1_Alert?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .alert(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .alert(v)
+        }
+      }()
       default: break
       }
     }
@@ -2631,6 +2933,10 @@ nonisolated extension Isthmus_Control_V1_Event: SwiftProtobuf.Message, SwiftProt
     case .stopping?: try {
       guard case .stopping(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
+    }()
+    case .alert?: try {
+      guard case .alert(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
     }()
     case nil: break
     }
@@ -2894,6 +3200,116 @@ nonisolated extension Isthmus_Control_V1_Stopping: SwiftProtobuf.Message, SwiftP
   }
 
   package static func ==(lhs: Isthmus_Control_V1_Stopping, rhs: Isthmus_Control_V1_Stopping) -> Bool {
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Isthmus_Control_V1_Alert: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".Alert"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}rule\0\u{1}severity\0\u{1}resolved\0\u{1}text\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.rule) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.severity) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.resolved) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.text) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.rule.isEmpty {
+      try visitor.visitSingularStringField(value: self.rule, fieldNumber: 1)
+    }
+    if !self.severity.isEmpty {
+      try visitor.visitSingularStringField(value: self.severity, fieldNumber: 2)
+    }
+    if self.resolved != false {
+      try visitor.visitSingularBoolField(value: self.resolved, fieldNumber: 3)
+    }
+    if !self.text.isEmpty {
+      try visitor.visitSingularStringField(value: self.text, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: Isthmus_Control_V1_Alert, rhs: Isthmus_Control_V1_Alert) -> Bool {
+    if lhs.rule != rhs.rule {return false}
+    if lhs.severity != rhs.severity {return false}
+    if lhs.resolved != rhs.resolved {return false}
+    if lhs.text != rhs.text {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Isthmus_Control_V1_InspectRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".InspectRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}view\0\u{1}arguments\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.view) }()
+      case 2: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &self.arguments) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.view.isEmpty {
+      try visitor.visitSingularStringField(value: self.view, fieldNumber: 1)
+    }
+    if !self.arguments.isEmpty {
+      try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: self.arguments, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: Isthmus_Control_V1_InspectRequest, rhs: Isthmus_Control_V1_InspectRequest) -> Bool {
+    if lhs.view != rhs.view {return false}
+    if lhs.arguments != rhs.arguments {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Isthmus_Control_V1_InspectResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".InspectResponse"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}json\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.json) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.json.isEmpty {
+      try visitor.visitSingularStringField(value: self.json, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: Isthmus_Control_V1_InspectResponse, rhs: Isthmus_Control_V1_InspectResponse) -> Bool {
+    if lhs.json != rhs.json {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -1,0 +1,117 @@
+public import FoundationEssentials
+package import Wire
+
+extension TaskFunction {
+    /// A program that a worker runs, without a shell. The value of its task is a `CommandResult`.
+    ///
+    ///     let sorted = try await client.submit(
+    ///         .command("sort", "-r"), keywords: ["input": "a\nb\n"], as: CommandResult.self).value
+    ///
+    /// The arguments of a call are appended: strings, numbers, arrays of them, and tasks. Pass what differs
+    /// between calls in this way, because a client has a limited number of functions. The keyword `input` is
+    /// the standard input: a string, `Data`, or a task, such as another command.
+    ///
+    /// - Parameters:
+    ///   - program: a path, or a name that is looked up in `PATH` on the worker.
+    ///   - environment: changes to that of the worker; nil removes a variable.
+    ///   - folder: where the program runs; nil: where the worker does.
+    ///   - check: whether a status other than 0 is an error; see `IsthmusError.commandFailure`.
+    public static func command(
+        _ program: String, _ arguments: String..., environment: [String: String?] = [:],
+        folder: String? = nil,
+        check: Bool = true
+    ) -> TaskFunction {
+        command([program] + arguments, environment: environment, folder: folder, check: check)
+    }
+
+    /// The same for an array of the program and its arguments.
+    public static func command(
+        _ words: [String], environment: [String: String?] = [:], folder: String? = nil, check: Bool = true
+    ) -> TaskFunction {
+        TaskFunction(
+            form: .command(
+                CommandSettings(words: words, environment: environment, folder: folder, check: check)))
+    }
+}
+
+/// What is the same in all calls of a command (docs/internals/wire-protocol.md, "Commands").
+struct CommandSettings: Hashable, Sendable {
+    let words: [String]
+    let environment: [String: String?]
+    let folder: String?
+    let check: Bool
+
+    /// That of the program, without its folder.
+    var name: String { words.first?.split(separator: "/").last.map(String.init) ?? "" }
+
+    func definition() throws(IsthmusError) -> NeutralValue {
+        guard !name.isEmpty else { throw .invalidFunction("a command needs the name of a program") }
+        let variables = environment.sorted { $0.key < $1.key }.map {
+            NeutralPair(.string($0.key), $0.value.map(NeutralValue.string) ?? .null)
+        }
+        let settings: [(String, NeutralValue)] = [
+            ("name", .string(name)), ("argv", .array(words.map(NeutralValue.string))),
+            ("env", .map(variables)),
+            ("cwd", folder.map(NeutralValue.string) ?? .null), ("check", .bool(check)),
+        ]
+        return .map(settings.map { NeutralPair(.string($0), $1) })
+    }
+}
+
+/// The value of a command.
+public struct CommandResult: Codable, Hashable, Sendable {
+    /// The exit status, or the negative number of the signal that killed the program.
+    public let status: Int
+    /// All that it wrote to standard output.
+    public let standardOutput: Data
+    /// The last MiB that it wrote to standard error.
+    public let standardError: Data
+
+    /// The standard output, read as UTF-8.
+    public var text: String { String(decoding: standardOutput, as: UTF8.self) }
+
+    /// The names of Python's `subprocess`.
+    private enum CodingKeys: String, CodingKey {
+        case status = "returncode"
+        case standardOutput = "stdout"
+        case standardError = "stderr"
+    }
+}
+
+extension CommandResult: NeutralInitializable {
+    /// The streams are strings if a Python client has asked for text.
+    package init(_ value: NeutralValue) throws {
+        func stream(_ name: String) throws -> Data {
+            try value[name]?.string.map { Data($0.utf8) } ?? Data(value[name] ?? .null)
+        }
+        guard case .int(let number)? = value["returncode"] else {
+            throw NeutralError("\(value.kind) where the result of a command is expected")
+        }
+        (status, standardOutput, standardError) = (Int(number), try stream("stdout"), try stream("stderr"))
+    }
+}
+
+/// How a command ended whose exit status was not 0.
+public struct CommandFailed: Hashable, Sendable {
+    /// The exit status, or the negative number of the signal that killed the program.
+    public let status: Int
+    /// The last lines that it wrote to standard error.
+    public let standardError: String
+    /// The task that ran it.
+    public let task: TaskFailure
+}
+
+extension IsthmusError {
+    /// Nil unless a command has ended with a status other than 0. The error is then `swift`, with the type
+    /// `CommandFailed`.
+    public var commandFailure: CommandFailed? {
+        guard case .swift(let failure) = self, failure.type == "CommandFailed" else { return nil }
+        // "exit status 3 from NAME", and the end of standard error in further lines.
+        let parts = failure.message.split(separator: "\n", maxSplits: 1, omittingEmptySubsequences: false)
+        guard let status = parts[0].split(separator: " ").dropFirst(2).first.flatMap({ Int($0) }) else {
+            return nil
+        }
+        return CommandFailed(
+            status: status, standardError: parts.dropFirst().first.map(String.init) ?? "", task: failure.task)
+    }
+}

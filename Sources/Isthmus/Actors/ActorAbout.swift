@@ -1,0 +1,48 @@
+import FoundationEssentials
+import TaskModel
+
+/// What a caller has to know of an actor. The scheduler and handles carry it as JSON.
+struct ActorAbout: Hashable, Sendable {
+    private struct Fields: Decodable {
+        var language: String
+        var type: String
+        var repeatCalls: Bool?
+
+        enum CodingKeys: String, CodingKey {
+            case language, type
+            case repeatCalls = "repeat"
+        }
+    }
+
+    /// As it was written, with the keys that only the Python client reads.
+    let text: String
+    let type: String
+    let isSwift: Bool
+    let repeatsCalls: Bool
+
+    init(_ constructor: TaskFunction, repeatsCalls: Bool) throws {
+        guard constructor.kind == .swift || constructor.kind == .python else {
+            throw IsthmusError.invalidFunction(
+                "\(constructor) cannot be an actor: give a Python class, or a registered Swift actor")
+        }
+        (type, isSwift, self.repeatsCalls) = (constructor.shortName, constructor.kind == .swift, repeatsCalls)
+        // Only the executor knows the methods.
+        let fields: [String: DynamicValue] = [
+            "language": .string(isSwift ? "swift" : "python"), "type": .string(type), "methods": .null,
+            "repeat": .bool(repeatsCalls),
+        ]
+        let encoder = JSONEncoder()
+        // Equal actors then have equal options, of which a client has a limited number.
+        encoder.outputFormatting = .sortedKeys
+        text = String(decoding: try encoder.encode(fields), as: UTF8.self)
+    }
+
+    init(text: String) throws {
+        let fields = try JSONDecoder().decode(Fields.self, from: Data(text.utf8))
+        self.text = text
+        (type, isSwift, repeatsCalls) = (fields.type, fields.language == "swift", fields.repeatCalls ?? false)
+    }
+
+    /// The function that takes the name of a method and its arguments.
+    var dispatcher: TaskFunction { isSwift ? .swift(type) : .python("isthmus_bridge.actors:call") }
+}

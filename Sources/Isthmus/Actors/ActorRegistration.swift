@@ -1,0 +1,118 @@
+import Wire
+
+extension TaskRegistry {
+    /// Registers an actor under a name. Clients create it with `client.actor(.swift(name), …)`, in Python
+    /// with `client.actor(swift(name), …)`.
+    ///
+    ///     registry.registerActor("Counter") { (start: Int) in Counter(start) } methods: { actor in
+    ///         actor.method("add") { (counter: isolated Counter, amount: Int) in counter.add(amount) }
+    ///     }
+    ///
+    /// - Parameters:
+    ///   - name: no function may have the same.
+    ///   - constructor: makes the actor from any number of arguments. It may be `async`, and may throw.
+    ///   - methods: registers what clients can call.
+    public mutating func registerActor<Instance: Actor, each Argument: Decodable & Sendable>(
+        _ name: String, _ constructor: @escaping @Sendable (repeat each Argument) async throws -> Instance,
+        methods: (inout ActorRegistration<Instance>) -> Void
+    ) {
+        var registration = ActorRegistration<Instance>(name: name)
+        methods(&registration)
+        let reading = ArgumentList(name: name)
+        add(
+            name,
+            actor: RegisteredActor { [registration] values, host in
+                let arguments = try reading.read(values, as: repeat (each Argument).self)
+                let instance = try await constructor(repeat each arguments)
+                return try await LivingActor(instance, registration, host: host)
+            })
+    }
+}
+
+/// The methods that an actor offers, and how its state is saved. See `TaskRegistry.registerActor`.
+public struct ActorRegistration<Instance: Actor>: Sendable {
+    typealias Method = @Sendable (isolated Instance, [NeutralValue]) async throws -> NeutralValue
+
+    struct Checkpointing {
+        let interval: Int
+        let save: @Sendable (isolated Instance) async throws -> NeutralValue
+        let restore: @Sendable (isolated Instance, NeutralValue) async throws -> Void
+    }
+
+    let name: String
+    private(set) var methods: [String: Method] = [:]
+    private(set) var checkpointing: Checkpointing?
+
+    /// Registers a method under a name.
+    ///
+    /// - Parameter body: gets the actor and any number of arguments. It may be `async`, and may throw.
+    public mutating func method<each Argument: Decodable & Sendable, Value: Encodable & Sendable>(
+        _ name: String,
+        _ body: @escaping @Sendable (isolated Instance, repeat each Argument) async throws -> Value
+    ) {
+        let reading = ArgumentList(name: "\(self.name).\(name)")
+        let result = ResultWriting<Value>("\(self.name).\(name)")
+        addMethod(name) { instance, values in
+            let arguments = try reading.read(values, as: repeat (each Argument).self)
+            return try result.write(try await body(instance, repeat each arguments))
+        }
+    }
+
+    /// Registers a method that returns nothing. Its value is `NoValue`, in Python `None`.
+    public mutating func method<each Argument: Decodable & Sendable>(
+        _ name: String,
+        _ body: @escaping @Sendable (isolated Instance, repeat each Argument) async throws -> Void
+    ) {
+        let reading = ArgumentList(name: "\(self.name).\(name)")
+        addMethod(name) { instance, values in
+            let arguments = try reading.read(values, as: repeat (each Argument).self)
+            try await body(instance, repeat each arguments)
+            return .null
+        }
+    }
+
+    /// Lets a restarted actor go on from its last checkpoint. The scheduler keeps that until the actor ends.
+    ///
+    /// - Parameters:
+    ///   - calls: after so many calls, the state is saved before the caller gets its value. It is also saved
+    ///     when a drain moves the actor.
+    ///   - save: returns the state, of at most 8 MiB.
+    ///   - restore: gets that state after the constructor has run again, and before the first call.
+    public mutating func checkpoint<State: Codable & Sendable>(
+        every calls: Int = 1, _ save: @escaping @Sendable (isolated Instance) async throws -> State,
+        restore: @escaping @Sendable (isolated Instance, State) async throws -> Void
+    ) {
+        precondition(calls > 0, "\(name) saves a checkpoint after 1 or more calls, not \(calls)")
+        let writing = ResultWriting<State>("the checkpoint of \(name)")
+        let reading = ArgumentReading<State>("the restore of \(name)", 1)
+        checkpointing = Checkpointing(
+            interval: calls, save: { try writing.write(try await save($0)) },
+            restore: { try await restore($0, try reading.read($1)) })
+    }
+
+    mutating func addMethod(_ name: String, _ body: @escaping Method) {
+        precondition(methods[name] == nil, "two methods of \(self.name) are registered as \"\(name)\"")
+        methods[name] = body
+    }
+}
+
+/// Decodes the arguments of one call.
+struct ArgumentList: Sendable {
+    let name: String
+
+    func read<each Argument: Decodable & Sendable>(
+        _ values: [NeutralValue], as types: repeat (each Argument).Type
+    ) throws -> (repeat each Argument) {
+        var count = 0
+        for _ in repeat each types { count += 1 }
+        guard values.count == count else {
+            throw CallFailure.miscounted(name, wanted: count, given: values.count, last: values.last)
+        }
+        var position = 0
+        func next<One: Decodable & Sendable>(_ type: One.Type) throws -> One {
+            position += 1
+            return try ArgumentReading<One>(name, position).read(values[position - 1])
+        }
+        return (repeat try next(each types))
+    }
+}

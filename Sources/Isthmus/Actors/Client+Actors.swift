@@ -1,0 +1,111 @@
+import Synchronization
+import TaskModel
+import Wire
+
+extension Client {
+    /// Creates an actor. Returns when the scheduler knows it; calls wait until its constructor has run. If
+    /// that fails, its error is the cause of the failure of every call.
+    ///
+    /// The actor ends with this client, unless the options say otherwise. `shutdown` waits for its calls.
+    ///
+    /// - Parameters:
+    ///   - constructor: a Python class, or `.swift(name)` for one of `TaskRegistry.registerActor`.
+    ///   - arguments: those of the constructor, as for `submit`.
+    ///   - keywords: keyword arguments, for Python classes only.
+    ///   - options: how to run the actor.
+    /// - Throws: what `submit` throws; `IsthmusError.refused` if the name is in use.
+    nonisolated(nonsending) public func actor<each Argument: Encodable>(
+        _ constructor: TaskFunction, _ arguments: repeat each Argument,
+        keywords: [String: any Encodable & Sendable] = [:], options: ActorOptions = ActorOptions()
+    ) async throws -> RemoteActor {
+        var encoder = CallEncoder(constructor)
+        for argument in repeat each arguments { try encoder.append(argument) }
+        return try await createActor(constructor, try encoder.finish(keywords: keywords), options)
+    }
+
+    /// The living actor with this name or id; nil if there is none.
+    ///
+    /// - Throws: `ServiceError`, `IsthmusError.sessionLost` or `closed`, or `CancellationError`.
+    public func findActor(_ name: String) async throws -> RemoteActor? {
+        try await status(ofActor: name)?.actor
+    }
+
+    /// The living actors of all clients.
+    ///
+    /// - Throws: the same errors as `findActor`.
+    public func actors() async throws -> [ActorStatus] {
+        guard case .array(let rows) = try await ServiceEndpoint(self, "actors", nil).call("list").value else {
+            return []
+        }
+        return try rows.map { try ActorStatus($0, client: self) }
+    }
+
+    func status(ofActor name: String) async throws -> ActorStatus? {
+        let row = try await ServiceEndpoint(self, "actors", name).call("find").value
+        return row == .null ? nil : try ActorStatus(row, client: self)
+    }
+
+    func createActor(
+        _ constructor: TaskFunction, _ call: EncodedCall, _ options: ActorOptions
+    ) async throws -> RemoteActor {
+        let about = try ActorAbout(constructor, repeatsCalls: options.repeatsCalls)
+        let ofHost = try options.ofHost(about)
+        guard options.outlivesClient, !lease.session.isDetached else {
+            let host = try await submitHost(constructor, call, ofHost)
+            return RemoteActor(id: host.entry.id.description, about: about, boundClient: self, host: host)
+        }
+        guard call.dependencies.isEmpty else {
+            throw IsthmusError.argumentNotEncodable(
+                path: "",
+                problem: "an actor that outlives its client cannot need a task of that client for its "
+                    + "constructor: await its value and pass that")
+        }
+        // The batch keeps no results, so it goes away with the actor.
+        let keeper = try await detached(discardResults: true)
+        do {
+            let id = try await keeper.submitHost(constructor, call, ofHost).entry.id
+            await keeper.close()
+            return RemoteActor(id: id.description, about: about, boundClient: self)
+        } catch {
+            await keeper.close()
+            throw error
+        }
+    }
+
+    private func submitHost(
+        _ constructor: TaskFunction, _ call: EncodedCall, _ options: TaskOptions
+    ) async throws -> TaskHandle {
+        let session = lease.session
+        let host = try await session.submit(
+            constructor, options, call.encoding, dependencies: try call.tasks(), lease: lease)
+        defer { session.stopAwaiting(host.entry.id) }
+        do {
+            try await session.flush()
+        } catch {
+            // The caller gets no handle, so nobody else could end the actor.
+            session.cancel(host.entry.id, running: true)
+            throw error
+        }
+        if case .outcome(let outcome)? = host.entry.end, let error = outcome.error(of: host.entry),
+            case .refused = error
+        {
+            throw error
+        }
+        return host
+    }
+}
+
+extension ClientSession {
+    /// Takes an accepted task out of the unfinished ones, so that `shutdown` does not wait for it and
+    /// `cancelAll` spares it. Its outcome is ignored.
+    fileprivate func stopAwaiting(_ task: TaskID) {
+        let drained = state.withLock { state -> [Waiter<Void>] in
+            guard let unfinished = state.entries.removeValue(forKey: task.sequence) else { return [] }
+            state.credit.giveBack(unfinished.bytes)
+            guard state.entries.isEmpty, state.left.asked == 0 else { return [] }
+            defer { state.drained = [] }
+            return state.drained
+        }
+        for waiter in drained { waiter.give(()) }
+    }
+}

@@ -1,0 +1,72 @@
+import Wire
+
+/// An actor of a registry, without its type.
+struct RegisteredActor: Sendable {
+    /// Takes the arguments of the constructor, and the context of the task that keeps the executor.
+    let construct: @Sendable ([NeutralValue], TaskContext) async throws -> any HostedActor
+}
+
+/// The actor that lives in this executor.
+protocol HostedActor: Sendable {
+    /// - Parameters:
+    ///   - arguments: the name of a method, then its arguments.
+    ///   - entered: called on the actor just before the method begins.
+    func call(_ arguments: [NeutralValue], entered: @Sendable () -> Void) async throws -> NeutralValue
+    /// Saves what a successor needs.
+    func end() async throws
+}
+
+/// A call names a method that its actor has not registered.
+struct MethodNotFound: Error, CustomStringConvertible {
+    let description: String
+}
+
+struct LivingActor<Instance: Actor>: HostedActor {
+    private let instance: Instance
+    private let registration: ActorRegistration<Instance>
+    private let checkpoints: Checkpoints?
+
+    /// Restores the last checkpoint, if there is one.
+    init(_ instance: Instance, _ registration: ActorRegistration<Instance>, host: TaskContext) async throws {
+        (self.instance, self.registration) = (instance, registration)
+        guard let checkpointing = registration.checkpointing else {
+            checkpoints = nil
+            return
+        }
+        let checkpoints = Checkpoints(of: host, every: checkpointing.interval) {
+            try await checkpointing.save(instance)
+        }
+        if let state = try await checkpoints.load() { try await checkpointing.restore(instance, state) }
+        self.checkpoints = checkpoints
+    }
+
+    func call(_ arguments: [NeutralValue], entered: @Sendable () -> Void) async throws -> NeutralValue {
+        let name = arguments.first?.string ?? ""
+        guard let method = registration.methods[name] else {
+            let offered = registration.methods.keys.sorted().joined(separator: ", ")
+            throw MethodNotFound(
+                description: "the actor \(registration.name) has no method \"\(name)\"; it has: \(offered)")
+        }
+        let value: NeutralValue
+        do {
+            value = try await run(method, on: instance, Array(arguments.dropFirst()), entered)
+        } catch {
+            // It may have changed the state before it threw. Its own error matters more than that of saving.
+            try? await checkpoints?.callEnded()
+            throw error
+        }
+        try await checkpoints?.callEnded()
+        return value
+    }
+
+    func end() async throws { try await checkpoints?.saveChanges() }
+
+    /// Nothing suspends between `entered` and the method, so the next call cannot overtake it.
+    private func run(
+        _ method: ActorRegistration<Instance>.Method, on instance: isolated Instance,
+        _ arguments: [NeutralValue], _ entered: @Sendable () -> Void
+    ) async throws -> NeutralValue {
+        entered()
+        return try await method(instance, arguments)
+    }
+}

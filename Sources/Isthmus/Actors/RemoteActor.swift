@@ -1,0 +1,165 @@
+import Synchronization
+import TaskModel
+import Wire
+
+/// An object in an executor of its own, whose methods are called as tasks.
+///
+///     let counter = try await client.actor(.swift("Counter"), 10)
+///     let sum = try await counter.call("add", 5, as: Int.self).value
+///
+/// A handle can be an argument or the value of a task, in both languages. Dropping it does not end the actor.
+public struct RemoteActor: Sendable {
+    /// The actor's id, as `isthmus actors` shows it. It stays the same through restarts.
+    public let id: String
+    let about: ActorAbout
+    /// Nil in a handle that was decoded.
+    var boundClient: Client?
+    /// While it is held, the cluster keeps the exception of a constructor for the calls.
+    var host: TaskHandle?
+
+    /// The name of its Python class, or the one under which the Swift actor is registered.
+    public var type: String { about.type }
+
+    /// A handle whose calls are tasks of this client. One that was decoded otherwise uses `Client.current`,
+    /// or inside a task `TaskContext.client`.
+    public func using(_ client: Client) -> RemoteActor {
+        RemoteActor(id: id, about: about, boundClient: client, host: host)
+    }
+
+    /// Calls a method, and returns without waiting for its outcome. The calls of one client start in the
+    /// order in which they were made.
+    ///
+    /// If the actor has ended, the task fails with `IsthmusError.dependencyFailed`, whose cause says why.
+    ///
+    /// - Parameters:
+    ///   - method: its name.
+    ///   - arguments: as for `Client.submit`; a `RemoteTask` is replaced by its value.
+    ///   - keywords: keyword arguments, for Python actors only.
+    ///   - type: the type of the value.
+    ///   - options: how to run the call. Resources, placement and concurrency are those of the actor.
+    /// - Throws: what `Client.submit` throws.
+    @discardableResult
+    nonisolated(nonsending) public func call<each Argument: Encodable, Value: Decodable & Sendable>(
+        _ method: String, _ arguments: repeat each Argument,
+        keywords: [String: any Encodable & Sendable] = [:], as type: Value.Type = Value.self,
+        options: TaskOptions = TaskOptions()
+    ) async throws -> RemoteTask<Value> {
+        let submission = try submission(of: method, options)
+        var encoder = CallEncoder(submission.function)
+        try encoder.append(method)
+        for argument in repeat each arguments { try encoder.append(argument) }
+        let call = try encoder.finish(keywords: keywords)
+        let lease = if let boundClient { boundClient.lease } else { try await client.lease }
+        let handle = try await lease.session.submit(
+            submission.function, submission.options, call.encoding, dependencies: try call.tasks(),
+            lease: lease)
+        return RemoteTask(handle: handle)
+    }
+
+    /// What the actor is doing; nil if it has ended.
+    ///
+    /// - Throws: `ServiceError`, `IsthmusError.sessionLost` or `closed`, or `CancellationError`.
+    public func status() async throws -> ActorStatus? { try await client.status(ofActor: id) }
+
+    /// Ends the actor at once. Its running calls are stopped, and the waiting ones fail.
+    ///
+    /// - Returns: false if it had ended before.
+    /// - Throws: the same errors as `status`.
+    @discardableResult
+    public func kill() async throws -> Bool {
+        try await ServiceEndpoint(try await client, "actors", id).call("kill").decoded()
+    }
+
+    /// Stops this client's streams of the actor, waits for its other calls, then ends the actor.
+    ///
+    /// - Throws: the same errors as `status`.
+    public func close() async throws {
+        let session = try await client.lease.session
+        let calls = session.state.withLock { state in
+            state.entries.values.map(\.entry).filter { $0.options.role == .call(actor: id) }
+        }
+        for call in calls where call.options.isStream { session.cancel(call.id, running: true) }
+        for call in calls {
+            let waiter = Waiter<TaskEnd>()
+            call.wait(waiter)
+            _ = await withTaskCancellationHandler {
+                await session.lendingSlot { await waiter.value }
+            } onCancel: {
+                waiter.give(.interrupted)
+            }
+            try Task.checkCancellation()
+        }
+        try await kill()
+    }
+
+    /// The client that submits the calls.
+    var client: Client {
+        get async throws {
+            if let client = boundClient ?? Client.current { return client }
+            if let context = TaskContext.current { return try await context.client }
+            throw IsthmusError.connection(
+                "the handle of the actor \(id) was decoded, and has no client: call `using(client)` on it, "
+                    + "or use it inside `client.run`")
+        }
+    }
+
+    func submission(of method: String, _ options: TaskOptions) throws(IsthmusError) -> MethodSubmission {
+        guard options.resources == .init(), options.placement == .init(), options.concurrency == nil,
+            options.mode == .process
+        else {
+            throw .invalidOptions(
+                "a call runs in the executor of its actor, so it has no resources, placement, mode or "
+                    + "concurrency of its own: give them in the ActorOptions")
+        }
+        var options = options
+        options.role = .call(actor: id)
+        options.isIdempotent = options.isIdempotent && about.repeatsCalls
+        guard options.isIdempotent || options.retries.count == 0 else {
+            throw .invalidOptions("a retry repeats a call of the actor: allow that with repeatsCalls")
+        }
+        options.name = options.name ?? about.type
+        return MethodSubmission(function: about.dispatcher, method: method, options: options)
+    }
+}
+
+/// How a method is submitted as a task: its name comes before its arguments.
+struct MethodSubmission: Sendable {
+    let function: TaskFunction
+    let method: String
+    let options: TaskOptions
+
+    var leading: [NeutralValue] { [.string(method)] }
+}
+
+extension RemoteActor: Codable {
+    private enum CodingKeys: String, CodingKey {
+        case id = "isthmus.actor"
+        case about
+    }
+
+    /// Reads a handle that a Swift or Python program has written.
+    public init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        self.init(
+            id: try fields.decode(String.self, forKey: .id),
+            about: try ActorAbout(text: fields.decode(String.self, forKey: .about)))
+    }
+
+    /// Writes the id and the kind of the actor, but not the client.
+    public func encode(to encoder: any Encoder) throws {
+        var fields = encoder.container(keyedBy: CodingKeys.self)
+        try fields.encode(id, forKey: .id)
+        try fields.encode(about.text, forKey: .about)
+    }
+}
+
+extension RemoteActor: Hashable, CustomStringConvertible {
+    /// Whether both handles stand for the same actor.
+    public static func == (left: RemoteActor, right: RemoteActor) -> Bool { left.id == right.id }
+
+    /// Hashes the id.
+    public func hash(into hasher: inout Hasher) { hasher.combine(id) }
+
+    /// For example `actor 0123456789abcdef-17 (Counter)`.
+    public var description: String { "actor \(id) (\(type))" }
+}

@@ -1,0 +1,134 @@
+import Synchronization
+import TaskModel
+
+// The same as those of the Python client.
+extension Limits {
+    /// The files that restarts have sent are kept until the session ends.
+    static let sentCodeBytesMax = 2 * codeBytesMax
+    /// Each restart is a setup, of which a session may have `setupsPerSessionMax`.
+    static let executorRestartsMax = 1_000
+    /// Linux starts no program with a longer variable.
+    static let shippedVariableBytesMax = 128 << 10
+}
+
+/// The code, environment and restarts of one session, and the setups that bring them to Python executors.
+/// `isthmus_bridge.shipping.sessions.set_up` describes their arguments.
+final class Shipment: Sendable {
+    private struct State {
+        var files: [String: CodeFiles.File] = [:]
+        /// The restarts of other sessions that count for this one too, as pairs of session and number.
+        var inherited: [[UInt64]] = []
+        var session: UInt64 = 0
+        var restarts = 0
+        var sentBytes = 0
+    }
+
+    let maxTasks: Int?
+    private let sources: CodeFiles
+    private let environment: [String: String]
+    private let state: Mutex<State>
+
+    private init(_ sources: CodeFiles, _ environment: [String: String], _ maxTasks: Int?, _ state: State) {
+        self.sources = sources
+        self.environment = environment
+        self.maxTasks = maxTasks
+        self.state = Mutex(state)
+    }
+
+    /// That of a client which brings nothing.
+    convenience init() { self.init(CodeFiles(), [:], nil, State()) }
+
+    convenience init(
+        _ modules: [String], _ workingDirectory: String?, _ environment: [String: String], maxTasks: Int?
+    ) throws(IsthmusError) {
+        if let maxTasks, maxTasks < 1 { throw .invalidOptions("maxTasksPerChild must be at least 1") }
+        // The messages show no values, which may be secrets.
+        for (name, value) in environment {
+            if name.isEmpty || name.utf8.contains(UInt8(ascii: "=")) || (name + value).utf8.contains(0) {
+                throw .invalidOptions(
+                    "environment: \"\(name)\" cannot be set: a name is not empty and has no '=', "
+                        + "and no NUL occurs")
+            }
+            if name.utf8.count + 1 + value.utf8.count >= Limits.shippedVariableBytesMax {
+                throw .invalidOptions(
+                    "environment: \"\(name)\" has \(Limits.shippedVariableBytesMax >> 10) KiB or more: "
+                        + "send it as a file")
+            }
+        }
+        let sources = try CodeFiles(modules: modules, workingDirectory: workingDirectory)
+        self.init(sources, environment, maxTasks, State(files: try sources.read()))
+    }
+
+    /// The present state, so that a detached client has what its parent has now.
+    func forNewSession() -> Shipment {
+        let old = state.withLock { $0 }
+        let own = old.restarts > 0 ? [[old.session, UInt64(old.restarts)]] : []
+        return Shipment(
+            sources, environment, maxTasks, State(files: old.files, inherited: old.inherited + own))
+    }
+
+    /// The first setup of a session, which must come before its initializer; nil if it needs none.
+    func begin(_ session: SessionID) throws(IsthmusError) -> TaskInitializer? {
+        let now = state.withLock { state in
+            state.session = session.rawValue
+            state.sentBytes = Self.size(state.files)
+            return state
+        }
+        let hasCode = !now.files.isEmpty || sources.hasWorkingDirectory
+        guard hasCode || !environment.isEmpty || maxTasks != nil || !now.inherited.isEmpty else { return nil }
+        return try Self.setup(
+            now.files,
+            [
+                "has_working_dir": sources.hasWorkingDirectory, "env": environment,
+                "max_tasks": maxTasks ?? 0,
+                "inherited": now.inherited,
+            ])
+    }
+
+    /// Reads the files again, and asks for new executors. If this throws, everything stays as it was.
+    func restart(in session: ClientSession) throws(IsthmusError) {
+        try state.withLock { state throws(IsthmusError) in
+            let (before, now) = (state.files, try sources.read())
+            let changed = now.filter { before[$0.key] != $0.value }
+            let (number, sent) = (state.restarts + 1, state.sentBytes + Self.size(changed))
+            guard number <= Limits.executorRestartsMax, sent <= Limits.sentCodeBytesMax else {
+                throw .limit(
+                    "a client can restart its executors \(Limits.executorRestartsMax) times and send "
+                        + "\(Limits.sentCodeBytesMax >> 20) MiB of code in all; this would be "
+                        + "restart \(number), with \(sent) bytes: create a new client")
+            }
+            let removed = before.keys.filter { now[$0] == nil }
+            try session.add(try Self.setup(changed, ["removed": removed, "restart": number]))
+            (state.files, state.restarts, state.sentBytes) = (now, number, sent)
+        }
+    }
+
+    private static func setup(
+        _ files: [String: CodeFiles.File], _ more: [String: any Encodable & Sendable]
+    ) throws(IsthmusError) -> TaskInitializer {
+        var keywords = more
+        keywords["files"] = files.mapValues(\.content)
+        keywords["executable"] = files.filter(\.value.isExecutable).map(\.key)
+        do {
+            return try TaskInitializer(
+                .python("isthmus_bridge.shipping.sessions:set_up"), "isthmus-code/1", keywords: keywords)
+        } catch {
+            throw .limit("the code cannot be sent: \(error)")
+        }
+    }
+
+    private static func size(_ files: [String: CodeFiles.File]) -> Int {
+        files.values.reduce(0) { $0 + $1.content.count }
+    }
+}
+
+extension Client {
+    /// Runs the Python tasks that are submitted from now on in new processes, so that edited modules count.
+    ///
+    /// `pythonModules` and `workingDirectory` are read again. This does not wait: an executor is replaced
+    /// when the next task of this client reaches it. Running tasks and actors go on with the code that they
+    /// have.
+    ///
+    /// - Throws: `IsthmusError.limit`, `invalidOptions` if a file cannot be read, `closed` or `sessionLost`.
+    public func restartExecutors() throws { try settings.shipment.restart(in: lease.session) }
+}

@@ -1,0 +1,21 @@
+internal import ControlAPI
+internal import ControlServer
+internal import GRPCCore
+internal import Inspection
+internal import SwiftProtobuf
+
+extension ClusterCalls {
+    /// Asks for one of the views in docs/reference/views.md.
+    func view<Report: Decodable>(
+        _ name: String, _ arguments: [String: String] = [:], as type: Report.Type
+    ) async throws -> Report {
+        do {
+            let response = try await calls.inspect(
+                .with { ($0.view, $0.arguments) = (name, arguments) }, metadata: metadata,
+                options: ControlClient.serviceOptions)
+            return try View.decode(response.json, as: type)
+        } catch let error as RPCError where error.code == .unimplemented {
+            throw CommandFailure("the scheduler is too old for this command; upgrade it")
+        }
+    }
+}

@@ -1,0 +1,132 @@
+internal import ArgumentParser
+internal import Autoscaler
+internal import Posix
+internal import ScalingCore
+internal import SchedulerServer
+internal import SettingsFile
+internal import TaskModel
+internal import WorkerServer
+
+struct ScalingOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Start and stop workers as tasks need them: a TOML file with pools, or MIN:MAX local workers. "
+                + "For `up`, these replace its own worker and have its options, with one slot by default.",
+            valueName: "file|min:max"))
+    var autoscale: String?
+
+    func validate() throws {
+        try OptionChecks.text(autoscale, "--autoscale", "a TOML file, or MIN:MAX")
+        if let autoscale, size == nil, autoscale.allSatisfy({ $0.isNumber || ":,-. ".contains($0) }) {
+            throw ValidationError(
+                "--autoscale \(autoscale): give MIN:MAX, such as 0:8; MAX is from 1 to \(Limits.workersMax), "
+                    + "and not below MIN")
+        }
+    }
+
+    /// Nil unless it is given as MIN:MAX.
+    var size: ClosedRange<Int>? {
+        guard let parts = autoscale?.split(separator: ":", omittingEmptySubsequences: false),
+            parts.count == 2,
+            let least = Int(parts[0]), let most = Int(parts[1]), (1...Limits.workersMax).contains(most),
+            (0...most).contains(least)
+        else { return nil }
+        return least...most
+    }
+
+    /// Reads the pools, and tells the scheduler to expect their workers.
+    /// - Parameter worker: what `up` would have given its own worker.
+    func apply(
+        to scheduler: inout SchedulerConfiguration, state: StateOptions, worker: WorkerConfiguration?
+    ) throws -> AutoscalerConfiguration? {
+        guard let autoscale else { return nil }
+        let site = ScalingSite(
+            program: try executablePath(), address: scheduler.addresses.first { $0.hasPrefix("ipc:") } ?? "",
+            state: state.journalFolder ?? state.state)
+        let configuration = try size.map { local($0, site, worker) } ?? Self.read(autoscale, site)
+        if !configuration.settings.isDryRun {
+            let usable = zip(configuration.pools, configuration.settings.pools).filter {
+                $1.size.upperBound > 0
+            }
+            scheduler.expected += usable.map(\.0.offer)
+        }
+        return configuration
+    }
+
+    static func read(_ path: String, _ site: ScalingSite) throws -> AutoscalerConfiguration {
+        do throws(SettingsError) {
+            return try ScalingFile.read(try SettingsTable(path: path), site)
+        } catch {
+            throw CommandFailure(Pretty.escaped("\(error)"), code: .usage)
+        }
+    }
+
+    private func local(
+        _ size: ClosedRange<Int>, _ site: ScalingSite, _ worker: WorkerConfiguration?
+    ) -> AutoscalerConfiguration {
+        let slots = worker?.slots ?? 1
+        var offer = ExpectedOffer(resources: ScalingSite.usualResources(slots: slots, .local), labels: [])
+        if let worker {
+            offer.resources.merge(worker.resources) { $1 }
+            offer.resources["gpu"] = UInt64(worker.devices.count) * 1_000
+            offer.labels = worker.labels.map { "\($0)=\($1)" }
+        }
+        let options = ["--connect", site.address, "--slots", "\(slots)"] + Self.optionsOfWorker()
+        var configuration = site.configuration
+        configuration.add(
+            NodePool(
+                name: "local", kind: .local, provider: site.localProvider(), slots: slots, offer: offer,
+                options: options), ScalingSite.usualSettings(size, .local))
+        return configuration
+    }
+
+    /// The options of this process that its workers get too.
+    private static func optionsOfWorker() -> [String] {
+        let withValue: Set<Substring> = [
+            "--python", "--swift", "--label", "--resource", "--gpus", "--memory-max", "--initializer-timeout",
+            "--drain-timeout", "--waiting-max", "--give-up-after", "--object-memory", "--spill",
+            "--spill-max",
+            "--log-level", "--log-format", "--memory-pause", "--cache-memory",
+        ]
+        let words = CommandLine.arguments
+        return zip(words, words.dropFirst()).filter { previous, word in
+            withValue.contains(previous[...]) || withValue.contains(word.prefix { $0 != "=" })
+                || ["--no-python", "--commands", "--no-transfer-sharing"].contains(word)
+        }.map(\.1)
+    }
+}
+
+/// What pools take from the scheduler's process, and their defaults.
+struct ScalingSite {
+    let program: String
+    let address: String
+    let state: String?
+
+    /// Schedulers with the same state get the same name for their cluster (FNV-1a).
+    var configuration: AutoscalerConfiguration {
+        let hash = (state ?? address).utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
+        return AutoscalerConfiguration(cluster: String(hash, radix: 36), isDurable: state != nil)
+    }
+
+    func localProvider(_ other: String? = nil) -> LocalProvider {
+        LocalProvider(program: other ?? program, outlivesScheduler: state != nil)
+    }
+
+    static func usualSettings(_ size: ClosedRange<Int>, _ kind: NodePool.Kind) -> PoolSettings {
+        var settings = PoolSettings(size: size)
+        switch kind {
+        case .local:
+            (settings.startTime, settings.startTimeout, settings.cooldown) = (0.5, 120, 10)
+            settings.adoptionTimeout = 15
+        case .command: settings.listDelay = 30
+        // A job that is cancelled loses its place in the queue.
+        case .slurm: settings.startTimeout = 86_400
+        }
+        return settings
+    }
+
+    static func usualResources(slots: Int, _ kind: NodePool.Kind) -> [String: UInt64] {
+        let memory = kind == .local ? min(UInt64(Machine.memoryBytes), Limits.resourceAmountMax) : 0
+        return ["cpu": UInt64(slots) * 1_000, "memory": memory]
+    }
+}

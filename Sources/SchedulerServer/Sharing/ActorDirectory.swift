@@ -1,0 +1,153 @@
+// Connects the service `actors` with the tasks that are the actors.
+
+import SchedulerCore
+import Services
+import TaskModel
+import Wire
+
+extension SchedulerLoop {
+    /// Refuses a task that cannot share an executor as it asks to.
+    func check(_ sharing: SharingRequest, of kind: ExecutorKind) throws(SubmitRefusal) {
+        guard kind != .command else {
+            throw SubmitRefusal(
+                reason: .malformed,
+                message: "a command is a process of its own; leave out the option concurrency")
+        }
+        guard let name = sharing.actor, !name.isEmpty, !actors(named: name).isEmpty else { return }
+        throw SubmitRefusal(
+            reason: .malformed,
+            message: "an actor named \(name) exists already; use it, kill it, or choose another name")
+    }
+
+    /// Call it for each new task once the core shares executors.
+    func noteIfActor(_ task: TaskHandle, of client: ClientPeer) {
+        guard core.actor(task) != nil else { return }
+        hosting.isInUse = true
+        let entry = tasks[task]
+        let sharing = client.options.usable(entry.options).sharing
+        hosting.actors.add(
+            ActorService.Entry(
+                name: sharing.actor ?? "", type: displayName(of: entry), kind: functions[entry.function].kind,
+                about: sharing.about), as: entry.id)
+    }
+
+    /// Keeps why an actor has ended, for the calls that are still to come.
+    func forgetIfActor(_ task: TaskHandle) {
+        let id = tasks[task].id
+        guard let actor = hosting.actors.entries[id] else { return }
+        let hasOutcome = tasks[task].isMade || tasks[task].outcome != nil
+        let cause = hasOutcome ? firstCause(of: task) : nil
+        hosting.actors.remove(
+            id,
+            because: FirstCause(
+                task: id, function: actor.type, status: cause?.status ?? .lost,
+                reason: cause?.reason ?? .sessionClosed,
+                message: cause?.message ?? "the client that had created it has closed or was lost"))
+    }
+
+    /// The living actors with this name or id; all for an empty name. One that is being killed has no name.
+    private func actors(named name: String) -> [TaskHandle] {
+        let service = hosting.actors
+        let ids =
+            name.isEmpty
+            ? Array(service.entries.keys) : service.named[name] ?? TaskID(name).map { [$0] } ?? []
+        return ids.filter { service.entries[$0] != nil }.compactMap { core.task($0) }.filter {
+            let task = core.snapshot(of: $0)
+            return task?.cancelled == false && task?.phase != .ended && task?.phase != .settled
+        }
+    }
+
+    /// Lets the services take a call.
+    mutating func take(_ call: ServiceCall, from session: SessionID, caller: () -> Caller) throws(WireError) {
+        let service = hosting.actors
+        guard call.service == service.name else {
+            return try services.take(call, from: session, caller: caller)
+        }
+        service.concerned = actors(named: call.name).map { (tasks[$0].id, row(ofActor: $0)) }
+        let running = call.attempt.flatMap { core.task($0.task) }.flatMap { core.snapshot(of: $0) }
+        service.isCallerRunning = running?.phase == .assigned && running?.attempt == call.attempt?.number
+        try services.take(call, from: session, caller: caller)
+        service.concerned = []
+        while let id = service.killed.popLast() {
+            if let task = core.task(id) { absorb(.cancelRequested(task, alsoRunning: true)) }
+        }
+    }
+
+    private func row(ofActor task: TaskHandle) -> NeutralValue {
+        guard let actor = core.actor(task), let entry = hosting.actors.entries[tasks[task].id] else {
+            return .null
+        }
+        let worker = actor.worker.flatMap { peers.worker($0) }?.about
+        return NeutralValue(pairs: [
+            "id": .string("\(tasks[task].id)"), "name": .string(entry.name), "type": .string(entry.type),
+            "kind": .int(Int64(entry.kind.rawValue)), "about": .string(entry.about),
+            "state": .string(worker == nil ? "waiting" : "running"),
+            "worker": worker.map { .string($0.name.isEmpty ? "\($0.session)" : $0.name) } ?? .null,
+            "restarts": .int(Int64(actor.restarts)), "restarts_left": .int(Int64(actor.restartsLeft)),
+            "concurrency": .int(Int64(actor.concurrency)), "waiting_calls": .int(Int64(actor.waitingCalls)),
+            "running_calls": .int(Int64(actor.runningCalls)),
+            "calls": .int(Int64(clamping: actor.endedCalls)),
+        ])
+    }
+
+    // MARK: Outcomes
+
+    /// Why the core has ended an actor or a call of one; nil if that has nothing to do with the actor.
+    func describe(actorOf entry: TaskEntry, _ reason: OutcomeReason, cause: TaskHandle?)
+        -> (detail: String, cause: FirstCause?)?
+    {
+        if let actor = hosting.actors.entries[entry.id] {
+            guard reason == .workerLost || reason == .notIdempotent else { return nil }
+            return (
+                "the worker of the actor \(entry.id) (\(actor.type)) was lost, and it had no restart left; "
+                    + "allow some with the option restarts", nil
+            )
+        }
+        guard let id = peers.client(entry.client)?.options.usable(entry.options).sharing.callee else {
+            return nil
+        }
+        if reason == .unservable {
+            return (
+                "task \(entry.id) was refused: it is a call of the actor \(id), which runs one call at "
+                    + "a time and is waiting for this one, directly or through other actors; make one of "
+                    + "the methods asynchronous, or pass the future on instead of waiting for it", nil
+            )
+        }
+        if reason == .notIdempotent {
+            return (
+                "task \(entry.id), a call of the actor \(id), may have run when the actor's process or "
+                    + "worker was lost, so it is not repeated; check the actor's state, or allow repeats", nil
+            )
+        }
+        guard reason == .dependencyFailed, cause.map({ tasks.holds($0) && tasks[$0].id == id }) ?? true else {
+            return nil
+        }
+        let creator = peers.client(entry.client).flatMap { $0.about.session == id.session ? $0 : nil }
+        let unknown =
+            creator?.refused[id.sequence]
+            ?? FirstCause(
+                task: id, function: "", status: .lost, reason: .sessionClosed,
+                message: "this scheduler does not know it; it has ended long ago, or is of another cluster")
+        let first = cause.map { firstCause(of: $0) } ?? hosting.actors.ended[id] ?? unknown
+        // What has failed may be an argument of the constructor.
+        let own = FirstCause(
+            task: id, function: hosting.actors.entries[id]?.type ?? first.function, status: first.status,
+            reason: first.reason, message: first.message)
+        let how =
+            switch first.status {
+            case .cancelled: "was killed"
+            case .refused: "was refused: \(first.message)"
+            default: "has ended: \(first.message)"
+            }
+        return ("task \(entry.id) was not run: the actor \(id) \(how)", own)
+    }
+
+    func describe(waitForActor host: TaskHandle?) -> String {
+        guard let host, let actor = core.actor(host) else { return "is a call of an actor that has ended" }
+        let state =
+            actor.worker == nil
+            ? "has not started; explain it to see why"
+            : "has \(actor.runningCalls) running and \(actor.waitingCalls) waiting calls"
+        return "waits for the actor \(core.id(of: host)), which \(state)"
+    }
+}

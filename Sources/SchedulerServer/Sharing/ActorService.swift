@@ -1,0 +1,111 @@
+// Finds, lists and kills actors, and keeps their checkpoints. An actor is a task, so only the checkpoints are
+// state of this service. The loop tells it about the actors that a call concerns, directly before the call.
+//
+//     change   values
+//     save     the checkpoint
+//     drop
+
+import Services
+import TaskModel
+import Wire
+
+final class ActorService: HostedService {
+    struct Entry {
+        let name: String
+        let type: String
+        let kind: ExecutorKind
+        let about: String
+    }
+
+    let name = "actors"
+    /// The hosts whose tasks exist, also if they have ended.
+    private(set) var entries: [TaskID: Entry] = [:]
+    private(set) var named: [String: [TaskID]] = [:]
+    private(set) var ended = BoundedTable<TaskID, FirstCause>(capacity: Limits.endedActorsKept)
+    /// The living actors that the next call names, and whether that call comes from a running attempt.
+    var concerned: [(id: TaskID, row: NeutralValue)] = []
+    var isCallerRunning = false
+    /// For the loop to cancel.
+    var killed: [TaskID] = []
+
+    private(set) var bytes = 0
+    private var checkpoints: [String: EncodedValue] = [:]
+    private var unneeded: [String] = []
+
+    var wakeUp: Microseconds { unneeded.isEmpty ? .max : 0 }
+
+    func add(_ entry: Entry, as id: TaskID) {
+        entries[id] = entry
+        if !entry.name.isEmpty { named[entry.name, default: []].append(id) }
+    }
+
+    func remove(_ id: TaskID, because cause: FirstCause) {
+        guard let entry = entries.removeValue(forKey: id) else { return }
+        named[entry.name]?.removeAll { $0 == id }
+        if named[entry.name]?.isEmpty == true { named[entry.name] = nil }
+        ended.keep(cause, of: id)
+        if checkpoints["\(id)"] != nil { unneeded.append("\(id)") }
+    }
+
+    func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        _ = try call.arguments()
+        switch call.verb {
+        case "list":
+            let rows = Dictionary(concerned.map { ("\($0.id)", $0.row) }) { first, _ in first }
+            guard call.name.isEmpty else { return host.answer(call, .array(Array(rows.values))) }
+            try host.list(call, names: rows.keys) { rows[$0] }
+        case "find": host.answer(call, concerned.first?.row ?? .null)
+        case "kill":
+            killed += concerned.map(\.id)
+            host.answer(call, .bool(!concerned.isEmpty))
+        case "save": try save(call, host)
+        case "load":
+            guard call.caller.kind != .guest else {
+                throw ServiceFailure(.denied, "the control API cannot read the state of an actor")
+            }
+            host.answer(call, .null, values: checkpoints[call.name].map { [$0] } ?? [])
+        default: throw call.unknownVerb
+        }
+    }
+
+    private func save(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        guard call.values.count == 1, call.caller.kind != .guest else {
+            throw ServiceFailure(.invalid, "save needs one value, from the actor itself")
+        }
+        // A process that was given up must not overwrite what its successor has saved.
+        guard let id = concerned.first?.id, isCallerRunning else {
+            throw ServiceFailure(.lost, "the actor \(call.name) has ended, or runs elsewhere now")
+        }
+        try host.checkRoom(for: call.valueBytes + Limits.serviceRowBytes - size(checkpoints["\(id)"]))
+        host.finish(call, recording: Change("save", "\(id)", values: call.values))
+    }
+
+    private func size(_ checkpoint: EncodedValue?) -> Int {
+        checkpoint.map { $0.bytes.count + Limits.serviceRowBytes } ?? 0
+    }
+
+    func changed(_ call: Call, _ host: ServiceHost) {}
+
+    func apply(_ change: Change) throws(WireError) {
+        guard change.kind == "save" || change.kind == "drop" else { throw change.unknownKind }
+        var reader = ChangeReader(change)
+        let checkpoint = change.kind == "save" ? try reader.value() : nil
+        bytes += size(checkpoint) - size(checkpoints[change.name])
+        checkpoints[change.name] = checkpoint
+        if checkpoint == nil { unneeded.removeAll { $0 == change.name } }
+    }
+
+    func snapshot(_ write: (Change) -> Void) {
+        for (id, checkpoint) in checkpoints.sorted(by: { $0.key < $1.key }) {
+            write(Change("save", id, values: [checkpoint]))
+        }
+    }
+
+    func leads(_ host: ServiceHost) {
+        unneeded = checkpoints.keys.filter { TaskID($0).flatMap { entries[$0] } == nil }.sorted()
+    }
+
+    func decide(_ host: ServiceHost) {
+        while let id = unneeded.popLast() { host.record(Change("drop", id), of: self) }
+    }
+}
