@@ -33,6 +33,7 @@ ARRAYS: dict[str, Any] = {
     "records": np.zeros(100_000, [("a", "u1"), ("b", "f8")])["b"],
     "records with times": np.arange(200_000).view([("a", "i8"), ("b", "M8[s]")]),
 }
+VIEWS = {"overlapping", "a constant", "a row", "a column", "in the middle", "moments", "objects"}
 
 
 @pytest.mark.parametrize("name", ARRAYS)
@@ -43,6 +44,10 @@ def test_arrays_are_preserved(name: str) -> None:
     assert type(back) is np.ndarray
     assert (back.shape, back.dtype) == (array.shape, array.dtype)
     assert np.array_equal(back, array)
+    if name in VIEWS:
+        assert back.flags.writeable == array.flags.writeable
+        assert back.strides == array.strides
+        return
     assert back.flags.writeable
     # The elements of the copy must not share memory.
     back[(0,) * back.ndim] = back[(-1,) * back.ndim]
@@ -56,7 +61,6 @@ def test_arrays_are_preserved(name: str) -> None:
         "columns",
         "every other row",
         "backwards",
-        "overlapping",
         "records",
         "records with times",
         "times",
@@ -69,7 +73,7 @@ def test_array_data_is_sent_outside_the_pickle(name: str, beside: Any) -> None:
     assert sum(buffer.raw().nbytes for buffer in buffers) == ARRAYS[name].nbytes
 
 
-@pytest.mark.parametrize("name", ["a constant", "a row", "a column", "in the middle"])
+@pytest.mark.parametrize("name", sorted(VIEWS))
 def test_repeated_data_is_sent_once(name: str) -> None:
     data, buffers = dump(ARRAYS[name])
     assert len(data) + sum(buffer.raw().nbytes for buffer in buffers) < INLINE_BYTES_MAX
@@ -79,7 +83,7 @@ def test_an_array_above_the_size_limit_is_not_reduced(monkeypatch: pytest.Monkey
     limit = 1 << 20
     monkeypatch.setattr("isthmus_bridge.arrays.PAYLOAD_BYTES_MAX", limit)
     # If the array were reduced, the sender would accept it, but it would be too large for other processes.
-    huge = np.broadcast_to(1.0, (limit // 8 + 1,))
+    huge = np.lib.stride_tricks.as_strided(SQUARE, (2, 300, 300), (0, 8000, 8))
     data, buffers = dump(huge)
     assert len(data) + sum(buffer.raw().nbytes for buffer in buffers) > limit
 

@@ -283,3 +283,17 @@ def test_neutral_chunks_report_failures() -> None:
     assert values == [1]
     assert failure["problem"] is True
     assert "set has no neutral form" in failure["message"]
+
+
+def test_an_exception_with_a_deep_traceback_keeps_its_class_beside_tblib() -> None:
+    program = """
+import pickle, tblib.pickling_support
+from isthmus_bridge.errors import describe
+tblib.pickling_support.install()
+def endless(): endless()
+try:
+    endless()
+except RecursionError as error:
+    print(type(pickle.loads(describe(error).pickled)).__name__)
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "RecursionError\n"

@@ -165,7 +165,7 @@ def test_arrays_without_numpy(monkeypatch: pytest.MonkeyPatch) -> None:
         ([{"when": object()}], r"value\[0\]\['when'\]: object has no neutral form"),
         ({(1, 2): 3}, r"a dict key of type tuple has no neutral form"),
         ({1, 2}, "set has no neutral form"),
-        (np.array([object()]), "NumPy array of dtype object has no neutral form"),
+        (np.array([object()]), r"value\[0\]: object has no neutral form"),
         (np.ma.array(["a", "b"], mask=[False, True]), "an array with masked elements has no neutral form"),
         (np.complex128(1), "numpy.complex128 has no neutral form"),
         ("\ud800", "a str that is not valid Unicode"),
@@ -273,7 +273,8 @@ def test_damaged_data_never_causes_a_crash() -> None:
 
 
 def test_public_names() -> None:
-    assert set(neutral.__all__) == {"NeutralArray", "NeutralError", "Packed", "list_header", "pack", "unpack"}
+    names = {"NeutralArray", "NeutralError", "Packed", "list_header", "pack", "pack_pieces", "unpack"}
+    assert set(neutral.__all__) == names
 
 
 #: Lists with elements of a single type, which are encoded together, and lists with several types.

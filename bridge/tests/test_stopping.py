@@ -54,6 +54,53 @@ class TestStop:
         executor.stop(task)
         assert executor.outcome(task, 10).status == driver.CANCELLED
 
+    def test_a_stop_waits_for_a_short_import(self, executor: Executor, tmp_path: Path) -> None:
+        def load(folder: str, then_sleep: bool) -> bool:
+            import sys
+            import time
+
+            sys.path.append(folder)
+            is_whole = __import__("brief").is_whole
+            time.sleep(60 * then_sleep)
+            return is_whole
+
+        # The module goes on as soon as the signal has arrived.
+        runs = tmp_path / "runs"
+        (tmp_path / "brief.py").write_text(
+            "import signal\n"
+            "signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGURG])\n"
+            f"open({str(runs)!r}, 'a').close()\n"
+            "signal.sigwait([signal.SIGURG])\n"
+            "signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGURG])\n"
+            "signal.raise_signal(signal.SIGURG)\n"
+            "is_whole = True\n"
+        )
+        task = executor.start(load, str(tmp_path), True)
+        eventually(runs.exists, "the import to run")
+        executor.stop(task)
+        assert executor.outcome(task, 10).status == driver.CANCELLED
+        assert executor.call(load, str(tmp_path), False).value() is True
+
+    @pytest.mark.parametrize("is_swallowed", [False, True])
+    def test_an_executor_with_half_an_import_asks_to_be_replaced(
+        self, executor: Executor, tmp_path: Path, is_swallowed: bool
+    ) -> None:
+        def load(folder: str, is_swallowed: bool) -> None:
+            import contextlib
+            import sys
+
+            sys.path.append(folder)
+            with contextlib.suppress(*[BaseException] * is_swallowed):
+                __import__("slow")
+
+        marker = tmp_path / "on"
+        (tmp_path / "slow.py").write_text(f"import time; open({str(marker)!r}, 'w').close(); time.sleep(60)")
+        task = executor.start(load, str(tmp_path), is_swallowed)
+        eventually(marker.exists, "the import to run")
+        executor.stop(task)
+        assert executor.outcome(task, 10).status == (driver.VALUE if is_swallowed else driver.CANCELLED)
+        assert executor.failed() == "a task was stopped while it imported slow"
+
     def test_a_task_that_misses_the_signal_gets_another(self, executor: Executor, tmp_path: Path) -> None:
         def miss_one(path: str) -> None:
             import signal
@@ -124,6 +171,8 @@ class TestStop:
                 pass
             return "whole"
 
+        # The first function that is sent by value imports modules, which a stop would have to wait for.
+        assert executor.call(brief, 0).value() == "whole"
         statuses = set()
         for round_ in range(60):
             first = executor.start(brief, 0.002 + 0.0001 * (round_ % 10))

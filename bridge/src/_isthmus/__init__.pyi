@@ -66,5 +66,43 @@ def ready(fields: tuple[tuple[str, str], ...], /) -> None:
 def failed(text: str, /) -> None:
     """Report why the executor cannot run tasks."""
 
+def begin_section() -> None:
+    """Tell the worker that the following output is that of a task which runs inside the current one."""
+
+def end_section() -> None:
+    """Tell the worker that this output has been removed."""
+
+def report_metrics(report: bytes, /) -> None:
+    """Send a report of users' metrics to the worker. Any thread may call it."""
+
 def detach() -> None:
     """In a forked child: leave the socket to the parent."""
+
+def concurrency() -> int:
+    """How many guests the running host may have at once; see docs/internals/shared-executors.md."""
+
+def begin_hosting(serially: bool, /) -> int:
+    """Tell the worker that the running task, a host, is ready for guests.
+
+    `serially`: they come through `next`, one at a time. Otherwise they come through `next_guest`, and the
+    descriptor that this returns is readable while that has news. It must not be read.
+    """
+
+def next_guest() -> tuple[int, tuple[int, int, int, Any, Any]] | None:
+    """`(ticket, work)`, where work is like the result of `next`; None if there is nothing to do now.
+
+    The ticket is 0 unless the work is a guest, or the request to stop one.
+    """
+
+def finish_guest(
+    ticket: int,
+    status: int,
+    reason: int,
+    detail: str,
+    parts: tuple[tuple[int, int, Buffer, tuple[Buffer, ...]], ...],
+    /,
+) -> None:
+    """Like `finish`, once for each guest of `next_guest`. Any thread may call it."""
+
+def guest_attempt(ticket: int, /) -> tuple[int, int, int] | None:
+    """Like `running`; None if the guest is finished."""

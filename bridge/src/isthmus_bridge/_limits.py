@@ -9,6 +9,29 @@ INLINE_BYTES_MAX = 64 << 10
 ATTACHMENTS_MAX = 1_000
 """Out-of-band buffers of one pickle. A task may need many such values, with 16,384 in all."""
 
+BUNDLED_BYTES_MAX = 1 << 20
+"""Smaller buffers may be joined. Larger ones go to shared memory as they are, without a further copy."""
+
+LOOSE_BUFFERS_MAX = 4
+"""A value with more small buffers has them joined. So a task can get over 3,000 values of any form."""
+
+BUNDLE_BYTES_MAX = 64 << 20
+"""Where the next bundle of buffers begins. An array that is kept also keeps the rest of its bundle."""
+
+BUNDLE_ALIGNMENT = 64
+"""Of the buffers in a bundle. Arrow and vector instructions ask for no more."""
+
+MAPPED_BYTES_MIN = 1 << 20
+"""A smaller read-only part of a mapped file is copied. That is cheap, and the task then needs no file."""
+
+ARROW_UNUSED_BYTES_MAX = 4 << 10
+ARROW_UNUSED_SHARE = 4
+"""An Arrow array is copied if its buffers have more unused bytes than the first, and than its size divided by
+the second. Builders leave some room, which is not worth a copy."""
+
+POLARS_SHARED_BYTES_MIN = 256 << 10
+"""Polars reads a smaller frame faster from its own format than from Arrow."""
+
 LAYOUTS_MAX = 64
 """Pickles of arrays and data frames that an executor recognises. Each has up to `INLINE_BYTES_MAX` bytes."""
 
@@ -72,3 +95,43 @@ TEXT_BYTES_MAX = 64 << 10
 
 EXCEPTION_BYTES_MAX = 1 << 20
 """The maximum size of a pickled exception. The scheduler keeps it in memory, outside of any object store."""
+
+METRIC_NAMES_MAX = 500
+METRIC_SERIES_PER_NAME_MAX = 500
+METRIC_SERIES_MAX = 5_000
+"""Users' metrics in one process. The scheduler has the same limits, in `Sources/MetricReports`."""
+
+METRIC_NAME_BYTES_MAX = 128
+METRIC_LABELS_MAX = 8
+METRIC_LABEL_NAME_BYTES_MAX = 64
+METRIC_LABEL_VALUE_BYTES_MAX = 200
+METRIC_BUCKETS_MAX = 64
+METRIC_UPDATES_PER_REPORT_MAX = 16
+"""Together, they make a report fit into one field of a record."""
+
+METRIC_VALUE_MAX = 1e24
+"""Larger values are ignored, like infinity, because they would spoil a sum for ever."""
+
+METRIC_VALUES_PENDING_MAX = 512
+"""Values of a series that are folded at once: enough to make it cheap, and only 16 kB."""
+
+METRIC_REPORT_SECONDS = 1.0
+"""As often as the monitor samples."""
+
+CODES_KEPT_MAX = 4_096
+"""Code objects whose digests are kept for the keys of cached tasks. Reading one takes about 100 µs."""
+
+SORTING_STEPS_MAX = 200
+"""Parts of an item of a set that decide its place in a key. Each item may lead to a whole graph."""
+
+PLAIN_DEPTH_MAX = 8
+"""How deep the constants of a module are compared between a client and an executor. They may have cycles."""
+
+KEY_PARTS_DEPTH_MAX = 100_000
+"""The nesting of a hashed value. Only a `__reduce__` that makes new objects for ever gets there."""
+
+IMPORT_STOP_SECONDS = 0.5
+"""How long a stop waits for an import to end. Half of the usual grace is then left for `finally` blocks."""
+
+IMPORT_STOP_POLL_SECONDS = 0.005
+"""How often it looks whether the import has ended."""

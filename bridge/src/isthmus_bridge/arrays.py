@@ -2,6 +2,7 @@
 
 NumPy does this itself only for contiguous arrays of numbers. Other arrays, and all tensors of PyTorch, would
 be copied to a `bytes` object, into the pickle, and out of it again. Neither library is imported for this.
+See also `mapped` for arrays in files, `strided` for views that repeat their data, and `arrow`.
 """
 
 from __future__ import annotations
@@ -11,30 +12,82 @@ import importlib
 import io
 import pickle
 import sys
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
 
+from isthmus_bridge import mapped, strided
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.payload_limit import PAYLOAD_BYTES_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["dumps", "reducers", "spread", "tensor_of"]
+    Reducers = dict[Any, Callable[[Any], Any]]
+
+__all__ = ["dumps", "more_reducers", "reducer_of", "reducers", "spread", "tensor_of"]
+
+more_reducers: Final[list[Callable[[], Reducers]]] = []
+"""Functions that give reducers for other libraries. They are asked again after each import."""
+
+_modules: Final = sys.modules
+_registered: Final = copyreg.dispatch_table
+
+
+class _Tables:
+    """The reducers for the libraries that were imported and the classes that were registered at one time."""
+
+    def __init__(self) -> None:
+        libraries = [_modules.get(name) for name in ("numpy", "torch", "pyarrow", "polars")]
+        # Another thread may be importing one, which then still lacks its classes.
+        is_early = any(getattr(getattr(one, "__spec__", None), "_initializing", False) for one in libraries)
+        self.modules = -1 if is_early else len(_modules)
+        self.registered = _registered.copy()
+        numpy, torch, pyarrow, polars = libraries
+        own: Reducers = {
+            getattr(numpy, "ndarray", None): _reduce_plain,
+            getattr(numpy, "memmap", None): _reduce_subclass,
+            getattr(numpy, "matrix", None): _reduce_subclass,
+            getattr(_modules.get("numpy.rec") or numpy, "recarray", None): _reduce_subclass,
+            getattr(_modules.get("numpy.ma"), "MaskedArray", None): _reduce_masked,
+            getattr(torch, "Tensor", None): _reduce_tensor,
+        }
+        if pyarrow is not None or polars is not None:
+            from isthmus_bridge import arrow
+
+            own |= arrow.reducers()
+        for more in more_reducers:
+            own |= more()
+        self.own = {kind: reduce for kind, reduce in own.items() if kind and kind not in self.registered}
+        self.all = self.own | self.registered
+
+
+_latest: Final[list[_Tables]] = []
+
+
+def _tables() -> _Tables:
+    if not _latest or _latest[0].modules != len(_modules) or _latest[0].registered != _registered:
+        _latest[:] = [_Tables()]
+    return _latest[0]
 
 
 def dumps(value: Any, buffer_callback: Callable[[pickle.PickleBuffer], Any]) -> bytes:
     """Like `pickle.dumps` with protocol 5, and with the reducers of this module."""
-    if "numpy" not in sys.modules:
+    if "numpy" not in _modules and "polars" not in _modules and "pyarrow" not in _modules:
         return pickle.dumps(value, 5, buffer_callback=buffer_callback)
     file = io.BytesIO()
     pickler = pickle.Pickler(file, 5, buffer_callback=buffer_callback)
-    pickler.dispatch_table = reducers()
+    pickler.dispatch_table = _tables().all
     pickler.dump(value)
     return file.getvalue()
 
 
-def reducers() -> dict[Any, Callable[[Any], Any]]:
-    """The reducers by type. Those that the program has registered with `copyreg` take precedence."""
+def reducer_of() -> Callable[[type], Callable[[Any], Any] | None]:
+    """A function that finds the reducer that `dumps` has for a type, besides those of `copyreg`."""
+    return _tables().own.get
+
+
+def reducers() -> Reducers:
+    """The reducers that take a value apart for its hash. Those registered with `copyreg` take precedence."""
     return {
         getattr(sys.modules.get("numpy"), "ndarray", None): _reduce_array,
         getattr(sys.modules.get("torch"), "Tensor", None): _reduce_tensor,
@@ -42,7 +95,34 @@ def reducers() -> dict[Any, Callable[[Any], Any]]:
     }
 
 
+def _reduce_plain(array: Any) -> Any:
+    if array.base is not None and (in_file := mapped.reduced(array)) is not None:
+        return in_file
+    return array.__reduce_ex__(5) if array.nbytes < INLINE_BYTES_MAX else _reduce_array(array)
+
+
+def _reduce_subclass(array: Any) -> Any:
+    """For the subclasses of NumPy that add no data. Their own pickles contain a copy."""
+    numpy = _modules["numpy"]
+    if type(array) is numpy.memmap and (in_file := mapped.reduced(array)) is not None:
+        return in_file
+    if array.nbytes < INLINE_BYTES_MAX and mapped.mapping_of(array) is None:
+        return array.__reduce_ex__(5)
+    return numpy.ndarray.view, (array.view(numpy.ndarray), type(array))
+
+
+def _reduce_masked(array: Any) -> Any:
+    if array.nbytes < INLINE_BYTES_MAX and mapped.mapping_of(array) is None:
+        return array.__reduce_ex__(5)
+    # Reading `fill_value` would fix the default, which may be too large for the type.
+    kind: Any = type(array)
+    make = partial(kind, fill_value=array._fill_value, hard_mask=array.hardmask)
+    return make, (array.data, _modules["numpy.ma"].getmask(array))
+
+
 def _reduce_array(array: Any) -> Any:
+    if array.nbytes >= INLINE_BYTES_MAX and not array.flags.forc and (view := strided.reduced(array)):
+        return view
     if not INLINE_BYTES_MAX <= array.nbytes <= PAYLOAD_BYTES_MAX or array.dtype.hasobject:
         return array.__reduce_ex__(5)
     if array.dtype.kind in "mM":
@@ -54,7 +134,7 @@ def _reduce_array(array: Any) -> Any:
     if array.flags.forc:
         return array.__reduce_ex__(5)
     if any(not step and length > 1 for step, length in zip(array.strides, array.shape, strict=True)):
-        # The array repeats its data along an axis, as Dask's constant arrays do.
+        # The array is writable, repeats its data along an axis, and has gaps along another.
         first = tuple(slice(None if step else 1) for step in array.strides)
         return spread, (array[first].copy(), array.shape)
     axes, back = _memory_order(array.strides)
@@ -84,7 +164,14 @@ def _reduce_tensor(tensor: Any) -> Any:
         and not (tensor.is_quantized or tensor.is_nested or tensor.is_conj() or tensor.is_neg())
         and not (vars(tensor) or any(getattr(tensor, "names", ())) or 0 in tensor.stride())
     )
-    if not is_plain or tensor.numel() * tensor.element_size() < INLINE_BYTES_MAX:
+    if not is_plain:
+        return tensor.__reduce_ex__(5)
+    size, stored = tensor.numel() * tensor.element_size(), tensor.untyped_storage().nbytes()
+    if size < INLINE_BYTES_MAX <= stored:
+        # The pickle of a slice would have the whole storage.
+        return tensor.detach().clone().requires_grad_(tensor.requires_grad).__reduce_ex__(5)
+    if size < INLINE_BYTES_MAX or size > stored:
+        # Windows that overlap stay views of their storage.
         return tensor.__reduce_ex__(5)
     axes, back = _memory_order(tensor.stride())
     dense = tensor.detach().permute(axes).contiguous()

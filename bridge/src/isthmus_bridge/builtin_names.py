@@ -7,6 +7,7 @@ set.
 from __future__ import annotations
 
 import builtins
+import copyreg
 from types import ModuleType
 from typing import Any
 
@@ -34,6 +35,10 @@ class _Builtins(ModuleType):
     def __delattr__(self, name: str) -> None:
         watch.changed = True
         super().__delattr__(name)
+
+
+# Picklers know modules only by their exact class.
+copyreg.pickle(_Builtins, lambda _: (__import__, ("builtins",)))  # type: ignore[arg-type, return-value]
 
 
 class BuiltinNames:

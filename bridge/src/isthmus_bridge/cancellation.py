@@ -10,14 +10,32 @@ ends the inner one as well.
 
 from __future__ import annotations
 
+import _thread
+import contextlib
 import signal
+import sys
 import threading
-from typing import TYPE_CHECKING, Any
+import time
+from typing import TYPE_CHECKING
+
+from isthmus_bridge import guests
+from isthmus_bridge._limits import IMPORT_STOP_POLL_SECONDS, IMPORT_STOP_SECONDS
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from types import FrameType
 
-__all__ = ["CANCELLED", "TIMED_OUT", "TaskCancelled", "inner", "install", "stop_inner", "when_stopped"]
+__all__ = [
+    "CANCELLED",
+    "TIMED_OUT",
+    "TaskCancelled",
+    "broken_imports",
+    "imports_of_thread",
+    "inner",
+    "install",
+    "stop_inner",
+    "when_stopped",
+]
 
 CANCELLED = 1
 TIMED_OUT = 2
@@ -52,6 +70,48 @@ coroutine = _Coroutine()
 when_stopped: list[Callable[[], object]] = []
 """Called when the running task is being stopped. They run in a signal handler."""
 
+broken_imports: list[str] = []
+"""The modules whose import a stop has interrupted. Their submodules stay, so a second import may fail."""
+
+
+def _imports(frame: FrameType | None) -> list[str]:
+    """The modules that are being imported, the innermost first."""
+    names = []
+    while frame is not None:
+        if frame.f_code.co_name == "_find_and_load" and "importlib" in frame.f_code.co_filename:
+            names.append(str(frame.f_locals.get("name")))
+        frame = frame.f_back
+    return names
+
+
+def imports_of_thread(thread: int) -> list[str]:
+    """The modules that another thread is importing."""
+    return _imports(sys._current_frames().get(thread))
+
+
+class _Postponement:
+    """Lets an import end before a task is stopped, unless that takes long."""
+
+    def __init__(self, number: int) -> None:
+        self._signal = number
+        self._until: float | None = None
+
+    def applies(self, imports: list[str]) -> bool:
+        """Whether the stop has to wait. The signal then comes again."""
+        now = time.monotonic()
+        if imports and self._until is None:
+            self._until = now + IMPORT_STOP_SECONDS
+        if imports and now < (self._until or 0):
+            with contextlib.suppress(RuntimeError):
+                _thread.start_new_thread(self._repeat, (_thread.get_ident(),))
+                return True
+        self._until = None
+        return False
+
+    def _repeat(self, thread: int) -> None:
+        time.sleep(IMPORT_STOP_POLL_SECONDS)
+        signal.pthread_kill(thread, self._signal)
+
 
 inner: list[tuple[int, int, int]] = []
 """The attempts that run inside others, the innermost last."""
@@ -69,25 +129,41 @@ def stop_inner(attempt: tuple[int, int, int], reason: int) -> None:
         signal.pthread_kill(threading.main_thread().ident or 0, _isthmus.STOP_SIGNAL)
 
 
-def _stop_requested() -> None:
+def _stop_requested(imports: list[str]) -> None:
     """Raise an exception if an inner attempt has to stop."""
     for attempt in list(_requests):
         reason = _requests.pop(attempt, 0)
         if attempt in inner and reason:
             error = TaskCancelled(reason)
             error.attempt = attempt
+            broken_imports.extend(imports)
             raise error
+
+
+def _stop_blocking_guest(imports: list[str]) -> None:
+    """Raise an exception if the guest whose code blocks the event loop has to stop."""
+    guest = guests.running()
+    if guest is not None and guest.reason and guest.runner is not None and not guest.has_noticed:
+        guest.has_noticed = True
+        broken_imports.extend(imports)
+        raise TaskCancelled(guest.reason)
 
 
 def install() -> None:
     """Install the signal handler. Must be called on the main thread of an executor."""
     import _isthmus
 
-    def on_signal(_signal: int, _frame: Any) -> None:
+    postponement = _Postponement(_isthmus.STOP_SIGNAL)
+
+    def on_signal(_signal: int, frame: FrameType | None) -> None:
+        imports = _imports(frame)
+        if postponement.applies(imports):
+            return
         reason = _isthmus.stopping()
         if reason == 0:
             if _requests:
-                _stop_requested()
+                _stop_requested(imports)
+            _stop_blocking_guest(imports)
             return
         for action in when_stopped[:]:
             action()
@@ -95,6 +171,7 @@ def install() -> None:
             coroutine.reason = reason
             coroutine.cancel()
         else:
+            broken_imports.extend(imports)
             raise TaskCancelled(reason)
 
     signal.signal(_isthmus.STOP_SIGNAL, on_signal)

@@ -29,7 +29,17 @@ if TYPE_CHECKING:
 
     Chunk = tuple[list[Any], Failure | None]
 
-__all__ = ["run_chunk", "run_neutral_chunk"]
+__all__ = ["FailedChunk", "run_chunk", "run_neutral_chunk"]
+
+
+class FailedChunk(neutral.Packed):
+    """The neutral value of a chunk in which a call has raised an exception."""
+
+    __slots__ = ("failure",)
+
+    def __init__(self, data: bytes, failure: Failure) -> None:
+        super().__init__(data)
+        self.failure = failure
 
 
 def run_chunk(
@@ -91,7 +101,8 @@ def run_neutral_chunk(
         packed = neutral.pack(columns.packed(values))
     except neutral.NeutralError:
         packed, told = _until_problem(function, values)
-    return neutral.Packed(b"\x92" + packed + neutral.pack(told))
+    data = b"\x92" + packed + neutral.pack(told)
+    return neutral.Packed(data) if failure is None else FailedChunk(data, failure)
 
 
 def _until_problem(function: object, values: list[Any]) -> tuple[bytes, dict[str, object]]:

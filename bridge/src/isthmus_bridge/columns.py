@@ -172,6 +172,10 @@ def _unpack_maps(data: bytes, start: int, depth: int) -> list[Any]:
     for key, column in zip(keys, values, strict=True):
         for made, value in zip(maps, column, strict=True):
             made[key] = value
+    if keys in (["isthmus.date"], ["isthmus.frame"]):
+        from isthmus_bridge.neutral_frames import restored
+
+        return list(map(restored, maps))
     return maps
 
 

@@ -10,7 +10,7 @@ from isthmus_bridge.cancellation import TaskCancelled, coroutine
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-__all__ = ["run"]
+__all__ = ["clear", "kept_loop", "run"]
 
 _loop: asyncio.AbstractEventLoop | None = None
 
@@ -40,6 +40,23 @@ def run(work: Coroutine[Any, Any, Any]) -> Any:
             loop.close()
             _loop = outer
             asyncio.set_event_loop(outer)
+
+
+def kept_loop() -> asyncio.AbstractEventLoop:
+    """The executor's loop, for a host. Call `clear` afterwards."""
+    global _loop  # noqa: PLW0603 - one loop per process is the point
+    if _loop is None or _loop.is_closed():
+        _loop = asyncio.new_event_loop()
+    asyncio.set_event_loop(_loop)
+    return _loop
+
+
+def clear(loop: asyncio.AbstractEventLoop) -> None:
+    """Cancel whatever the guests of a host have left running."""
+    # One turn uses up a request to stop the loop, which would otherwise end the next run early.
+    loop.stop()
+    loop.run_forever()
+    _end_the_rest(loop)
 
 
 def _end_the_rest(loop: asyncio.AbstractEventLoop) -> None:

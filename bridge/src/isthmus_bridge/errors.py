@@ -21,8 +21,8 @@ from isthmus_bridge.pickling import dump_by_value
 __all__ = ["MISSING_MODULE", "Failure", "describe", "exception_name"]
 
 MISSING_MODULE = (
-    "Install the module there. Or add its folder to the path (PYTHONPATH, sys.path) before you start the "
-    "worker, or create the client that starts the cluster."
+    "Install the module there, or send it with Client(py_modules=[...]). Or add its folder to the path "
+    "(PYTHONPATH, sys.path) before you start the worker, or create the client that starts the cluster."
 )
 """What to do if an executor cannot import a module."""
 
@@ -163,11 +163,22 @@ class _Plain:
         return self._error.__reduce__()
 
 
+def _dump(error: BaseException) -> bytes:
+    if not _is_lost_by_tblib(error):
+        try:
+            return dump_by_value(error)
+        except (RecursionError, pickle.PicklingError):
+            # tblib includes the traceback, with a level of recursion for each frame.
+            if type(error) not in copyreg.dispatch_table:
+                raise
+    return dump_by_value(_Plain(error))
+
+
 def _pickled(error: BaseException) -> bytes | None:
     """The pickled exception, if unpickling it gives an exception of the same class."""
     plain = None
     try:
-        data = dump_by_value(_Plain(error) if _is_lost_by_tblib(error) else error)
+        data = _dump(error)
         restored = pickle.loads(data)
         if type(restored) is type(error):
             plain = data

@@ -20,59 +20,50 @@ from typing import TYPE_CHECKING, Any
 from weakref import ProxyTypes
 
 import _isthmus
-from isthmus_bridge import calls, cancellation, devices, output, results, stale_imports, state, task_end
+from isthmus_bridge import (
+    calls,
+    cancellation,
+    devices,
+    endings,
+    output,
+    results,
+    stale_imports,
+    state,
+    task_end,
+)
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.builtin_names import watch
+from isthmus_bridge.endings import OutcomeError
 from isthmus_bridge.namespaces import loading
 from isthmus_bridge.setup import Setups
+from isthmus_bridge.work import (
+    ACTOR_HOST,
+    ASYNCIO,
+    CALL,
+    DEVICES,
+    FORGET_FUNCTION,
+    FORGET_SESSION,
+    FUNCTION,
+    HOST_ENDS,
+    NO_MEMORY,
+    PLAIN_CALL,
+    SETUP,
+    THREAD_HOST,
+    Work,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-__all__ = ["Executor", "main"]
+    from isthmus_bridge.hosting.hosts import Host
 
-# Kinds of work: the first item of the result of `_isthmus.next`.
-PLAIN_CALL = 0
-CALL = 1
-FUNCTION = 2
-SETUP = 3
-FORGET_SESSION = 4
-FORGET_FUNCTION = 5
-DEVICES = 6
-NO_MEMORY = 7
-
-# Status and reason of an outcome (docs/internals/wire-protocol.md).
-VALUE = 0
-EXCEPTION = 1
-CANCELLED = 2
-LOST = 3
-TIMED_OUT = 4
-NO_REASON = 0
-INITIALIZER_FAILED = 6
-NOT_SERIALIZABLE = 7
-LIMIT_EXCEEDED = 8
-EXECUTION_TIMEOUT = 11
-CLIENT_REQUEST = 12
-FUNCTION_NOT_LOADABLE = 13
-ARGUMENTS_NOT_LOADABLE = 16
-
-ASYNCIO = 2
+__all__ = ["CALL", "Executor", "main"]
 
 _SMALL = frozenset({type(None), bool, int, float, str, bytes})
 """Types of simple results. Their pickles contain neither functions nor out-of-band buffers."""
 
 VERSIONS = ((3, 10), (3, 14))
 """The oldest and newest supported versions of Python."""
-
-
-class _OutcomeError(Exception):
-    """An error before or after the call itself, with the reason for the outcome."""
-
-    def __init__(self, reason: int, error: BaseException, status: int = EXCEPTION) -> None:
-        super().__init__(str(error))
-        self.reason = reason
-        self.error = error
-        self.status = status
 
 
 class Executor:
@@ -85,6 +76,9 @@ class Executor:
         self._state = state.Keeper()
         self._streams_work = True
         self._is_set_up = False
+        self._host: Host | None = None
+        #: The session that has made the actor of this process, if there is one.
+        self._actor_of: int | None = None
 
     def run(self) -> None:
         """Run until the worker requests a shutdown."""
@@ -117,6 +111,7 @@ class Executor:
         loads, load_linked, dumps = pickle.loads, calls.load_linked, pickle.dumps
         loaded, broken, lines = self._functions.loaded, self._setups.broken, self._log.lines
         keeper, has_changed, unfinished = self._state, self._state.has_changed, task_end.actions
+        broken_imports = cancellation.broken_imports
         args: Any
         kwargs: Any
         value: Any
@@ -131,7 +126,9 @@ class Executor:
                 return
             kind, session, function, payload, rest = work
             if kind != PLAIN_CALL or broken or keeper.sessions:
-                self._handle(kind, session, function, payload, rest)
+                self.handle(kind, session, function, payload, rest)
+                # An actor brings a keeper of its own.
+                keeper, has_changed = self._state, self._state.has_changed
                 continue
             try:
                 try:
@@ -154,7 +151,7 @@ class Executor:
                 value = call(*args, **kwargs)
                 if traced() is not None or profiled() is not None or names.changed:
                     keeper.restore_hooks()
-                if type(value) in _SMALL and not unfinished:
+                if type(value) in _SMALL and not unfinished and not broken_imports:
                     data = dumps(value, 5)
                     work = payload = rest = args = kwargs = value = None
                     try:
@@ -177,7 +174,7 @@ class Executor:
             except BaseException as error:
                 self._fail(error)
 
-    def _handle(self, kind: int, session: int, function: int, payload: Any, rest: Any) -> None:
+    def handle(self, kind: int, session: int, function: int, payload: Any, rest: Any) -> None:
         """Handle everything except plain calls, and all calls of sessions with a special state."""
         if kind in {PLAIN_CALL, CALL, SETUP, NO_MEMORY}:
             self._state.use(session)
@@ -189,10 +186,13 @@ class Executor:
             except BaseException as error:
                 self._fail(error)
         elif kind == NO_MEMORY:
-            self._fail(MemoryError(f"there is no memory for {rest} bytes of arguments in this executor"))
+            self._fail(endings.no_memory(rest))
+        elif kind == HOST_ENDS:
+            self._end_host()
         elif kind == FUNCTION:
             self._functions.define(session, function, (rest[0], payload, rest[1]))
-        elif kind == SETUP:
+        elif kind == SETUP and self._actor_of in {None, session}:
+            # Other callers of an actor must not change its folder or its environment.
             self._setups.run(session, function, (rest[0], payload, rest[1]))
             # Mark the initializer as done, so that it runs only once even if the following steps are
             # interrupted.
@@ -218,7 +218,10 @@ class Executor:
         else:
             codec, result_codec, mode, buffers, dependencies = rest
         if session in self._setups.broken:
-            self._refuse(session)
+            self._finish(*endings.of_failed_setup(self._setups.broken[session]))
+            return
+        if THREAD_HOST <= mode <= ACTOR_HOST:
+            self._begin_host(mode, (kind, session, function, payload, rest))
             return
         arguments = (codec, payload, buffers)
         try:
@@ -234,6 +237,58 @@ class Executor:
         if mode == ASYNCIO and not isinstance(value, CoroutineType):
             raise TypeError(f"{call!r} was submitted with mode asyncio, but is not a coroutine function")
         self._end_with_value(value, call, result_codec)
+
+    def _begin_host(self, mode: int, work: Work) -> None:
+        """Run a host to its end, except for a serial actor, whose calls arrive like ordinary tasks."""
+        from isthmus_bridge.hosting.hosts import Host
+        from isthmus_bridge.hosting.lasting import Lasting
+
+        host = self._host = Host(self)
+        keeper = self._state
+        try:
+            if mode != ACTOR_HOST:
+                state.hosts_tasks = True
+                host.serve_tasks(mode)
+            else:
+                self._state, self._actor_of, state.hosts_actor = Lasting(keeper), work[1], True
+                if host.serve_actor(work):
+                    return
+        except BaseException:
+            self._host = None
+            host.end()
+            self._state, self._actor_of = keeper, None
+            state.hosts_actor = state.hosts_tasks = False
+            raise
+        self._end_host()
+
+    def _end_host(self) -> None:
+        host, self._host = self._host, None
+        if host is not None:
+            host.end()
+            state.hosts_tasks = False
+            self._flush()
+            self._log.take()
+            self._finish(*endings.HOST_ENDED)
+
+    def refusal(self, session: int) -> endings.Ending | None:
+        """How the guests of a session end, if its initializer has failed in this executor."""
+        failure = self._setups.broken.get(session)
+        return None if failure is None else endings.of_failed_setup(failure)
+
+    def load(self, item: Work) -> tuple[Any, Sequence[Any], dict[str, Any], int]:
+        """The function, the arguments and the codec of the result, for a host."""
+        kind, session, function, payload, rest = item
+        if kind == NO_MEMORY:
+            raise endings.no_memory(rest)
+        plain = calls.PICKLE, calls.PICKLE, 0, (), rest or ()
+        codec, result_codec, _, buffers, dependencies = plain if kind == PLAIN_CALL else rest
+        parts = session, function, (codec, payload, buffers), dependencies
+        try:
+            return *self._load_call(*parts), result_codec
+        except cancellation.TaskCancelled:
+            raise
+        except BaseException as error:
+            return *self._load_again(error, *parts), result_codec
 
     def _load_call(
         self, session: int, function: int, arguments: calls.Payload, dependencies: Sequence[calls.Payload]
@@ -276,33 +331,35 @@ class Executor:
             value = coroutines.run(value)
         if task_end.actions:
             task_end.run("returned")
-        try:
-            parts = results.value_parts(value, codec, call)
-        except results.NotSerializableError as error:
-            raise _OutcomeError(NOT_SERIALIZABLE, error) from error
-        except results.TooLargeError as error:
-            raise _OutcomeError(LIMIT_EXCEEDED, error) from error
+        _, _, detail, parts = endings.of_value(value, call, codec)
         del value
         self._flush()
-        self._succeed(parts)
+        self._succeed(parts, detail)
 
     def _end_with_pickled(self, data: bytes, call: Any) -> None:
         """End the task with a result that is already pickled; the output is already flushed."""
         try:
             parts = results.pickled_parts(data, call)
         except results.TooLargeError as error:
-            raise _OutcomeError(LIMIT_EXCEEDED, error) from error
+            raise OutcomeError(endings.LIMIT_EXCEEDED, error) from error
         self._succeed(parts)
 
-    def _succeed(self, parts: tuple[results.Part, ...]) -> None:
+    def _succeed(self, parts: tuple[results.Part, ...], detail: str = "") -> None:
         if self._log.lines:
             parts = (*parts, (results.LOG_PART, calls.RAW, self._log.take(), ()))
-        self._finish(VALUE, NO_REASON, "", parts)
+        self._finish(endings.VALUE, endings.NO_REASON, detail, parts)
 
     def _finish(self, status: int, reason: int, detail: str, parts: tuple[results.Part, ...]) -> None:
         if sys.gettrace() is not None or sys.getprofile() is not None or watch.changed:
             self._state.restore_hooks()
         changed = _isthmus.finish(status, reason, detail, parts)
+        if self._actor_of is not None:
+            # Its state is worth more than a module that may fail to be imported again.
+            cancellation.broken_imports.clear()
+        if cancellation.broken_imports:
+            raise state.RestoreError(
+                f"a task was stopped while it imported {cancellation.broken_imports[-1]}"
+            )
         if changed or self._state.has_changed() or not self._streams_work:
             self._state.restore(changed)
             self._streams_work = True
@@ -313,20 +370,14 @@ class Executor:
             self._state.restore_streams()
         self._streams_work = output.flush()
 
-    def _refuse(self, session: int) -> None:
-        """End a task whose session's initializer has failed in this executor."""
-        failure = self._setups.broken[session]
-        detail = f"the initializer of the session failed: {failure.class_name}: {failure.message}"
-        self._finish(LOST, INITIALIZER_FAILED, detail, results.failure_parts(failure))
-
-    def _loading_failed(self, error: BaseException) -> _OutcomeError:
+    def _loading_failed(self, error: BaseException) -> OutcomeError:
         if isinstance(error, calls.FunctionError):
-            return _OutcomeError(FUNCTION_NOT_LOADABLE, error)
+            return OutcomeError(endings.FUNCTION_NOT_LOADABLE, error)
         if isinstance(error, calls.ArgumentsError):
-            return _OutcomeError(ARGUMENTS_NOT_LOADABLE, error)
+            return OutcomeError(endings.ARGUMENTS_NOT_LOADABLE, error)
         told = calls.ArgumentsError(calls.loading_failed("the arguments", error))
         told.__cause__ = error
-        return _OutcomeError(ARGUMENTS_NOT_LOADABLE, told)
+        return OutcomeError(endings.ARGUMENTS_NOT_LOADABLE, told)
 
     def _fail(self, error: BaseException) -> None:
         """End the task with the exception that it raised or that prevented it from running.
@@ -345,18 +396,7 @@ class Executor:
         if task_end.actions:
             task_end.run("stopped" if isinstance(error, cancellation.TaskCancelled) else "raised")
         self._flush()
-        status, reason, detail = EXCEPTION, NO_REASON, ""
-        if isinstance(error, cancellation.TaskCancelled):
-            timed_out = error.reason == cancellation.TIMED_OUT
-            status, reason = (TIMED_OUT, EXECUTION_TIMEOUT) if timed_out else (CANCELLED, CLIENT_REQUEST)
-            parts = results.exception_parts(error)[-2:]
-        elif isinstance(error, _OutcomeError):
-            status, reason, detail = error.status, error.reason, str(error.error)
-            # A result that is too large raised no exception of the user's, and the detail says everything.
-            too_large = error.reason == LIMIT_EXCEEDED
-            parts = () if too_large else results.exception_parts(error.error.__cause__ or error.error)
-        else:
-            parts = results.exception_parts(error)
+        status, reason, detail, parts = endings.of_error(error)
         if self._log.lines:
             parts = (*parts, (results.LOG_PART, calls.RAW, self._log.take(), ()))
         self._finish(status, reason, detail, parts)
@@ -374,6 +414,7 @@ def main() -> None:
         os._exit(1)
     cancellation.install()
     os.register_at_fork(after_in_child=_isthmus.detach)
+    output.flush_at_line_ends()
     executor = Executor()
     current.append(executor)
     _isthmus.ready(
@@ -383,6 +424,7 @@ def main() -> None:
             ("python_version", sys.version.split()[0]),
             ("cloudpickle", _cloudpickle_version()),
             ("executable", sys.executable),
+            ("hosts", "1"),
         )
     )
     executor.run()

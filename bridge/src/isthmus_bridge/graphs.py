@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-__all__ = ["Call", "Listing", "container", "evaluate", "identity", "run_node"]
+__all__ = ["Call", "KeptPart", "Listing", "container", "evaluate", "identity", "run_node", "value_of"]
 
 
 class Call:
@@ -81,3 +81,18 @@ def identity(value: Any) -> Any:
 def run_node(node: Callable[[Mapping[Any, Any]], Any], values: Mapping[Any, Any]) -> Any:
     """Run a Dask node that defines its own way of being called."""
     return node(values)
+
+
+class KeptPart:
+    """A part of a persisted collection. A pickle has its value in its place."""
+
+    __slots__ = ()
+
+    def fetch(self) -> Any:
+        """Bring the value into this process."""
+        raise NotImplementedError
+
+
+def value_of(part: Any) -> Any:
+    """The value of a `KeptPart`, which may have been pickled since."""
+    return part.fetch() if isinstance(part, KeptPart) else part

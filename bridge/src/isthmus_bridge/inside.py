@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import contextvars
 import os
+import resource
 import signal
 import sys
 import threading
 import time
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+import _isthmus
 from isthmus_bridge import calls, cancellation, output, results
 from isthmus_bridge.executor import CALL, Executor, current
 
@@ -52,6 +54,7 @@ class Outcome(NamedTuple):
     ran: float
     stopped: BaseException | None
     """Set if a task around this one is being stopped. Raise this exception after reporting the outcome."""
+    cpu: float | None = None
 
 
 class _InnerExecutor(Executor):
@@ -74,8 +77,9 @@ class _InnerExecutor(Executor):
         rest = (inner.arguments[0], inner.result_codec, inner.mode, inner.arguments[2], inner.values)
         stopped: BaseException | None = None
         outer_lines, self._log.lines[:] = self._log.lines[:], []
-        began = time.monotonic()
+        began, cpu = time.monotonic(), _cpu_time()
         try:
+            _isthmus.begin_section()
             with self._state.set_aside(), output.Section() as section:
                 try:
                     # The context variables of the waiting task do not concern this one.
@@ -86,11 +90,18 @@ class _InnerExecutor(Executor):
                     self._fail(error)
                 self._flush()
         finally:
+            _isthmus.end_section()
             self._log.lines[:] = outer_lines
         assert self._outcome is not None, "every way out of a call has an outcome"
         status, reason, detail, parts = self._outcome
         self._outcome = None
-        return Outcome(status, reason, detail, (*parts, *section.parts), time.monotonic() - began, stopped)
+        ran, cpu = time.monotonic() - began, _cpu_time() - cpu
+        return Outcome(status, reason, detail, (*parts, *section.parts), ran, stopped, cpu)
+
+
+def _cpu_time() -> float:
+    children = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return time.process_time() + children.ru_utime + children.ru_stime
 
 
 _executor: _InnerExecutor | None = None

@@ -1,28 +1,32 @@
 """Encodes and decodes neutral values, which Swift and Python both read (docs/internals/wire-protocol.md).
 
 The format is MessagePack with extension types: 1 n-dimensional array, 2 dependency, 3 UUID, 4 decimal number,
-5 point in time. None, bool, int, float, str, bytes, list, dict, `uuid.UUID`, `decimal.Decimal` and NumPy
+5 point in time, 6 padded array.
+None, bool, int, float, str, bytes, list, dict, `uuid.UUID`, `decimal.Decimal` and NumPy
 arrays keep their types. A `datetime` with a time zone is converted to UTC, a tuple to a list, and a NumPy
-scalar to a Python number. Everything else raises a `NeutralError` that names the type and its place.
+scalar to a Python number. `neutral_frames` adds dates, data frames and arrays of objects. Everything else
+raises a `NeutralError` that names the type and its place, and says what to do.
 """
 
 from __future__ import annotations
 
+import importlib
 import struct
 import sys
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import neutral_arrays, neutral_runs, neutral_scalars
 from isthmus_bridge._limits import INLINE_BYTES_MAX, NEUTRAL_DEPTH_MAX
-from isthmus_bridge.neutral_arrays import NeutralArray
+from isthmus_bridge.neutral_arrays import VIEW_BYTES_MIN, NeutralArray
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["NeutralArray", "NeutralError", "Packed", "list_header", "pack", "unpack"]
+__all__ = ["NeutralArray", "NeutralError", "Packed", "list_header", "pack", "pack_pieces", "unpack"]
 
 EXTENSION_ARRAY = 1
 EXTENSION_DEPENDENCY = 2
+EXTENSION_PADDED_ARRAY = 6
 #: MessagePack leaves this marker unused. The marker of a 32-bit form and a length of 64 bits follow.
 _LONG_LENGTH = 0xC1
 
@@ -70,13 +74,31 @@ def pack(value: object, *, dependency: Callable[[Any], int | None] | None = None
         return value.data
     packer = _Packer(bytearray(), dependency)
     packer.write(value, 0)
-    return packer.joined()
+    return b"".join(packer.pieces()) if packer.large else bytes(packer.out)
+
+
+def pack_pieces(
+    value: object, *, dependency: Callable[[Any], int | None] | None = None
+) -> list[bytes | bytearray | memoryview]:
+    """Like `pack`, for arguments and results: large arrays are aligned, and not copied yet.
+
+    There are several pieces only if they have `VIEW_BYTES_MIN` bytes or more.
+    """
+    if isinstance(value, Packed):
+        return [value.data]
+    packer = _Packer(bytearray(), dependency)
+    packer.aligns = True
+    packer.write(value, 0)
+    if not packer.large:
+        return [bytes(packer.out)]
+    return packer.pieces() if packer.large_bytes >= VIEW_BYTES_MIN else [b"".join(packer.pieces())]
 
 
 def unpack(data: bytes | bytearray | memoryview, *, dependency: Callable[[int], Any] | None = None) -> Any:
     """Decode one value. `dependency` returns the values of dependencies by their numbers.
 
-    Arrays become writable NumPy arrays with a copy of the data, or `NeutralArray` if NumPy is not installed.
+    Arrays become writable NumPy arrays, or `NeutralArray` if NumPy is not installed. Their data is copied,
+    except that of a padded array in writable memory.
     Raises `NeutralError` for anything that `pack` would not have written.
     """
     reader = _Unpacker(memoryview(data).cast("B"), dependency)
@@ -97,20 +119,21 @@ class _Packer:
         self.path: list[object] = []
         #: Large buffers and the offsets in `out` where they belong, so that they are copied only once.
         self.large: list[tuple[int, bytes | bytearray | memoryview]] = []
+        self.large_bytes = 0
+        self.aligns = False
 
-    def joined(self) -> bytes:
-        if not self.large:
-            return bytes(self.out)
+    def pieces(self) -> list[bytes | bytearray | memoryview]:
         pieces: list[bytes | bytearray | memoryview] = []
         small, start = memoryview(self.out), 0
         for offset, data in self.large:
             pieces += small[start:offset], data
             start = offset
-        return b"".join([*pieces, small[start:]])
+        return [*pieces, small[start:]]
 
     def buffer(self, data: bytes | bytearray | memoryview) -> None:
         if len(data) >= INLINE_BYTES_MAX:
             self.large.append((len(self.out), data))
+            self.large_bytes += len(data)
         else:
             self.out += data
 
@@ -225,7 +248,9 @@ class _Packer:
         for key, element in value.items():
             self.path.append(key)
             if not isinstance(key, _KEY_TYPES):
-                raise self.error(f"a dict key of type {_name(key)} has no neutral form")
+                raise self.error(
+                    f"a dict key of type {_name(key)} has no neutral form: use a str or a number"
+                )
             self.write(key, below)
             self.write(element, below)
             self.path.pop()
@@ -235,13 +260,17 @@ class _Packer:
         if number is not None:
             self.out += b"\xd6\x02" + struct.pack("<I", number)
             return
+        if hasattr(type(value), "__isthmus_neutral__"):
+            self.write(value.__isthmus_neutral__(), depth)
+            return
         if isinstance(value, NeutralArray):
             self.array(value.dtype, value.shape, value.data)
             return
         numpy = sys.modules.get("numpy")
         if numpy is not None and isinstance(value, numpy.ndarray):
             if value.dtype.hasobject or value.dtype.names is not None:
-                raise self.error(f"a NumPy array of dtype {value.dtype} has no neutral form")
+                self.converted(value, depth)
+                return
             if type(value) is not numpy.ndarray and numpy.ma.is_masked(value):
                 raise self.error("an array with masked elements has no neutral form: use its method `filled`")
             self.array(value.dtype.str, value.shape, neutral_arrays.elements(value, numpy))
@@ -261,17 +290,42 @@ class _Packer:
             self.out.append(kind)
             self.out += body
             return
-        raise self.error(f"{_name(value)} has no neutral form")
+        self.converted(value, depth)
+
+    def converted(self, value: Any, depth: int) -> None:
+        from isthmus_bridge import neutral_frames
+
+        try:
+            plain = neutral_frames.plain(value)
+        except ValueError as error:
+            raise self.error(str(error)) from None
+        if plain is neutral_frames.UNKNOWN:
+            from isthmus_bridge.neutral_advice import advice
+
+            raise self.error(f"{_name(value)} has no neutral form: {advice(value)}")
+        self.write(plain, depth)
 
     def array(self, dtype: str, shape: tuple[int, ...], data: bytes | memoryview) -> None:
         try:
             head = neutral_arrays.head(dtype, shape, len(data))
         except ValueError as error:
             raise self.error(str(error)) from None
+        kind = EXTENSION_ARRAY
+        if self.aligns and neutral_arrays.needs_padding(len(data)):
+            kind = EXTENSION_PADDED_ARRAY
+            head = neutral_arrays.padded(head, len(data), len(self.out) + self.large_bytes)
         self.header(len(head) + len(data), None, 0xC7, 0xC8, 0xC9)
-        self.out.append(EXTENSION_ARRAY)
+        self.out.append(kind)
         self.out += head
         self.buffer(data)
+
+
+def _actor(form: dict[Any, Any]) -> Any:
+    """The handle of an actor. It stays a map where only the bridge is installed."""
+    try:
+        return importlib.import_module("isthmus._actors.handle").from_neutral(form)
+    except ModuleNotFoundError:
+        return form
 
 
 def _name(value: object) -> str:
@@ -391,7 +445,7 @@ class _Unpacker:
             values.append(self.read(below))
         return values
 
-    def mapping(self, count: int, depth: int) -> dict[Any, Any]:
+    def mapping(self, count: int, depth: int) -> Any:
         below = self.descend(depth)
         if 2 * count > len(self.data) - self.offset:
             raise NeutralError(f"a map of {count} entries in {len(self.data) - self.offset} bytes")
@@ -401,14 +455,18 @@ class _Unpacker:
             if not isinstance(key, _KEY_TYPES):
                 raise NeutralError(f"a map key of type {_name(key)} in a neutral value")
             result[key] = self.read(below)
-        return result
+        if count == 1 and ("isthmus.date" in result or "isthmus.frame" in result):
+            from isthmus_bridge import neutral_frames
+
+            return neutral_frames.restored(result)
+        return _actor(result) if count == 2 and "isthmus.actor" in result else result
 
     def extension(self, count: int) -> Any:
         kind = self.take(1)[0]
         body = self.take(count)
-        if kind == EXTENSION_ARRAY:
+        if kind in (EXTENSION_ARRAY, EXTENSION_PADDED_ARRAY):
             try:
-                return neutral_arrays.read(body)
+                return (neutral_arrays.read if kind == EXTENSION_ARRAY else neutral_arrays.read_padded)(body)
             except ValueError as error:
                 raise NeutralError(str(error)) from None
         if kind == EXTENSION_DEPENDENCY:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import math
+import os
 import re
 import struct
 from typing import Any
 
-__all__ = ["NeutralArray", "elements", "head", "read"]
+__all__ = ["NeutralArray", "elements", "head", "needs_padding", "padded", "read", "read_padded"]
 
 _DTYPE = re.compile(
     r"[<>|](?:b1|[iu][1248]|f(?:2|4|8|16)|c(?:8|16|32)|(?P<text>[SVU])(?P<size>[1-9][0-9]{0,9})"
@@ -16,6 +17,10 @@ _DTYPE = re.compile(
 )
 _DIMENSIONS_MAX = 64
 _ELEMENT_BYTES_MAX = 1 << 30
+#: Smaller arrays do not travel in shared memory, and are quickly copied.
+VIEW_BYTES_MIN = 1 << 20
+#: Enough for every numeric type, and for vector loads.
+_ALIGNMENT = 64
 
 
 class NeutralArray:
@@ -74,6 +79,30 @@ def head(dtype: str, shape: tuple[int, ...], size: int) -> bytes:
     return bytes((len(name),)) + name + bytes((len(shape),)) + struct.pack(f"<{len(shape)}Q", *shape)
 
 
+def needs_padding(size: int) -> bool:
+    """Whether an array of so many bytes is padded. Releases up to 93b70f86 cannot read such a one."""
+    return size >= VIEW_BYTES_MIN and os.environ.get("ISTHMUS_ALIGN_ARRAYS") != "0"
+
+
+def padded(plain: bytes, size: int, position: int) -> bytes:
+    """The head of a padded array, from its `plain` one. The extension begins at `position` of the value."""
+    count = -(position + 7 + len(plain)) % _ALIGNMENT
+    if 1 + count + len(plain) + size >= 1 << 32:
+        # The long form of a length has 5 more bytes, and is only valid for lengths that need it.
+        count = (count - 5) % _ALIGNMENT + _ALIGNMENT
+    return bytes((count,)) + bytes(count) + plain
+
+
+def read_padded(body: memoryview) -> Any:
+    """Like `read` for a padded array, which is a view if the memory is writable and really aligned."""
+    rest = body[1 + body[0] :] if body else body
+    if not body.readonly:
+        view = read(rest, is_aligned=True)
+        if isinstance(view, NeutralArray) or view.flags.aligned:
+            return view
+    return read(rest)
+
+
 def elements(array: Any, numpy: Any) -> bytes | memoryview:
     """The bytes of a NumPy array in C order. They are copied only if they are not in this order already."""
     if type(array) is numpy.ndarray and array.flags.c_contiguous and array.nbytes:
@@ -82,10 +111,10 @@ def elements(array: Any, numpy: Any) -> bytes | memoryview:
     return copied
 
 
-def read(body: memoryview) -> Any:
+def read(body: memoryview, *, is_aligned: bool = False) -> Any:
     """A writable NumPy array, or a `NeutralArray` if NumPy is not installed. Raises `ValueError`.
 
-    The elements are copied, because they are not aligned in `body`.
+    The elements are copied, unless `is_aligned` says that they are aligned in a writable `body`.
     """
     try:
         name_end = 1 + body[0]
@@ -104,6 +133,7 @@ def read(body: memoryview) -> Any:
             import numpy as np
         except ImportError:
             return NeutralArray(dtype, shape, bytes(data))
-        return np.frombuffer(data, np.uint8).copy().view(np.dtype(dtype)).reshape(shape)
+        flat = np.frombuffer(data, np.uint8)
+        return (flat if is_aligned else flat.copy()).view(np.dtype(dtype)).reshape(shape)
     except (TypeError, ValueError) as error:
         raise ValueError(f"array of dtype {dtype!r} and shape {shape} in a neutral value: {error}") from None

@@ -45,7 +45,8 @@ def form(value: Any) -> tuple[bytes, int, bytes] | None:
         count = len(body)
         return b"\xc7" + bytes((count,)) if count < 256 else b"\xc8" + struct.pack(">H", count), DECIMAL, body
     datetime = modules.get("datetime")
-    if datetime is not None and isinstance(value, datetime.datetime):
+    # The missing time of pandas is a datetime too, which differs from itself.
+    if datetime is not None and isinstance(value, datetime.datetime) and value == value:  # noqa: PLR0124
         return b"\xd7", INSTANT, _MICROSECONDS.pack(_microseconds(value, datetime))
     return None
 

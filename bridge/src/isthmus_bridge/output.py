@@ -8,18 +8,20 @@ separately.
 from __future__ import annotations
 
 import copy
+import io
 import logging
 import os
 import stat
 import sys
 from typing import TYPE_CHECKING, Any
 
+from isthmus_bridge import guests
 from isthmus_bridge._limits import LOG_BYTES_PER_TASK_MAX, OUTPUT_BYTES_PER_TASK_MAX
 
 if TYPE_CHECKING:
     from typing_extensions import Self
 
-__all__ = ["LogCapture", "Section", "flush"]
+__all__ = ["LogCapture", "Section", "flush", "flush_at_line_ends"]
 
 _RAW = 3
 
@@ -34,6 +36,12 @@ def flush() -> bool:
             # The task has closed or replaced the stream, so any exception is possible.
             done = False
     return done
+
+
+def flush_at_line_ends() -> None:
+    """Write each line at once, as to a terminal, so that it can be seen while its task runs."""
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True)
 
 
 class Section:
@@ -94,6 +102,10 @@ class LogCapture:
             line = self._formatter.format(copy.copy(record)) + "\n"
         except Exception:
             # The arguments do not match the message. The handlers will report this.
+            return record
+        guest = guests.running()
+        if guest is not None:
+            guest.write(guests.LOG, line, LOG_BYTES_PER_TASK_MAX)
             return record
         self.lines.append(line)
         self._length += len(line)

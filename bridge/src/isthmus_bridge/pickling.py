@@ -9,8 +9,9 @@ from __future__ import annotations
 import pickle
 from typing import Any
 
-from isthmus_bridge import arrays
-from isthmus_bridge._limits import ATTACHMENTS_MAX, INLINE_BYTES_MAX
+from isthmus_bridge import arrays, mapped
+from isthmus_bridge._limits import INLINE_BYTES_MAX, LOOSE_BUFFERS_MAX
+from isthmus_bridge.bundles import bundled
 
 __all__ = ["MAIN", "dump", "dump_by_value"]
 
@@ -24,6 +25,8 @@ _PLAIN = frozenset({type(None), bool, int, float, str, bytes})
 def dump(value: Any) -> tuple[bytes, list[pickle.PickleBuffer]]:
     """Pickle `value`. Buffers of at least `INLINE_BYTES_MAX` bytes are returned separately, in order.
 
+    Many small ones are joined; see `bundles`.
+
     Raises the exceptions of the picklers: `PicklingError`, `TypeError`, `AttributeError`, `RecursionError`,
     or anything that a `__reduce__` raises.
     """
@@ -32,7 +35,7 @@ def dump(value: Any) -> tuple[bytes, list[pickle.PickleBuffer]]:
     buffers: list[pickle.PickleBuffer] = []
 
     def keep_inside(buffer: pickle.PickleBuffer) -> bool:
-        if len(buffers) < ATTACHMENTS_MAX and memoryview(buffer).nbytes >= INLINE_BYTES_MAX:
+        if memoryview(buffer).nbytes >= INLINE_BYTES_MAX:
             buffers.append(buffer)
             return False
         return True
@@ -40,13 +43,14 @@ def dump(value: Any) -> tuple[bytes, list[pickle.PickleBuffer]]:
     try:
         data = arrays.dumps(value, keep_inside)
         if MAIN not in data:
-            return data, buffers
+            return (data, buffers) if len(buffers) <= LOOSE_BUFFERS_MAX else bundled(data, buffers)
     except Exception:
         pass
     from isthmus_bridge import by_value
 
     buffers.clear()
-    return by_value.dumps(value, keep_inside), buffers
+    data = by_value.dumps(value, keep_inside)
+    return (data, buffers) if len(buffers) <= LOOSE_BUFFERS_MAX else bundled(data, buffers)
 
 
 def dump_by_value(value: Any) -> bytes:
@@ -59,4 +63,5 @@ def dump_by_value(value: Any) -> bytes:
         pass
     from isthmus_bridge import by_value
 
-    return by_value.dumps(value)
+    with mapped.copied():
+        return by_value.dumps(value)

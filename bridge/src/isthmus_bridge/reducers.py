@@ -48,6 +48,10 @@ _FILENAME = 10
 class Pickler(base.Pickler):  # type: ignore[misc]
     """cloudpickle's pickler with the extensions of this module."""
 
+    @functools.cached_property
+    def _reducer_of(self) -> Callable[[type], Callable[[Any], Any] | None]:
+        return arrays.reducer_of()
+
     def reducer_override(self, value: Any) -> Any:
         """Return how `value` is pickled, if this differs from the default."""
         kind = type(value)
@@ -58,7 +62,7 @@ class Pickler(base.Pickler):  # type: ignore[misc]
                 return reduced
         elif kind is _CACHED and not is_importable(value):
             return self._reduced_cache(value)
-        elif kind.__module__ in {"numpy", "torch"} and (reduce := arrays.reducers().get(kind)):
+        elif reduce := self._reducer_of(kind):
             return reduce(value)
         elif kind.__module__ == "typing":
             if kind.__name__ in typing_forms.KINDS and not is_importable(value):

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from types import AsyncGeneratorType, GeneratorType
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import neutral, pickling
 from isthmus_bridge.calls import NEUTRAL, PICKLE, RAW
+from isthmus_bridge.chunks import FailedChunk
 from isthmus_bridge.errors import Failure, describe
 from isthmus_bridge.payload_limit import ADVICE, PAYLOAD_BYTES_MAX
 
@@ -13,6 +15,8 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
 __all__ = [
+    "CACHED",
+    "Detailed",
     "NotSerializableError",
     "Part",
     "TooLargeError",
@@ -30,6 +34,23 @@ LOG_PART = 3
 TRACEBACK_PART = 4
 SUMMARY_PART = 5
 
+_GENERATORS = (GeneratorType, AsyncGeneratorType)
+_STREAM_ADVICE = ". To read its items as they come, call it with stream instead of submit"
+
+CACHED = "cached"
+"""The detail of the outcome of a task whose result was found in a cache."""
+
+
+class Detailed:
+    """A result with the detail of its outcome. With `pickled`, the value need not be loaded."""
+
+    __slots__ = ("detail", "pickled", "value")
+
+    def __init__(self, detail: str, value: Any = None, pickled: bytes | None = None) -> None:
+        self.detail = detail
+        self.value = value
+        self.pickled = pickled
+
 
 class NotSerializableError(TypeError):
     """The result of a task cannot be encoded. The message names its type."""
@@ -39,8 +60,11 @@ class TooLargeError(ValueError):
     """The result of a task exceeds the size limit."""
 
 
-def value_parts(value: Any, codec: int, function: Any) -> tuple[Part, ...]:
-    """Encode a result. Raises `NotSerializableError` or `TooLargeError`, which name the function."""
+def value_parts(value: Any, codec: int, function: Any, *, in_pieces: bool = False) -> tuple[Part, ...]:
+    """Encode a result. Raises `NotSerializableError` or `TooLargeError`, which name the function.
+
+    With `in_pieces`, the buffers of a neutral value are further pieces of it, which the executor joins.
+    """
     buffers: tuple[Buffer, ...] = ()
     data: Buffer
     if isinstance(value, (bytes, bytearray, str)):
@@ -51,6 +75,9 @@ def value_parts(value: Any, codec: int, function: Any) -> tuple[Part, ...]:
         if codec == PICKLE:
             data, outside = pickling.dump(value)
             buffers = tuple(buffer.raw() for buffer in outside)
+        elif codec == NEUTRAL and in_pieces:
+            data, *rest = neutral.pack_pieces(value)
+            buffers = tuple(rest)
         elif codec == NEUTRAL:
             data = neutral.pack(value)
         else:
@@ -61,10 +88,17 @@ def value_parts(value: Any, codec: int, function: Any) -> tuple[Part, ...]:
         wanted = {NEUTRAL: "be written as a neutral value", RAW: "be taken as bytes"}.get(codec, "be pickled")
         raise NotSerializableError(
             f"{_name(function)} returned {_type_name(value)}, which cannot {wanted}: "
-            f"{type(error).__name__}: {error}"
+            f"{type(error).__name__}: {error}{_STREAM_ADVICE if type(value) in _GENERATORS else ''}"
         ) from error
     _check(memoryview(data).nbytes + sum(memoryview(buffer).nbytes for buffer in buffers), function)
-    return ((VALUE_PART, codec, data, buffers),)
+    return ((VALUE_PART, codec, data, buffers), *_chunk_parts(value))
+
+
+def _chunk_parts(value: Any) -> tuple[Part, ...]:
+    """Describe the call that has failed in a chunk of `map`, because the scheduler does not read values."""
+    if type(value) is tuple and len(value) == 2 and type(value[1]) is Failure:
+        return failure_parts(value[1])[-2:]
+    return failure_parts(value.failure)[-2:] if type(value) is FailedChunk else ()
 
 
 def pickled_parts(data: bytes, function: Any) -> tuple[Part, ...]:

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from isthmus_bridge.calls import Functions, Payload, load_arguments
 from isthmus_bridge.errors import Failure, describe
+from isthmus_bridge.shipping.sessions import FORMAT, tenants
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
 __all__ = ["Setups"]
+
+_MARK = FORMAT.encode()
+_MARK_END = 48
+"""In both codecs, a short first argument lies within this many bytes."""
 
 
 class Setups:
@@ -21,7 +27,18 @@ class Setups:
         self.broken: dict[int, Failure] = {}
 
     def run(self, session: int, function: int, arguments: Payload) -> None:
-        """Run the initializer. A failure is stored and not raised."""
+        """Run the initializer, now or when the session's code is there. A failure is stored, not raised."""
+        run = partial(self._run, session, function, arguments)
+        # The kind of setup is told without loading it, which could import an old version of a module.
+        if _MARK in bytes(memoryview(arguments[1])[:_MARK_END]):
+            tenants.setting_up = session
+            run()
+            if session in tenants.by_session:
+                tenants.of(session).fail = partial(self._fail, session)
+        elif not tenants.postpones(session, run):
+            run()
+
+    def _run(self, session: int, function: int, arguments: Payload) -> None:
         try:
             call: Callable[..., object] | None
             loaded = self._functions.load(session, function) if function else None
@@ -32,7 +49,10 @@ class Setups:
             call(*args, **kwargs)
         except BaseException as error:
             self._functions.drop_found()
-            self.broken[session] = describe(error)
+            self._fail(session, error)
+
+    def _fail(self, session: int, error: BaseException) -> None:
+        self.broken.setdefault(session, describe(error))
 
     def forget_session(self, session: int) -> None:
         """Drop the state of a session."""

@@ -20,12 +20,13 @@ import signal
 import sys
 import threading
 from _locale import LC_ALL, setlocale
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 import _isthmus
 from isthmus_bridge import authkey
 from isthmus_bridge._limits import RECURSION_MAX
 from isthmus_bridge.builtin_names import BuiltinNames, watch
+from isthmus_bridge.shipping.sessions import PLANNED, Tenant, tenants
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -41,8 +42,14 @@ _STREAMS = (
     ("<stderr>", "w", "backslashreplace"),
 )
 _UNBUFFERED = bool(os.environ.get("PYTHONUNBUFFERED"))
+_USED_UP = "it has run the max_tasks_per_child of a client"
 _FIRST_KEPT = 200
 """Copies of descriptors have numbers above those that a program might use and close explicitly."""
+
+hosts_actor = False
+"""Whether this process belongs to an actor. It then keeps the actor's code, and is never replaced."""
+hosts_tasks = False
+"""Whether threads or coroutines share this process now. A replacement waits until they have ended."""
 
 
 class Baseline(NamedTuple):
@@ -87,7 +94,9 @@ class Keeper:
         self.current = self._snapshot()
         self._default = self.current
         self.sessions: dict[int, Baseline] = {}
-        """The baselines of sessions whose initializers have changed something."""
+        """The baselines of sessions whose initializers have changed something, and of all tenants."""
+        self._is_used_up = False
+        """Whether a session's `max_tasks_per_child` has been reached."""
         _limit_recursion()
         _isthmus.watch_state()
 
@@ -116,8 +125,10 @@ class Keeper:
     def end_setup(self, session: int) -> None:
         """An initializer has ended. Its changes become the baseline of its session."""
         self._restore_descriptors()
+        if hosts_actor:
+            return
         taken = self._snapshot()
-        if taken[1:] == self._default[1:]:
+        if taken[1:] == self._default[1:] and session not in tenants.by_session:
             os.close(taken.directory)
             self.sessions.pop(session, None)
             self.current = self._default
@@ -129,14 +140,43 @@ class Keeper:
         _isthmus.watch_state()
 
     def use(self, session: int) -> None:
-        """Switch to the baseline of a session before one of its tasks runs."""
+        """Switch to the baseline of a session before one of its tasks runs.
+
+        Raises `RestoreError` if the task needs a new process.
+        """
+        if hosts_actor:
+            tenants.is_frozen = True
+            return
         wanted = self.sessions.get(session, self._default)
         if wanted is not self.current:
             self.current = wanted
             self.restore(_ENVIRONMENT)
+        if tenants.by_session or self._is_used_up:
+            tenant = tenants.by_session.get(session)
+            tenants.use(tenant)
+            if not hosts_tasks and _isthmus.running() is not None:
+                self._begin_task(tenant)
+
+    def _begin_task(self, tenant: Tenant | None) -> None:
+        if self._is_used_up:
+            _retire(_USED_UP)
+        if tenant is None:
+            return
+        if tenant.is_outdated:
+            _retire("a client has restarted its executors")
+        if not tenant.is_settled:
+            tenants.settle_late(tenant)
+            self.end_setup(tenant.session)
+        if tenant.tasks_left is not None:
+            tenant.tasks_left -= 1
+            if tenant.tasks_left <= 0:
+                self._is_used_up = True
+                # This records a change, so `restore` is called when the task has ended.
+                os.umask(self.current.mask)
 
     def forget_session(self, session: int) -> None:
         """Drop the baseline of a session that has ended."""
+        tenants.forget(session)
         gone = self.sessions.pop(session, None)
         if gone is None:
             return
@@ -185,6 +225,8 @@ class Keeper:
 
         Raises `RestoreError` if something cannot be restored.
         """
+        if self._is_used_up and not hosts_actor and not hosts_tasks and _isthmus.running() is None:
+            _retire(_USED_UP)
         base = self.current
         self._restore_descriptors()
         self._restore_process(base)
@@ -310,6 +352,14 @@ class Keeper:
         sys.stdin, sys.stdout, sys.stderr = self.current.streams
 
 
+def _retire(why: str) -> NoReturn:
+    """Ask for a new process, although nothing is wrong with this one. The worker kills it."""
+    metrics = sys.modules.get("isthmus_bridge.metric_reports")
+    if metrics is not None:
+        metrics.reporter.flush()
+    raise RestoreError(PLANNED + why)
+
+
 def _stack_depth() -> int:
     depth, frame = 0, sys._getframe()
     while frame.f_back is not None:
@@ -362,7 +412,7 @@ def _is_closed(stream: Any) -> bool:
 
 
 def _stream(number: int) -> Any:
-    """Create a standard stream in the same way as the interpreter."""
+    """Create a standard stream like those with which the executor begins."""
     name, mode, errors = _STREAMS[number]
     raw: Any = io.FileIO(number, mode, closefd=False)
     raw.name = name
@@ -371,7 +421,7 @@ def _stream(number: int) -> Any:
         buffer = io.BufferedReader(raw)
     elif not _UNBUFFERED:
         buffer = io.BufferedWriter(raw)
-    stream = io.TextIOWrapper(buffer, "utf-8", errors, line_buffering=number == 2, write_through=_UNBUFFERED)
+    stream = io.TextIOWrapper(buffer, "utf-8", errors, line_buffering=number != 0, write_through=_UNBUFFERED)
     if number == 1:
         sys.__stdout__ = stream  # type: ignore[misc]
     elif number == 2:

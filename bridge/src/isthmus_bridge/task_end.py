@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal, TypeAlias
 
-from isthmus_bridge import cancellation
+from isthmus_bridge import cancellation, guests
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -19,7 +19,13 @@ actions: list[tuple[tuple[int, int, int], Callable[[How], None]]] = []
 
 def add(attempt: tuple[int, int, int], action: Callable[[How], None]) -> None:
     """Call `action` when this attempt ends. If it raises an exception, the task fails with it."""
-    actions.append((attempt, action))
+    guest = guests.running()
+    if guest is not None and guest.attempt == attempt:
+        guest.actions += (action,)
+    elif attempt == guests.host.attempt:
+        guests.host.actions.append(action)
+    else:
+        actions.append((attempt, action))
 
 
 def run(how: How) -> None:

@@ -40,9 +40,10 @@ def carried() -> Package:
         if path.stem not in _EXECUTOR_MODULES:
             name = "isthmus_bridge" if path.stem == "__init__" else f"isthmus_bridge.{path.stem}"
             sources[name] = path.read_text(encoding="utf-8")
-    for stem in _BACKENDS:
-        name = "isthmus_bridge.backends" + f".{stem}" * (stem != "__init__")
-        sources[name] = (_HERE / f"{stem}.py").read_text(encoding="utf-8")
+    shipping = sorted((_HERE.parent / "shipping").glob("*.py"))
+    for path in [_HERE / f"{stem}.py" for stem in _BACKENDS] + shipping:
+        name = f"isthmus_bridge.{path.parent.name}" + f".{path.stem}" * (path.stem != "__init__")
+        sources[name] = path.read_text(encoding="utf-8")
     digest = hashlib.blake2b(json.dumps(sources).encode(), digest_size=8).hexdigest()
     spec = importlib.util.find_spec("cloudpickle")
     for path in sorted(Path((spec and spec.origin) or "").parent.glob("*.py")) if spec else ():

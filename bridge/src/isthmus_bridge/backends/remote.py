@@ -24,6 +24,7 @@ from isthmus_bridge.backends import base, capture, hosting, kept
 from isthmus_bridge.backends.process_settings import keeper
 from isthmus_bridge.backends.sessions import sessions
 from isthmus_bridge.cancellation import CANCELLED, TIMED_OUT, TaskCancelled
+from isthmus_bridge.metric_reports import REPORT_PART, reporter
 from isthmus_bridge.namespaces import loading
 
 if TYPE_CHECKING:
@@ -275,7 +276,7 @@ class _Run:
                 result = self._call(work, session, here)
                 self.current = -1
                 keeper.end(thread)
-                results[index] = _with_limit(result, here)
+                results[index] = _with_metrics(_with_limit(result, here))
             except BaseException as error:
                 # A request to stop has arrived just before or after the call.
                 self.current = -1
@@ -391,6 +392,14 @@ def _shared_result(result: Result) -> Result:
         (kind, *_shared_payload((codec, data, buffers))) for kind, codec, data, buffers in result.parts
     )
     return result._replace(parts=parts)
+
+
+def _with_metrics(result: Result) -> Result:
+    """Add what this process has recorded. Results are the only way from here to the scheduler."""
+    if not reporter.changed or result.status not in (base.VALUE, base.EXCEPTION):
+        return result
+    reports = tuple((REPORT_PART, calls.RAW, report, ()) for report in reporter.take())
+    return result._replace(parts=result.parts + reports)
 
 
 def _with_limit(result: Result, here: engine_calls.EngineCall) -> Result:

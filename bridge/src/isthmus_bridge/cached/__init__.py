@@ -1,0 +1,1 @@
+"""The keys and the stored results of tasks with the option `cache`."""

@@ -1,0 +1,145 @@
+"""Results in a directory, one file each. docs/internals/state-formats.md has the format."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import io
+import os
+import stat
+import struct
+import zlib
+from collections.abc import Iterator
+from typing import Any, Final
+
+from isthmus_bridge._limits import INLINE_BYTES_MAX
+from isthmus_bridge.cached.entries import Entry
+
+__all__ = ["Directory"]
+
+_MAGIC: Final = b"ISTHMUSR"
+_VERSION: Final = 1
+#: Magic, version, checksum of all that follows.
+_HEAD: Final = struct.Struct("<8sII")
+#: Key, flags, number of parts.
+_FACTS: Final = struct.Struct("<32sII")
+_NAMES_CLASSES: Final = 1
+
+
+class Directory:
+    """The results in a directory of this machine, which is created if it is missing."""
+
+    def __init__(self, path: str) -> None:
+        self._path = path
+
+    def _file(self, key: str) -> str:
+        return f"{self._path}/{key}.result"
+
+    def _mode(self) -> int:
+        """The mode for new files. Raises `PermissionError` if anybody could have put code there."""
+        found = os.stat(self._path)
+        is_shared = found.st_mode & stat.S_IWGRP and found.st_gid in {os.getegid(), *os.getgroups()}
+        if found.st_mode & stat.S_IWOTH or not (found.st_uid in {0, os.geteuid()} or is_shared):
+            raise PermissionError(
+                f"the cache directory {self._path} can be written by other users, and loading a result can "
+                "run code. Choose a directory of your own, or use `chmod o-w`"
+            )
+        return 0o660 if is_shared and found.st_mode & stat.S_ISGID else 0o600
+
+    def open(self) -> None:
+        """Raises `OSError` if the directory cannot be used at all."""
+        try:
+            os.makedirs(self._path, 0o700, exist_ok=True)
+        except OSError as error:
+            words = f"the cache directory cannot be created on {os.uname().nodename}: {error.strerror}"
+            raise OSError(error.errno, words, self._path) from None
+        self._mode()
+
+    def get(self, key: str) -> Entry | None:
+        """The stored result; None if its file is missing, damaged, or of another version."""
+        try:
+            descriptor = os.open(self._file(key), os.O_RDONLY | os.O_NONBLOCK)
+        except OSError:
+            return None
+        try:
+            size = os.fstat(descriptor).st_size
+            with _reader(descriptor, size) as file:
+                magic, version, checksum = _HEAD.unpack(file.read(_HEAD.size))
+                facts = file.read(_FACTS.size)
+                named, flags, count = _FACTS.unpack(facts)
+                if (magic, version, named.hex()) != (_MAGIC, _VERSION, key) or not 0 < 8 * count < size:
+                    return None
+                table = file.read(8 * count)
+                sizes = struct.unpack(f"<{count}Q", table)
+                if _HEAD.size + _FACTS.size + len(table) + sum(sizes) != size:
+                    return None
+                data, buffers = file.read(sizes[0]), [bytearray(one) for one in sizes[1:]]
+                for buffer in buffers:
+                    file.readinto(buffer)
+        except (OSError, struct.error):
+            return None
+        finally:
+            os.close(descriptor)
+        if _checksum([facts, table, data, *buffers]) != checksum:
+            return None
+        return Entry(data, buffers, not flags & _NAMES_CLASSES)
+
+    def put(self, key: str, entry: Entry) -> None:
+        """Store a result. It is not synced: after a loss of power, the checksum makes it a miss."""
+        parts = [entry.data, *entry.buffers]
+        facts = _FACTS.pack(bytes.fromhex(key), 0 if entry.is_plain else _NAMES_CLASSES, len(parts))
+        parts = [facts, struct.pack(f"<{len(parts)}Q", *map(len, parts)), *parts]
+        draft = f"{self._path}/{key}.{os.urandom(8).hex()}.draft"
+        try:
+            with open(self._create(draft, os.O_EXCL), "wb") as file:
+                file.writelines([_HEAD.pack(_MAGIC, _VERSION, _checksum(parts)), *parts])
+            os.replace(draft, self._file(key))
+        except BaseException:
+            with contextlib.suppress(OSError):
+                os.unlink(draft)
+            raise
+
+    def _create(self, path: str, flags: int) -> int:
+        self.open()
+        return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | flags, self._mode())
+
+    @contextlib.contextmanager
+    def locked(self, key: str) -> Iterator[None]:
+        """Wait until no other process computes this result. Without locks, both only do the same work."""
+        path = f"{self._path}/{key}.lock"
+        with contextlib.ExitStack() as stack:
+            with contextlib.suppress(OSError):
+                while not self._lock(path, stack):
+                    stack.close()
+            yield
+
+    def _lock(self, path: str, stack: contextlib.ExitStack) -> bool:
+        descriptor = self._create(path, 0)
+        stack.callback(os.close, descriptor)
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        # Closing is not enough if the task has forked.
+        stack.callback(fcntl.flock, descriptor, fcntl.LOCK_UN)
+        if not os.fstat(descriptor).st_nlink:
+            # The previous holder has removed it.
+            return False
+        stack.callback(_remove, path)
+        return True
+
+
+def _reader(descriptor: int, size: int) -> io.BufferedIOBase:
+    # A file object makes several system calls, which take longer than the rest of a small hit.
+    if size < INLINE_BYTES_MAX:
+        return io.BytesIO(os.read(descriptor, size))
+    return open(descriptor, "rb", closefd=False)
+
+
+def _remove(path: str) -> None:
+    with contextlib.suppress(OSError):
+        os.unlink(path)
+
+
+def _checksum(parts: list[Any]) -> int:
+    checksum = 0
+    for part in parts:
+        checksum = zlib.crc32(part, checksum)
+    return checksum

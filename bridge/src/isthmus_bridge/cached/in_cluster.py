@@ -1,0 +1,60 @@
+"""Results in the cache of the cluster, and the lock that lets equal calls run once."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import pickle
+from collections.abc import Iterator
+from typing import Final
+
+from isthmus_bridge.cached.entries import Entry
+
+__all__ = ["NAME", "InCluster", "turn"]
+
+NAME: Final = "isthmus.tasks"
+
+
+class InCluster:
+    """Has the interface of `Directory`."""
+
+    def __init__(self, handle: bytes) -> None:
+        self._cache = pickle.loads(handle)
+        self._unavailable = importlib.import_module("isthmus.errors").ClusterError
+
+    def get(self, key: str) -> Entry | None:
+        """The stored result; None if there is none, or the cache does not answer."""
+        try:
+            found = self._cache.get(key)
+        except self._unavailable:
+            return None
+        if found is None:
+            return None
+        return Entry(found) if type(found) is bytes else Entry(*found)
+
+    def put(self, key: str, entry: Entry) -> None:
+        """Store a result. Raises the errors of the cache."""
+        buffers = [pickle.PickleBuffer(buffer) for buffer in entry.buffers]
+        is_usual = entry.is_plain and not buffers
+        self._cache.put(key, entry.data if is_usual else (entry.data, buffers, entry.is_plain))
+
+    def locked(self, key: str) -> contextlib.AbstractContextManager[None]:  # noqa: ARG002
+        """No other cluster has these results, so `turn` is enough."""
+        return contextlib.nullcontext()
+
+
+@contextlib.contextmanager
+def turn(key: str) -> Iterator[None]:
+    """Wait until no other task of the cluster computes this result. Others use the slot meanwhile.
+
+    It does not wait on a worker whose tasks have no client.
+    """
+    with contextlib.ExitStack() as stack:
+        try:
+            isthmus = importlib.import_module("isthmus")
+        except ImportError:
+            pass
+        else:
+            with contextlib.suppress(isthmus.ClusterError):
+                stack.enter_context(isthmus.current().lock(f"{NAME}/{key}"))
+        yield

@@ -1,0 +1,62 @@
+"""The callable that a client sends in place of a function with the option `cache`.
+
+Workers of engines get this module but not the package `cached`, so that is imported only after the check.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from isthmus_bridge import engine_calls
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+__all__ = ["CachedFunction", "Plan", "cached"]
+
+
+def cached(value: Any) -> Any:
+    """Return the argument. In listings, this is the function of a call that a client has answered."""
+    return value
+
+
+class Plan(NamedTuple):
+    """What the client has found out about a function, and where its results go."""
+
+    digest: bytes
+    """Of its code and all that it captures."""
+    outlines: tuple[tuple[str, str, bytes], ...]
+    classes: tuple[type, ...]
+    """Those that it reaches and that are sent by value."""
+    store: str | bytes
+    """A directory, or the pickled handle of a cache."""
+    is_whole_task: bool
+    """False in a chunk of `map`, whose calls share an outcome."""
+    needs_coroutine: bool
+
+
+class CachedFunction:
+    """Returns the stored result of a call, or makes the call and stores its result."""
+
+    __slots__ = ("_run", "function", "plan")
+
+    def __init__(self, function: Callable[..., Any], plan: Plan) -> None:
+        self.function = function
+        self.plan = plan
+        self._run: Callable[..., Any] | None = None
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Make the call in an executor."""
+        if self._run is None:
+            engine_calls.require_native("the option cache")
+            from isthmus_bridge.cached.running import Runner
+
+            self._run = Runner(self.function, *self.plan).run
+        return self._run(args, kwargs)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return CachedFunction, (self.function, self.plan)
+
+    def __repr__(self) -> str:
+        """Errors about the result name the function with this."""
+        return str(getattr(self.function, "__qualname__", self.function))

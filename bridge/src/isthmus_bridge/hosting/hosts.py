@@ -1,0 +1,126 @@
+"""The life of a host: chooses how its guests run, and makes and ends an actor."""
+
+from __future__ import annotations
+
+import traceback
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any
+
+import _isthmus
+from isthmus_bridge import actors, guests, work
+from isthmus_bridge.actors import resident
+from isthmus_bridge.hosting.house import House, Loaded, Loader
+
+if TYPE_CHECKING:
+    from isthmus_bridge.hosting.checkpoints import Checkpoints
+
+__all__ = ["Host"]
+
+# asyncio and ctypes take long to import, so each kind of host imports only what it needs.
+
+
+class Host:
+    """The task that is running, as a host. Call `end` whatever happens."""
+
+    def __init__(self, loader: Loader) -> None:
+        self._loader = loader
+        self._checkpoints: Checkpoints | None = None
+        guests.host.attempt = _isthmus.running()
+
+    def serve_tasks(self, mode: int) -> None:
+        """Run the tasks of the option `concurrency` until there are no more."""
+        house = House(self._loader, is_actor=False)
+        if mode == work.THREAD_HOST:
+            from isthmus_bridge.hosting import threads
+
+            threads.serve(house)
+        else:
+            from isthmus_bridge.hosting import loop
+
+            loop.run(loop.serve(house))
+
+    def serve_actor(self, item: work.Work) -> bool:
+        """Make the actor, and run its calls. Returns true at once if they are left to the executor's loop."""
+        constructor = [Loaded(*self._loader.load(item))]
+        kind = actors.class_of(constructor[0].call)
+        if kind is None or not actors.is_asynchronous(kind):
+            _construct(constructor.pop())
+            instance = resident.instance
+            if not isinstance(instance, CoroutineType) and not actors.is_asynchronous(type(instance)):
+                return self._serve_synchronous()
+        from isthmus_bridge.hosting import loop
+
+        loop.run(self._serve_asynchronous(constructor))
+        return False
+
+    def _serve_synchronous(self) -> bool:
+        is_serial = _isthmus.concurrency() <= 1
+        self._move_in(is_serial=is_serial, loop=None)
+        if is_serial:
+            _isthmus.begin_hosting(True)
+            guests.host.is_serial = True
+            return True
+        from isthmus_bridge.hosting import threads
+
+        threads.serve(House(self._loader, is_actor=True))
+        return False
+
+    async def _serve_asynchronous(self, constructor: list[Loaded]) -> None:
+        import asyncio
+
+        from isthmus_bridge.hosting import loop
+
+        # Inside the loop, so that the constructor can start tasks.
+        if constructor:
+            _construct(constructor.pop())
+        if isinstance(resident.instance, CoroutineType):
+            resident.instance = await resident.instance
+        self._move_in(is_serial=False, loop=asyncio.get_running_loop())
+        await loop.serve(House(self._loader, is_actor=True))
+        try:
+            stopping = self._move_out()
+            if isinstance(stopping, CoroutineType):
+                await stopping
+        except Exception:
+            traceback.print_exc()
+
+    def _move_in(self, *, is_serial: bool, loop: Any) -> None:
+        period = actors.checkpoint_period(type(resident.instance))
+        if period is not None:
+            from isthmus_bridge.hosting.checkpoints import Checkpoints
+
+            self._checkpoints = Checkpoints(resident.instance, period)
+            self._checkpoints.begin(is_serial=is_serial, loop=loop)
+            resident.around = self._checkpoints.around
+        resident.is_here = True
+
+    def _move_out(self) -> Any:
+        """Save the last checkpoint and let the actor clean up, once. Returns what its method returns."""
+        if not resident.is_here:
+            return None
+        resident.is_here = False
+        if self._checkpoints is not None:
+            self._checkpoints.end()
+        stop = getattr(type(resident.instance), "__stop__", None)
+        return None if stop is None else stop(resident.instance)
+
+    def end(self) -> None:
+        """The host has ended. Nobody waits for its outcome, so errors are only printed."""
+        try:
+            stopping = self._move_out()
+            if isinstance(stopping, CoroutineType):
+                from isthmus_bridge import coroutines
+
+                coroutines.run(stopping)
+            while guests.host.actions:
+                guests.host.actions.pop(0)("raised")
+        except Exception:
+            traceback.print_exc()
+        finally:
+            guests.host.actions.clear()
+            guests.host.attempt, guests.host.is_serial = None, False
+            resident.instance = resident.around = self._checkpoints = None
+
+
+def _construct(constructor: Loaded) -> None:
+    resident.instance = constructor.call(*constructor.args, **constructor.kwargs)

@@ -1,0 +1,1 @@
+"""The code, folder and environment that a client brings to executors, and their replacement on request."""
