@@ -18,7 +18,9 @@ swift_version=$(swift --version 2>/dev/null | sed -nE 's/.*Swift version ([0-9]+
 # executors for /usr/bin/python3 need. iproute2 connects the two simulated hosts of a test, and nftables drops
 # their packets. Redis is Celery's broker.
 packages=(libzmq3-dev zlib1g-dev python3-dev python3-venv)
-[ "${1:-}" != --tests ] || packages+=(iproute2 nftables redis-tools openssl shellcheck)
+[ "${1:-}" != --tests ] || packages+=(chromium iproute2 nftables redis-tools openssl shellcheck systemd)
+# Libraries of Slurm.
+[ "${1:-}" != --tests ] || packages+=(libhwloc15 libnuma1)
 missing=()
 for package in "${packages[@]}"; do
     status=$(dpkg-query -W -f='${Status}' "$package" 2>/dev/null || true)
@@ -72,11 +74,11 @@ install_requirements() {
 [ "${1:-}" = --tests ] || exit 0
 
 install_requirements dev
-# One test needs PyTorch. The usual build is for CUDA and takes gigabytes. Other tests do not see its folder.
+# Two tests need PyTorch. The usual build is for CUDA and takes gigabytes. Other tests do not see its folder.
 if [ ! -d .venv/torch/torch ]; then
     say "Installing PyTorch for the CPU into .venv/torch"
     pip_install --no-deps --no-compile --target .venv/torch torch==2.13.0+cpu 2>/dev/null ||
-        say "pip did not find it, so one test cannot run. Set PIP_EXTRA_INDEX_URL to PyTorch's CPU builds."
+        say "pip did not find it, so two tests cannot run. Set PIP_EXTRA_INDEX_URL to PyTorch's CPU builds."
 fi
 # A real conda environment, which is also the tests' Python 3.14. With icu, its sqlite3 needs a newer
 # libstdc++ than the system has.
@@ -87,5 +89,18 @@ if [ ! -x .venv/conda/bin/python ]; then
             python=3.14.8 libsqlite=3.54.1 icu=78.3 cloudpickle=3.1.2 pyzmq=27.2.0 >/dev/null ||
         say "That needs micromamba, mamba or conda, and conda-forge. Without it, the tests of conda fail."
 fi
+dev/unpack-slurm.sh || say "Slurm was not found, so its tests fail. Run apt-get update, then this again."
+# Installing Debian's Prometheus would start a system service that listens on all addresses, so it is only
+# unpacked. Newer releases have promtool in a package of its own.
+unpack() (
+    mkdir -p .venv/prometheus && cd .venv/prometheus &&
+        apt-get download -qq "$1" 2>/dev/null && dpkg-deb --extract "$1"_*.deb . && rm "$1"_*.deb
+)
+for program in prometheus promtool; do
+    [ ! -x ".venv/prometheus/usr/bin/$program" ] || continue
+    say "Unpacking Debian's $program into .venv/prometheus"
+    unpack "$program" || { apt-get update -qq && unpack "$program"; } ||
+        say "apt-get could not download it, so its tests fail. Run this again after: sudo apt-get update"
+done
 # Debian's package redis-server consists of this link and a system service, which the tests do not need.
 ln -sf /usr/bin/redis-check-rdb .venv/bin/redis-server

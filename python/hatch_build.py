@@ -1,4 +1,4 @@
-"""Hatchling build hook that adds the executables and the licenses of their parts to the wheel."""
+"""Hatchling build hook that adds the executables, the graph kernels and their licenses to the wheel."""
 
 from __future__ import annotations
 
@@ -33,11 +33,14 @@ class BinariesHook(BuildHookInterface):  # type: ignore[type-arg]
             paths = executables.provide(REPOSITORY)
             self.folder = tempfile.TemporaryDirectory(prefix="isthmus-wheel-")
             texts = self.license_texts(paths[0])
+            kernels = self.kernels(paths[0])
         except executables.BuildError as error:
             raise SystemExit(f"\n{error}\n") from None
         include = build_data["force_include"]
         for path, name in zip(paths, executables.NAMES, strict=True):
             include[str(self.stripped(path, name))] = f"isthmus/bin/{name}"
+        if kernels is not None:
+            include[str(self.stripped(kernels, kernels.name))] = f"isthmus/bin/{kernels.name}"
         # `license-files` of the project cannot name files that only the build produces.
         include[str(texts)] = f"isthmus-{self.metadata.version}.dist-info/licenses/third-party"
         build_data["pure_python"] = False
@@ -51,6 +54,17 @@ class BinariesHook(BuildHookInterface):  # type: ignore[type-arg]
             link.parent.mkdir(exist_ok=True)
             link.unlink(missing_ok=True)
             link.symlink_to(target)
+
+    def kernels(self, isthmus: Path) -> Path | None:
+        """The library beside the executables. Only a wheel for other machines fails without it."""
+        library = isthmus.resolve().with_name(executables.KERNELS)
+        if library.is_file():
+            return library
+        problem = f"There is no {library}. `dev/build-products.sh {executables.KERNELS_PRODUCT}` builds it."
+        if os.environ.get("ISTHMUS_BUNDLED_LICENSES"):
+            raise executables.BuildError(problem)
+        print(f"{problem} This wheel cannot analyse graphs.", file=sys.stderr)
+        return None
 
     def license_texts(self, isthmus: Path) -> Path:
         """A folder with the texts. Only a wheel for other machines fails if one is missing."""

@@ -1,4 +1,4 @@
-"""Builds or finds the executables of the wheel."""
+"""Builds or finds the executables of the wheel, and the library of graph kernels."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ import tempfile
 from pathlib import Path
 
 NAMES = ("isthmus", "isthmus-executor", "isthmus-simulator")
+KERNELS_PRODUCT = "isthmus-kernels"
+KERNELS = f"lib{KERNELS_PRODUCT}.so"
 OLDEST_SWIFT = (6, 3)
 
 _OTHER_WAYS = (
@@ -51,7 +53,8 @@ def provide(repository: Path) -> list[Path]:
         return paths
     _check_swift(swift)
     _check_libraries(swift)
-    if subprocess.run(["bash", "dev/build-products.sh", *NAMES], cwd=repository, check=False).returncode:
+    command = ["bash", "dev/build-products.sh", *NAMES, KERNELS_PRODUCT]
+    if subprocess.run(command, cwd=repository, check=False).returncode:
         raise BuildError("Swift could not build the executables. Its messages are above.")
     return paths
 

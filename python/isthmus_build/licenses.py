@@ -10,7 +10,7 @@ from pathlib import Path
 
 _KEPT = Path(__file__).resolve().parents[1] / "licenses"
 _TEXT = re.compile(r"(LICEN[CS]E|NOTICES?|COPYING)(\.\w+)?")
-_C_SUFFIXES = {".c", ".cc", ".cpp", ".h", ".inc", ".S"}
+_C_SUFFIXES = {".c", ".cc", ".cpp", ".h", ".hpp", ".inc", ".S"}
 _COMMENT = re.compile(r"/\*.*?\*/|(?:^//[^\n]*\n)+", re.DOTALL | re.MULTILINE)
 #: A notice stands at the top of its file, and some generated tables have megabytes.
 _HEAD_CHARACTERS = 16_000

@@ -28,6 +28,9 @@ from ._signatures.calls import as_completed, wait
 from ._task import Node, TaskFunction, task
 from .client import Client, TaskView
 from .errors import (
+    ActorEnded,
+    ActorExists,
+    CacheUnavailable,
     ClusterError,
     DeadlineExceeded,
     DependencyFailed,
@@ -50,15 +53,26 @@ from .errors import (
     TaskNotLoadable,
     TaskRefused,
     TaskTimeout,
+    UnknownActor,
     UnknownBatch,
     ValueLost,
     VersionMismatch,
     WorkerLost,
 )
 from .future import Future
+from .ml._joblib.registration import register as _register_with_joblib
 from .options import SwiftFunction, swift
 
 if TYPE_CHECKING:
+    from . import graph as graph  # not in `__all__`: `import *` must work without NumPy
+    from . import metrics, ml
+    from . import viz as viz
+    from ._actors.handle import Actor, ActorMethod
+    from ._actors.listing import ActorStatus
+    from ._actors.pool import ActorPool
+    from ._cache.cache import Cache
+    from ._code.stale import StaleCodeWarning
+    from ._command import Command, CommandFailed, CommandResult, command
     from ._services.confirmation import Confirmation
     from ._services.consumer import Consumer
     from ._services.counters import Counter, Event
@@ -67,6 +81,9 @@ if TYPE_CHECKING:
     from ._services.queues import Queue, QueueStatus
     from ._services.schedules import Schedule, ScheduleStatus
     from ._services.topics import Subscription, Topic
+    from ._streams.stream import Stream
+
+_register_with_joblib()
 
 __version__ = "0.1.0"
 
@@ -74,10 +91,21 @@ __all__ = [
     "ALL_COMPLETED",
     "FIRST_COMPLETED",
     "FIRST_EXCEPTION",
+    "Actor",
+    "ActorEnded",
+    "ActorExists",
+    "ActorMethod",
+    "ActorPool",
+    "ActorStatus",
     "Batch",
+    "Cache",
+    "CacheUnavailable",
     "CancelledError",
     "Client",
     "ClusterError",
+    "Command",
+    "CommandFailed",
+    "CommandResult",
     "Confirmation",
     "Consumer",
     "Counter",
@@ -110,7 +138,9 @@ __all__ = [
     "ServiceError",
     "SessionLost",
     "SessionRefused",
+    "StaleCodeWarning",
     "StoreMemory",
+    "Stream",
     "Subscription",
     "SwiftFunction",
     "TaskFunction",
@@ -121,16 +151,20 @@ __all__ = [
     "TaskTimeout",
     "TaskView",
     "Topic",
+    "UnknownActor",
     "UnknownBatch",
     "ValueLost",
     "VersionMismatch",
     "WorkerLost",
     "as_completed",
+    "command",
     "current",
     "dask_get",
     "get_client",
     "get_devices",
     "get_task",
+    "metrics",
+    "ml",
     "output",
     "progress",
     "swift",
@@ -161,12 +195,31 @@ _OF_SERVICES = {
     "Topic": "topics",
 }
 
+#: Other names that are imported on first use, with their modules.
+_OF_PARTS = {
+    "Actor": "_actors.handle",
+    "ActorMethod": "_actors.handle",
+    "ActorPool": "_actors.pool",
+    "ActorStatus": "_actors.listing",
+    "Cache": "_cache.cache",
+    "Command": "_command",
+    "CommandFailed": "_command",
+    "CommandResult": "_command",
+    "StaleCodeWarning": "_code.stale",
+    "Stream": "_streams.stream",
+    "command": "_command",
+}
+
 if not TYPE_CHECKING:  # type checkers would accept any name
 
     def __getattr__(name: str) -> object:
+        if name in {"graph", "metrics", "ml", "viz"}:
+            return import_module(f".{name}", __name__)
+        if name in _OF_PARTS:
+            return getattr(import_module(f".{_OF_PARTS[name]}", __name__), name)
         if name not in _OF_SERVICES:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         return getattr(import_module(f"._services.{_OF_SERVICES[name]}", __name__), name)
 
     def __dir__() -> list[str]:
-        return [*globals(), *_OF_SERVICES]
+        return list({*globals(), *_OF_SERVICES, *_OF_PARTS, "metrics", "ml"})

@@ -42,8 +42,10 @@ def check_arguments(
     backends: Sequence[str],
     initializer: Callable[..., object] | None,
     keys: object,
+    dashboard: object,
 ) -> None:
     """Raise `TypeError` or `ValueError` unless these fit together."""
+    _check_dashboard(dashboard, address)
     if slots is not None and (isinstance(slots, bool) or not isinstance(slots, int)):
         raise TypeError(f"slots is a whole number, not {slots!r}")
     if slots is not None and slots <= 0:
@@ -65,6 +67,30 @@ def check_arguments(
                 raise TypeError(
                     f"{name} is for an embedded cluster: at {address} it is an option of `isthmus worker`"
                 )
+
+
+def check_autoscale(size: object, address: str | None, max_workers: int | None) -> None:
+    """Raise `TypeError` or `ValueError` unless it is None, or a range of workers for an embedded cluster."""
+    if size is None:
+        return
+    if not isinstance(size, (tuple, list)) or [type(count) for count in size] != [int, int]:
+        raise TypeError(f"autoscale is the least and the most workers, as (0, 8), not {size!r}")
+    if not 0 <= size[0] <= size[1] or size[1] == 0:
+        raise ValueError(f"autoscale={size!r}: give (least, most) with 0 <= least <= most and 0 < most")
+    if max_workers is not None:
+        raise TypeError("autoscale has its own maximum: leave max_workers out")
+    if address is not None:
+        raise TypeError(
+            f"autoscale is for an embedded cluster: at {address} it is an option of `isthmus scheduler`"
+        )
+
+
+def _check_dashboard(is_wanted: object, address: str | None) -> None:
+    """Raise `TypeError` unless it is False, or True for an embedded cluster."""
+    if not isinstance(is_wanted, bool):
+        raise TypeError(f"dashboard is True or False, not {is_wanted!r}")
+    if is_wanted and address is not None:
+        raise TypeError(f"dashboard is for an embedded cluster: give the scheduler at {address} --dashboard")
 
 
 def check_times(timeout: Timeout, lease: float | None) -> None:

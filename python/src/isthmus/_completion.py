@@ -1,13 +1,18 @@
-"""`wait` and `as_completed` of concurrent.futures, with handling of interrupts in notebooks and prompts."""
+"""Waiting for several futures, with handling of interrupts in notebooks and prompts."""
 
 from __future__ import annotations
 
 import concurrent.futures
-from collections.abc import Iterable, Iterator
+import copy
+import time
+from collections.abc import Callable, Iterable, Iterator, KeysView, ValuesView
 from typing import Any
 
 from ._interrupts import is_interactive
 from .future import cancel_interrupted
+
+#: Polars installs a handler for Ctrl-C after which the system resumes a wait, unless that has a timeout.
+_FOR_EVER_SECONDS = 1e9
 
 
 def wait(
@@ -17,7 +22,7 @@ def wait(
 
     If interrupted in a notebook or at a prompt, it cancels the unfinished futures; see `Future.result`.
     """
-    futures = set(fs)
+    futures, timeout = set(fs), _FOR_EVER_SECONDS if timeout is None else timeout
     try:
         return concurrent.futures.wait(futures, timeout, return_when)
     except KeyboardInterrupt:
@@ -30,6 +35,7 @@ def as_completed(fs: Iterable[Any], timeout: float | None = None) -> Iterator[An
 
     If interrupted in a notebook or at a prompt, it cancels the unfinished futures; see `Future.result`.
     """
+    timeout = _FOR_EVER_SECONDS if timeout is None else timeout
     if not is_interactive():
         yield from concurrent.futures.as_completed(fs, timeout)
         return
@@ -46,3 +52,41 @@ def as_completed(fs: Iterable[Any], timeout: float | None = None) -> Iterator[An
         pending.discard(future)
         yield future
         del future
+
+
+def gather(futures: Any, timeout: float | None) -> Any:
+    """See `Client.gather`."""
+    deadline = None if timeout is None else time.monotonic() + timeout
+    nested = list(futures) if isinstance(futures, Iterator | KeysView | ValuesView) else futures
+    found: list[concurrent.futures.Future[Any]] = []
+    _replaced(nested, found.append)
+    done, unfinished = wait(found, timeout, concurrent.futures.FIRST_EXCEPTION)
+
+    def value(future: concurrent.futures.Future[Any]) -> Any:
+        # A large value is only fetched now.
+        return future.result(None if deadline is None else max(0, deadline - time.monotonic()))
+
+    if unfinished:
+        for future in found:
+            if future in done and (future.cancelled() or future.exception() is not None):
+                value(future)
+        raise concurrent.futures.TimeoutError(
+            f"{len(unfinished)} of {len(done) + len(unfinished)} tasks have not ended after {timeout} s"
+        )
+    return _replaced(nested, value)
+
+
+def _replaced(nested: Any, replace: Callable[[concurrent.futures.Future[Any]], Any]) -> Any:
+    if isinstance(nested, concurrent.futures.Future):
+        return replace(nested)
+    if isinstance(nested, dict):
+        # A copy keeps the class, and the factory of a `defaultdict`.
+        mapping = copy.copy(nested)
+        for key, item in nested.items():
+            mapping[key] = _replaced(item, replace)
+        return mapping
+    if type(nested) in {list, tuple, set, frozenset}:
+        return type(nested)(_replaced(item, replace) for item in nested)
+    if isinstance(nested, tuple) and hasattr(nested, "_fields"):
+        return type(nested)(*(_replaced(item, replace) for item in nested))
+    return nested

@@ -1,4 +1,4 @@
-"""The current client, which is used where no client is named: that of the innermost `with Client()`."""
+"""The current client, which is used where no client is named; see `isthmus.get_client`."""
 
 from __future__ import annotations
 
@@ -13,12 +13,26 @@ from .errors import ClusterError
 _entered: ContextVar[tuple[Any, ...]] = ContextVar("isthmus_clients", default=())
 #: The same for the whole process, because a thread that is started inside a `with` has an empty context.
 _anywhere: list[weakref.ref[Any]] = []
+#: The clients that can be current without a `with`, as in a notebook. Some may have been closed.
+_offered: list[weakref.ref[Any]] = []
 
 #: The client used by the tasks of this process, created when a task first asks for it.
 task_clients: list[Any] = []
 
 #: Functions that return the client of the running task, or None outside a task. Higher layers add them here.
 client_of_task: list[Callable[[], Any]] = []
+
+
+def offer(client: Any) -> None:
+    """Let `client` be the current one whenever it is the only open one."""
+    _offered.append(weakref.ref(client, _offered.remove))
+
+
+def withdraw(client: Any) -> None:
+    """Undo `offer`, for a client that a library has started for itself."""
+    for reference in _offered.copy():
+        if reference() is client:
+            _offered.remove(reference)
 
 
 def enter(client: Any) -> None:
@@ -45,6 +59,24 @@ def current() -> Any:
         client = make()
         if client is not None:
             return client
+    return _only_open()
+
+
+def open_clients() -> list[Any]:
+    """The clients that could be current without a `with`."""
+    clients = (reference() for reference in _offered.copy())
+    return [one for one in clients if one is not None and one.is_open and one not in task_clients]
+
+
+def _only_open() -> Any:
+    found = open_clients()
+    if len(found) == 1:
+        return found[0]
+    if found:
+        raise ClusterError(
+            f"no client is current, because {len(found)} are open: close the others, do this inside "
+            "`with isthmus.Client():`, or call the method of a client"
+        )
     raise ClusterError(
-        "no client is current: do this inside `with isthmus.Client():`, or call the method of a client"
+        "no client is current: do this inside `with isthmus.Client():`, or after `client = isthmus.Client()`"
     )

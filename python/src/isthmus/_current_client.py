@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import threading
 from typing import Any, Final
 
 from . import _current
@@ -16,6 +17,8 @@ _ADDRESS: Final = "ISTHMUS_SCHEDULER"
 _KEYS: Final = "ISTHMUS_CLIENT_KEY"
 
 _task_clients: Final[list[Client]] = _current.task_clients
+#: Tasks in threads of one executor have to share one client.
+_connecting: Final = threading.RLock()
 
 
 def get_client() -> Client:
@@ -25,7 +28,8 @@ def get_client() -> Client:
     `with` of its own, it is a client of the cluster that runs the task. While a task waits for tasks that it
     submitted, other tasks use its slot, so tasks can wait for tasks to any depth.
 
-    Raises `ClusterError` outside every `with` and every task, and when the task's cluster cannot be joined.
+    Anywhere else, as in a notebook, it is the only open client; detached clients do not count. Raises
+    `ClusterError` if there is none or more than one, and when the task's cluster cannot be joined.
     """
     client: Client = _current.current()
     return client
@@ -39,7 +43,7 @@ def current() -> Client:
 def dask_get(dsk: Any, keys: Any, **kwargs: Any) -> Any:
     """Run a Dask graph on the cluster of the current client: `dask.compute(x, scheduler=isthmus.dask_get)`.
 
-    See `Client.get`. Raises `ClusterError` outside every `with Client()`; use `client.get` there.
+    See `Client.get`. Raises `ClusterError` if no client is current; see `get_client`.
     """
     return get_client().get(dsk, keys, **kwargs)
 
@@ -49,6 +53,11 @@ def _client_of_task() -> Client | None:
     require_native("the client of a task (isthmus.current())")
     if get_task() is None:
         return None
+    with _connecting:
+        return _connected()
+
+
+def _connected() -> Client:
     if _task_clients and _task_clients[0].is_open:
         return _task_clients[0]
     address = os.environ.get(_ADDRESS)

@@ -27,6 +27,7 @@ from typing import IO, Final
 
 from . import _limits as limits
 from ._folder import working_directory
+from ._hyperlink import Hyperlink
 from .errors import ClusterError
 
 _LOG_TAIL_BYTES: Final = 4_000
@@ -151,6 +152,8 @@ class Cluster:
         python: str | os.PathLike[str] | None,
         swift: str | os.PathLike[str] | None,
         backends: Sequence[str] = (),
+        autoscale: tuple[int, int] | None = None,
+        dashboard: bool = False,
     ) -> None:
         binary = find_binary()
         self.directory = make_directory()
@@ -163,6 +166,10 @@ class Cluster:
         if slots is not None:
             command += ["--slots", str(slots)]
         command += ["--python", os.fspath(python) if python is not None else sys.executable]
+        if autoscale is not None:
+            command += ["--autoscale", f"{autoscale[0]}:{autoscale[1]}"]
+        if dashboard:
+            command += ["--dashboard"]
         if swift is not None:
             command += ["--swift", os.fspath(swift)]
         for address in backends:
@@ -181,7 +188,7 @@ class Cluster:
             shutil.rmtree(self.directory, ignore_errors=True)
             raise ClusterError(f"{binary} cannot be started: {error.strerror}") from None
         _running_clusters.add(self)
-        self.address = self.control = ""
+        self.address = self.control = self.dashboard_url = ""
         self.descriptor = -1
 
     def wait_until_ready(self) -> None:
@@ -209,6 +216,7 @@ class Cluster:
         try:
             ready = json.loads(line)
             self.address, self.control = str(ready["address"]), str(ready["control"])
+            self.dashboard_url = Hyperlink(ready.get("dashboard", ""))
             self.slots = ready.get("slots", self.slots)
         except (ValueError, KeyError, TypeError):
             self._give_up(f"did not say where it listens: {line[:200]!r}")

@@ -402,14 +402,14 @@ class Ledger:
             if entry is None:
                 self.given_up.discard(sequence)
             elif entry._watchers is None:
-                entry._head = frame[offset + 8 : offset + 56]
+                entry._head = frame[offset + 8 : offset + 64]
                 entry._data = frame[start:following]
                 entry._stage = PICKLED
                 entry._state = FINISHED
                 self.bytes_finished += entry._size
                 del table[sequence]
             else:
-                head, data = frame[offset + 8 : offset + 56], frame[start:following]
+                head, data = frame[offset + 8 : offset + 64], frame[start:following]
                 self.take_out(entry, head, data, PICKLED, FINISHED, ended)
             offset = following
             records -= 1

@@ -30,6 +30,8 @@ RECORDS_PER_FRAME_MAX: Final = 65_536
 #: Over TCP, larger attachments are sent in pieces of this size.
 PIECE_BYTES_MAX: Final = 256 << 10
 ATTACHMENTS_PER_RECORD_MAX: Final = 16_384
+#: A call with more buffers has them joined, which leaves the other attachments to the values of its futures.
+CALL_BUFFERS_MAX: Final = 1_000
 DEPENDENCIES_PER_TASK_MAX: Final = 100_000
 FIELDS_MAX: Final = 256
 FIELD_NAME_BYTES_MAX: Final = 64
@@ -118,6 +120,14 @@ GRAPH_TASKS_MAX: Final = 32_768
 #: Dask graphs up to this size are submitted in Dask's order, which keeps fewer values at a time. Finding this
 #: order costs about 30 microseconds per node, as much as a task; larger graphs are submitted depth first.
 ORDERED_NODES_MAX: Final = 20_000
+#: How deep in a node, and in containers of which length, an object that other nodes share is looked for.
+#: Every node of a graph is searched, so this must stay cheap. A longer container is shared as a whole.
+CONSTANT_DEPTH_MAX: Final = 8
+CONSTANT_PARTS_MAX: Final = 64
+#: Dask's `persist` warns if it brings more than this into the client. Less does no harm there.
+PERSISTED_HERE_BYTES_MAX: Final = 32 << 20
+#: How many functions may stand between `dask.persist` and the client for that warning.
+SCHEDULER_WRAPPERS_MAX: Final = 4
 #: A shuffle with more input and output partitions than this has several stages. Each stage moves all rows
 #: again, but a single one needs a task for each pair of partitions. Dask's own limit is the same.
 SHUFFLE_BRANCHES_MAX: Final = 32
@@ -331,3 +341,36 @@ REDIS_CALL_BYTES: Final = 4 << 20
 REDIS_UNSENT_BYTES_MAX: Final = 64 << 20
 #: About the memory of a put and its future, without the message.
 REDIS_PUT_OVERHEAD_BYTES: Final = 2048
+
+#: Results of cached tasks with which a client answers repeated calls, and about the memory of an empty one.
+ANSWER_BYTES_KEPT_MAX: Final = 32 << 20
+ANSWER_OVERHEAD_BYTES: Final = 200
+#: How long `submit` waits to learn whether these results are still valid. After that, it submits a task.
+ANSWER_CHECK_SECONDS: Final = 0.05
+
+#: The limits of the cache; `Sources/CacheCore/Model/CacheLimits.swift` has their reasons.
+CACHES_MAX: Final = 256
+CACHE_KEY_BYTES_MAX: Final = 1024
+CACHE_VALUE_BYTES_MAX: Final = 2 << 30
+CACHE_LARGE_BYTES_MIN: Final = 1 << 20
+CACHE_TIMEOUT_SECONDS_MAX: Final = 300
+CACHE_RELAY_STEP_BYTES: Final = 4 << 20
+#: The keys and the bytes of one request for many, so that neither it nor its reply is huge.
+CACHE_BATCH_ITEMS: Final = 512
+CACHE_BATCH_BYTES: Final = 4 << 20
+#: The near copies of one cache in one process, the largest of them, and about the memory of an empty one.
+NEAR_COPIES_BYTES_MAX: Final = 16 << 20
+NEAR_COPY_BYTES_MAX: Final = 256 << 10
+NEAR_COPY_OVERHEAD_BYTES: Final = 300
+#: Requests that one event loop has under way. Each takes a connection.
+CACHE_ASYNC_REQUESTS_MAX: Final = 32
+#: After this silence of a node, the scheduler is asked for another. It is longer than a worker's lease.
+CACHE_NODE_SILENCE_SECONDS: Final = 8.0
+#: An eventual cache tries the next node of the machine after this silence, since any replica answers.
+CACHE_EVENTUAL_SILENCE_SECONDS: Final = 1.0
+#: How long a task waits for its worker's node, which starts a moment after the worker has joined.
+CACHE_NODE_START_SECONDS: Final = 2.0
+#: The pause before a cache without a worker is tried again.
+CACHE_RETRY_SECONDS: Final = 0.05
+#: How often a client that goes through the scheduler looks for a node on its own machine.
+CACHE_REOPEN_SECONDS: Final = 10.0

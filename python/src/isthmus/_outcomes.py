@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import pickle
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import CancelledError, process
 from dataclasses import dataclass, replace
 from typing import Any, Literal, NamedTuple
 
+from isthmus_bridge.guests import WARNING
+
 from . import errors
+from ._command_outcomes import as_result, error_class
 from ._interrupts import raise_if_from_handler
 from ._protocol import wire
 from ._source_lines import with_source
@@ -27,7 +31,7 @@ class Outcome:
     `status` is "value", "exception", "cancelled", "lost", "timed out" or "refused". `reason` gives the cause
     if the status does not. `waited` is the time from acceptance to the start of the attempt, and `ran` is the
     run time of the attempt, both in seconds. `worker` is the session of the worker as sixteen hexadecimal
-    digits.
+    digits. `detail` is "cached" if the option `cache` has found the result.
 
     `backend` is the name of the engine that ran the task: "native" for the cluster's own workers, "" if it
     never started. `choice` says why it ran there, and None if it never started:
@@ -41,6 +45,9 @@ class Outcome:
     - "next best": better backends were full or had failed recently.
 
     `estimate` is the time in seconds that the task was expected to take there, None if it was not known.
+
+    `cpu` is the cpu time of the attempt in seconds, to about a millisecond: that of all threads, and of child
+    processes that it waited for. It is None if it is not known, as after a crash or on another engine.
     """
 
     status: str
@@ -53,6 +60,7 @@ class Outcome:
     detail: str
     choice: Choice | None = None
     estimate: float | None = None
+    cpu: float | None = None
 
 
 def choices(why: str) -> frozenset[int]:
@@ -84,6 +92,21 @@ class Details(NamedTuple):
     output: Output
 
 
+class OnHit(NamedTuple):
+    """Kept by the future of a cached task, to learn its small result if that was found in the cache."""
+
+    detail: str
+    size_max: int
+    note: Callable[[bytes], None]
+
+    def report(self, details: Details, parts: list[tuple[int, wire.Payload]]) -> None:
+        """The value of the task was read."""
+        value = _part(parts, wire.PART_VALUE)
+        is_small = value is not None and not value.buffers and len(value.data) < self.size_max
+        if value is not None and is_small and details.head.detail == self.detail:
+            self.note(bytes(value.data))
+
+
 def describe(head: wire.OutcomeHead, backends: Mapping[int, str]) -> Outcome:
     """Convert the head of an outcome to the public class. `backends` has the names of backends by number."""
     has_run = head.worker != 0
@@ -100,6 +123,7 @@ def describe(head: wire.OutcomeHead, backends: Mapping[int, str]) -> Outcome:
         # A later version of the scheduler may know further reasons.
         choice=wire.CHOICES[why] if has_run and why < len(wire.CHOICES) else None,
         estimate=head.estimate_microseconds / 1e6 or None,
+        cpu=None if head.cpu_microseconds is None else head.cpu_microseconds / 1e6,
     )
 
 
@@ -132,7 +156,7 @@ def value_of(payload: wire.Payload) -> Any:
     if payload.codec == wire.NEUTRAL:
         from isthmus_bridge import neutral
 
-        return neutral.unpack(payload.data)
+        return as_result(neutral.unpack(payload.data))
     return bytes(payload.data)
 
 
@@ -141,6 +165,8 @@ def result_of(
 ) -> tuple[Any, BaseException | None]:
     """The value, or the exception that `Future.result` raises. `limits` are the timeouts of the task."""
     head = details.head
+    if head.detail.startswith(WARNING):
+        logging.getLogger("isthmus").warning("%s", head.detail.removeprefix(WARNING))
     payload = _part(parts, wire.PART_VALUE)
     if head.status == 0:
         if payload is None:
@@ -309,7 +335,8 @@ def _dependency_failed(
     """The error if the first failed task raised no exception but was lost, refused, timed out or similar."""
     if wire.STATUSES[head.status] == "cancelled":
         return CancelledError(head.detail)
-    made = errors.DependencyFailed(head.detail)
+    is_of_actor = head.detail.partition(" was not run: ")[2].startswith("the actor ")
+    made = (errors.ActorEnded if is_of_actor else errors.DependencyFailed)(head.detail)
     facts = _facts(parts)
     status, reason = facts.get("status", -1), facts.get("reason", -1)
     if status in range(len(wire.STATUSES)) and reason in range(len(wire.REASONS)):
@@ -335,7 +362,8 @@ def _summary(
         return errors.LimitExceeded(head.detail or traceback)
     facts = _facts(parts)
     name = str(facts.get("class") or "Exception")
-    return errors.RemoteError(name, str(facts.get("message") or head.detail), traceback)
+    message = str(facts.get("message") or head.detail)
+    return error_class(name, message)(name, message, traceback)
 
 
 def _part(parts: list[tuple[int, wire.Payload]], kind: int) -> wire.Payload | None:

@@ -14,6 +14,7 @@ import mmap
 import os
 import resource
 import select
+from collections.abc import Sequence
 from typing import Final
 
 from . import _limits as limits
@@ -48,15 +49,23 @@ def snapshot(data: Bytes) -> Bytes:
     """A copy that never changes. It is in a segment if it is large, unless the system refuses."""
     if len(data) < limits.SEGMENT_BYTES_MIN or not hasattr(_libc, "memfd_create"):
         return bytes(data)
-    try:
-        return _create(memoryview(data))
-    except OSError:
-        return bytes(data)
+    if isinstance(data, memoryview) and descriptor_of(data) is not None:
+        return data
+    return joined([data])
 
 
-def _create(data: memoryview) -> memoryview:
-    pages = _Shared(-1, _room(len(data)), mmap.MAP_PRIVATE | _NORESERVE)
-    pages.count = len(data)
+def joined(pieces: Sequence[Bytes]) -> Bytes:
+    """The `snapshot` of large bytes that are in pieces."""
+    if hasattr(_libc, "memfd_create"):
+        with contextlib.suppress(OSError):
+            return _create([memoryview(piece) for piece in pieces])
+    return b"".join(pieces)
+
+
+def _create(pieces: list[memoryview]) -> memoryview:
+    count = sum(map(len, pieces))
+    pages = _Shared(-1, _room(count), mmap.MAP_PRIVATE | _NORESERVE)
+    pages.count = count
     # The Python of conda-forge has no `os.memfd_create`.
     file = _libc.memfd_create(b"isthmus-value", _CLOSE_ON_EXEC | _ALLOW_SEALING)
     if file < 0:
@@ -65,19 +74,19 @@ def _create(data: memoryview) -> memoryview:
     # A new descriptor has the lowest free number.
     if file >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] // limits.SEGMENT_DESCRIPTOR_SHARE:
         raise OSError("the program needs the remaining descriptors")
-    os.ftruncate(file, len(data))
-    view = _map(file, pages, len(data))
-    _fill(file, view, data)
+    os.ftruncate(file, count)
+    view = _map(file, pages, count)
+    _fill(file, view, pieces)
     fcntl.fcntl(file, _ADD_SEALS, _SEALS)
     return view.toreadonly()
 
 
-def _fill(file: int, mapping: memoryview, data: memoryview) -> None:
+def _fill(file: int, mapping: memoryview, pieces: list[memoryview]) -> None:
     """Copy the data into the file, like `segment.c`.
 
     After an interrupt, the second thread may write one more step. `mapping` keeps the file open for it.
     """
-    starts = list(range(0, len(data), limits.SEGMENT_FILL_STEP_BYTES))[::-1]
+    starts = list(range(0, len(mapping), limits.SEGMENT_FILL_STEP_BYTES))[::-1]
     unwritten = set(starts)
     is_helping = _thread.allocate_lock()
 
@@ -87,7 +96,7 @@ def _fill(file: int, mapping: memoryview, data: memoryview) -> None:
                 start = starts.pop()
             except IndexError:
                 return
-            _write_step(file, mapping, start, data[start : start + limits.SEGMENT_FILL_STEP_BYTES])
+            _write_step(file, mapping, start, pieces)
             unwritten.discard(start)
 
     def assist() -> None:
@@ -95,7 +104,7 @@ def _fill(file: int, mapping: memoryview, data: memoryview) -> None:
             write()
 
     try:
-        if len(data) >= limits.SEGMENT_TWO_THREADS_BYTES_MIN:
+        if len(mapping) >= limits.SEGMENT_TWO_THREADS_BYTES_MIN:
             with contextlib.suppress(RuntimeError):
                 _thread.start_new_thread(assist, ())
         write()
@@ -106,16 +115,19 @@ def _fill(file: int, mapping: memoryview, data: memoryview) -> None:
             raise OSError("a segment cannot be filled")
 
 
-def _write_step(file: int, mapping: memoryview, start: int, data: memoryview) -> None:
+def _write_step(file: int, mapping: memoryview, start: int, pieces: list[memoryview]) -> None:
     """Write to a part of the file, in huge pages. If the system refuses those, it only takes longer."""
-    address, length = _address(mapping) + start, len(data) - len(data) % _HUGE_PAGE
+    end = min(start + limits.SEGMENT_FILL_STEP_BYTES, len(mapping))
+    address, length = _address(mapping) + start, (end - start) // _HUGE_PAGE * _HUGE_PAGE
     # The system refuses a range without any page.
     for offset in range(0, length, _HUGE_PAGE):
         _madvise(address + offset, 1, _POPULATE_READ)
     _madvise(address, length, _COLLAPSE)
-    written = 0
-    while written < len(data):
-        written += os.pwrite(file, data[written:], start + written)
+    position = 0
+    for piece in pieces:
+        while start < min(end, position + len(piece)):
+            start += os.pwrite(file, piece[start - position : end - position], start)
+        position += len(piece)
 
 
 def descriptor_of(view: memoryview) -> int | None:

@@ -1,4 +1,4 @@
-"""The methods of a client for queues, topics, locks, counters and schedules.
+"""The methods of a client for queues, topics, locks, counters, schedules and caches.
 
 Their modules are imported on first use, so that a program without services does not pay for them.
 """
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Unpack
 
+    from ._cache.cache import Cache, Consistency
     from ._services.codec import Codec
     from ._services.counters import Counter, Event
     from ._services.locks import Lock
@@ -101,6 +102,38 @@ class ServiceMethods:
         from ._services.counters import Counter
 
         return Counter(self, name)
+
+    def cache(
+        self,
+        name: str,
+        *,
+        consistency: Consistency | None = None,
+        replicas: int | Literal["all"] | None = None,
+        max_bytes: int | str | None = None,
+        max_staleness: float | timedelta | None = None,
+        timeout: float | timedelta = 30,
+        codec: Codec = None,
+    ) -> Cache[Any]:
+        """The cache with this name: values by key, which the workers keep for all clients and tasks.
+
+        Args:
+            consistency: how fresh a read must be: "strong", "sequential", "weak" or "eventual". It cannot be
+                changed.
+            replicas: how many workers keep each entry, or "all".
+            max_bytes: beyond this size, the least recently used entries are evicted. A text like "1GB" works.
+            max_staleness: how many seconds old a read of a weak cache may be.
+            timeout: after so many seconds, at most 300, an operation raises `CacheUnavailable`.
+            codec: "neutral", which Swift reads too, or "pickle". Default: neutral for None, bool, int, float,
+                str, bytes, lists and dicts of these, and NumPy arrays; pickle for everything else.
+
+        The first four apply to all users of the cache, and None leaves one as it is. At first, a cache is
+        strong, and has 2 replicas (all if it is eventual), 1 GiB and 1 second.
+        """
+        from ._cache.cache import opened
+
+        if isinstance(max_bytes, str):
+            max_bytes = parse_size("max_bytes", max_bytes)
+        return opened(self, name, consistency, (replicas, max_bytes, max_staleness), timeout, codec)
 
     def schedule(
         self,

@@ -10,10 +10,11 @@ from typing import Any, Final, TypeVar
 
 from isthmus_bridge.graphs import Listing
 
-from . import _import_guard
+from . import _command, _import_guard
 from . import _limits as limits
 from ._engine.engine import Engine
 from ._engine.subtasks import running_attempt
+from ._function_names import function_name
 from ._interrupts import raise_if_from_handler
 from ._ledger import set_label
 from ._pickling.diagnosis import is_out_of_stack, not_serializable, too_large_part, wrapped
@@ -31,7 +32,7 @@ from ._pickling.packing import (
 )
 from ._protocol import transfer_records, wire
 from ._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
-from ._segments import snapshot
+from ._segments import joined, snapshot
 from ._task import TaskFunction
 from .errors import LimitExceeded, pickling_error
 from .future import Future, failed, set_limits
@@ -46,6 +47,8 @@ _PLAIN: Final = frozenset({type(None), bool, int, float, complex, str, bytes})
 _system: Final = vars(sys)
 #: The size of a submit record without its inline arguments.
 _HEAD: Final = wire.RECORD_HEADER_BYTES + BODY_BYTES
+#: Makes the `CachedCalls` of a submitter. A higher layer adds it, because they use services.
+makes_cached_calls: Final[list[Callable[[Engine, Submitter], Any]]] = []
 
 
 class StaleNumber(Exception):
@@ -56,20 +59,9 @@ class Submitter:
     """Converts calls to tasks of one session."""
 
     __slots__ = (
-        "_by_name",
-        "_engine",
-        "_known",
-        "_ledger",
-        "_listings",
-        "_merged",
-        "_outbox",
-        "_outbox_lock",
-        "_registered",
-        "_running",
-        "_snapshot",
-        "_table",
-        "_values",
-    )
+        "_by_name", "_cached", "_engine", "_known", "_ledger", "_listings", "_merged", "_outbox",
+        "_outbox_lock", "_registered", "_running", "_snapshot", "_table", "_values", "initializer",
+    )  # fmt: skip
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
@@ -83,7 +75,7 @@ class Submitter:
         #: One `Listing` for each function of a graph, by the function's `id`, so that it is defined only
         #: once.
         self._listings: dict[int, Listing] = {}
-        self._merged: dict[tuple[TaskFunction[..., Any], int], int] = {}
+        self._merged: dict[tuple[TaskFunction[..., Any], int], tuple[int, Any, Any]] = {}
         self._values = FunctionCache(
             engine, self._define_packed, self._forget_value, engine.ledger.functions_lock
         )
@@ -91,6 +83,15 @@ class Submitter:
         self._known = self._values.known.get
         #: The modules whose functions are sent by value, as of the time when the functions were defined.
         self._registered = frozenset(registered)
+        self._cached: Any = None
+        #: The Python initializer of the session, with its arguments.
+        self.initializer: tuple[Any, ...] = ()
+
+    def cached(self) -> Any:
+        """The object that submits calls with the option `cache`; see `_cached_tasks.calls`."""
+        if self._cached is None:
+            self._cached = makes_cached_calls[0](self._engine, self)
+        return self._cached
 
     def submit(  # noqa: PLR0912, PLR0915 - what runs for each task, in one piece
         self, function: Callable[..., T], args: tuple[Any, ...], kwargs: dict[str, Any], options: int
@@ -334,31 +335,36 @@ class Submitter:
         late: bool = False,
         chunked: bool = False,
     ) -> Future[Any]:
-        """Submit a call of a registered Swift function.
+        """Submit a call of a registered Swift function, or of a command.
 
         If `chunked` is true, `args` are columns, and the function is called for each row.
         """
         from isthmus_bridge import columns, neutral
 
         number = self._swift_number(function, chunked)
-        if chunked:
+        if isinstance(function, _command.Command):
+            _command.check_options(function, self._outbox.option_sets[options])
+            args, kwargs = _command.call_of(function, args, kwargs)
+        elif chunked:
             args = (tuple(map(columns.packed, args)),)
         try:
-            packed = neutral_arguments(self._engine, args, kwargs)
+            join = b"".join if self._snapshot is bytes else joined
+            packed = neutral_arguments(self._engine, args, kwargs, join)
         except neutral.NeutralError as error:
             message = f"{error} [in the arguments of {function!r}]"
             return self.failed(wrapped(error, message), late)
         payload = wire.Payload(wire.NEUTRAL, packed.data, ())
-        return self.add(number, options, wire.KIND_SWIFT, payload, packed.dependencies, late)
+        return self.add(number, options, _command.kind_of(function), payload, packed.dependencies, late)
 
     def _swift_number(self, function: SwiftFunction, chunked: bool = False) -> int:
         from isthmus_bridge import neutral
 
-        key = ("swift", function.name, chunked)
+        kind = _command.kind_of(function)
+        key = (kind, function.name, chunked)
         number = self._by_name.get(key)
         if number is None:
             named = {"name": function.name, "chunks": True} if chunked else function.name
-            number = self._outbox.define_once(key, wire.KIND_SWIFT, wire.NEUTRAL, neutral.pack(named))
+            number = self._outbox.define_once(key, kind, wire.NEUTRAL, neutral.pack(named))
         return number
 
     def define_value(self, value: Any) -> int:
@@ -384,8 +390,7 @@ class Submitter:
 
     def named(self, function: object, options: int) -> int:
         """The options with the name under which a function that is sent by value appears in listings."""
-        name = getattr(function, "__qualname__", None)
-        return self._outbox.named(options, name) if isinstance(name, str) else options
+        return self._outbox.named(options, function_name(function))
 
     def submit_listing(
         self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: int
@@ -396,7 +401,10 @@ class Submitter:
         """
         if isinstance(function, SwiftFunction):
             return self.submit(function, args, kwargs, options)
-        options = self.named(function, options)
+        return self.submit(self.listing(function), args, kwargs, self.named(function, options))
+
+    def listing(self, function: Callable[..., Any]) -> Listing:
+        """The function as a node of a Dask graph."""
         # Use the identity, because functions that are equal may have captured different values.
         listing = self._listings.get(id(function))
         if listing is None:
@@ -404,21 +412,23 @@ class Submitter:
             if len(self._listings) >= most:
                 self._listings.clear()
             listing = self._listings[id(function)] = Listing(function)
-        return self.submit(listing, args, kwargs, options)
+        return listing
 
     def submit_task(
         self, function: TaskFunction[..., T], args: tuple[Any, ...], kwargs: dict[str, Any], options: int
     ) -> Future[T]:
         """Submit a call of a function with options of its own. `options` has precedence over these."""
         key = function.decorated(), options
-        number = self._merged.get(key)
-        if number is None:
+        merged = self._merged.get(key)
+        if merged is None:
             if len(self._merged) >= limits.MERGED_OPTIONS_MAX:
                 self._merged.clear()
             both = function.merged_options(self._outbox.option_sets[options])
-            number = self._merged[key] = self._outbox.options(both)
-        future: Future[T] = self.submit(function.importable(), args, kwargs, number)
-        set_limits(future, self._outbox.option_sets[number].time_limits)
+            cached = self.cached() if both.cache else None
+            merged = self._merged[key] = self._outbox.options(both), both.time_limits, cached
+        number, time_limits, cached = merged
+        future: Future[T] = (cached or self).submit(function.importable(), args, kwargs, number)
+        set_limits(future, time_limits)
         return future
 
     def forget(self, number: int) -> None:
@@ -453,13 +463,15 @@ class Submitter:
             TypeError: an argument of a Swift function cannot be represented in Swift, or is a future.
         """
         if isinstance(initializer, SwiftFunction):
+            if isinstance(initializer, _command.Command):
+                raise TypeError("a command is no initializer: submit it, or call it from a function")
             number = self._swift_number(initializer)
             given = neutral_arguments(self._engine, initargs, {})
             if given.dependencies:
                 raise TypeError("an initializer runs before all tasks, so a future cannot be its argument")
             payload, attachments = wire.payload(wire.NEUTRAL, given.data, ())
         else:
-            number = self.define_value(initializer)
+            number, self.initializer = self.define_value(initializer), (initializer, initargs)
             packed = pack(self._engine, (initargs, {}))
             payload, attachments = wire.payload(wire.PICKLE, packed.data, packed.buffers)
         with self._outbox_lock:

@@ -12,16 +12,20 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 from isthmus_bridge.references import Reference, are_possible, replaced
 
 from . import _limits as limits
+from ._actor_methods import ActorMethods
 from ._batches import map_calls
+from ._collection_methods import CollectionMethods
 from ._engine.engine import Engine
+from ._gang_methods import GangMethods
 from ._graph.run import compute, start
 from ._map.feed import map_chunks
 from ._outcomes import Limits
 from ._progress import shown
 from ._put import put
 from ._signatures.calls import Calls
-from ._submitter import Submitter
-from ._task import Node, TaskFunction
+from ._stream_methods import StreamMethods
+from ._submitter import Submitter, makes_cached_calls
+from ._task import Node, TaskFunction, TaskMethod
 from .errors import ForkedClientError
 from .future import Future, keep, set_limits
 from .options import SwiftFunction, TaskOptions
@@ -57,7 +61,16 @@ class _Turn(threading.local):
 _turn = _Turn()
 
 
-class View(Calls):
+def _cached_calls(engine: Engine, submitter: Submitter) -> Any:
+    from ._cached_tasks.calls import CachedCalls
+
+    return CachedCalls(engine, submitter)
+
+
+makes_cached_calls.append(_cached_calls)
+
+
+class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
     """Submits calls with one set of options."""
 
     _engine: Engine
@@ -69,6 +82,8 @@ class View(Calls):
     _time_limits: Limits | None = None
     #: Whether the tasks run on another engine, which may already have values of their arguments.
     _has_backend = False
+    #: See `TaskOptions.is_plain`.
+    _is_plain = True
     #: The number of slots of an embedded cluster; None if it is not known.
     _slots: int | None
 
@@ -93,7 +108,7 @@ class View(Calls):
             `submit` is interrupted, the task is cancelled, because the caller did not receive its future.
             """
             number = self._number
-            if not self._has_backend and self._time_limits is None and type(fn) is not TaskFunction:
+            if self._is_plain and type(fn) is not TaskFunction and type(fn) is not TaskMethod:
                 # Unlike a check, this costs the other calls nothing.
                 try:
                     return self._submitter.submit(fn, args, kwargs, number)
@@ -102,13 +117,15 @@ class View(Calls):
             if self._engine.is_inherited:
                 self._leave_parent()
             found: list[Reference] = []
-            if (self._has_backend or type(fn) is TaskFunction) and are_possible() and self._has_engine(fn):
+            has_options = type(fn) is TaskFunction or type(fn) is TaskMethod
+            if (self._has_backend or has_options) and are_possible() and self._has_engine(fn):
                 args, kwargs = replaced((args, kwargs), found)
             future: Future[T]
-            if type(fn) is TaskFunction:
+            if has_options:
                 future = self._submitter.submit_task(fn, args, kwargs, number)
             else:
-                future = self._submitter.submit(fn, args, kwargs, number)
+                submitter = self._submitter.cached() if self._task_options.cache else self._submitter
+                future = submitter.submit(fn, args, kwargs, number)
                 if self._time_limits is not None:
                     set_limits(future, self._time_limits)
             if found:
@@ -180,7 +197,7 @@ class View(Calls):
 
     def _has_engine(self, function: object) -> bool:
         """Whether calls of this function run on another engine."""
-        if type(function) is TaskFunction:
+        if isinstance(function, TaskFunction):
             return function.merged_options(self._task_options).has_engine
         return self._has_backend
 

@@ -5,41 +5,38 @@ from __future__ import annotations
 import asyncio
 import os
 import secrets
-import signal
-import sys
-import threading
 import weakref
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Executor
 from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Literal, cast
 
-import cloudpickle
-
-from . import _batches, _import_guard, _memory, _questions
+from . import _batches, _import_guard, _memory, _metric_outlet, _process_events, _questions
 from ._client_arguments import (
     Durability,
     check_arguments,
+    check_autoscale,
     check_durability,
     check_times,
-    introduction,
     slots_of,
 )
-from ._current import enter, leave
+from ._client_session import new_session, send_main_by_value
+from ._code.files import Module
+from ._code.methods import ShippingView
+from ._code.nested import tenant_at
+from ._code.shipment import shipment_of
+from ._code.stale import StaleWatch
+from ._completion import gather
+from ._current import enter, leave, offer
 from ._embedded import Cluster
 from ._engine.engine import Engine
 from ._folder import FolderWatch
 from ._interrupts import is_interactive
-from ._ledger import reset_outcome_lock
-from ._link.outage import Timeout
-from ._locks import reentrant_lock
 from ._protocol.wire_fields import check_text
 from ._service_methods import ServiceMethods
-from ._submitter import Submitter
-from ._transport.addresses import check_address, joined, search_at
-from ._transport.keys import Keys, read_keys
-from ._view import View
+from ._transport.addresses import joined
+from ._transport.keys import read_keys
 from .future import Future, html_table
 from .options import TaskOptions
 
@@ -52,7 +49,7 @@ if TYPE_CHECKING:
 _INTERRUPTS: Final = (KeyboardInterrupt, asyncio.CancelledError)
 
 
-class TaskView(View):
+class TaskView(ShippingView):
     """A client with a set of options, created by `Client.options`. Creating one is cheap."""
 
     def __init__(self, client: Client, options: TaskOptions) -> None:
@@ -60,10 +57,11 @@ class TaskView(View):
         self._client = client
         client._leave_parent()
         self._engine, self._submitter = client._engine, client._submitter
-        self._slots = client._slots
+        self._slots, self._shipment = client._slots, client._shipment
+        self._check_backend(options)
         self._task_options = options
         self._number = client._submitter.options(options)
-        self._time_limits = options.time_limits
+        self._time_limits, self._is_plain = options.time_limits, options.is_plain
         self._has_backend = options.has_engine
 
     def options(self, **changes: Unpack[Options]) -> TaskView:
@@ -77,7 +75,7 @@ class TaskView(View):
             self._submitter, self._engine = client._submitter, client._engine
 
 
-class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
+class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
     """Runs Python callables and registered Swift functions on a cluster.
 
     Without an address, it starts a cluster on this machine, which ends together with the client. With an
@@ -89,15 +87,22 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
         slots: number of tasks that the embedded cluster runs at once. Default: the cores of this process, or
             the cpu quota of its container if that is less.
         max_workers: the same as `slots`, under the name used by the standard library.
+        autoscale: the least and the most local workers, as `(0, 8)`; they come and go with the tasks. `slots`
+            is then for each of them, and 1 by default.
         keys: for TCP, the file `client.key` created by `isthmus keys`.
         python: the interpreter for tasks of the embedded cluster. Default: the one that runs this program.
         swift: an executable whose registered functions the embedded cluster runs.
         backends: other engines that the embedded cluster uses, for example `["dask", "ray://host:10001"]`.
             The cluster chooses one for each task; `options(backend="dask")` selects one.
+        dashboard: whether the embedded cluster serves a dashboard, at `dashboard_url`.
         initializer: called once in each executor of its language before its first task of this client: a
             Python callable, or `swift("name")`. If it raises an exception, all tasks of this client fail with
             `InitializerFailed`.
         initargs: the arguments of the initializer.
+        py_modules: modules and packages, or their paths, that are sent to the workers for its tasks.
+        working_dir: a folder that is sent likewise. Tasks run in the copy, and can import from it.
+        env: environment variables for this client's Python tasks.
+        max_tasks_per_child: after this many tasks of this client, a Python executor is replaced.
         name: name of this client in listings. If its session is durable, the scheduler keeps its tasks and
             results as a batch with this name, also after the client has ended; see `attach`.
         durability: what its tasks must survive: "none", "journal" (a restart of the scheduler) or "redis"
@@ -125,12 +130,18 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
         *,
         slots: int | None = None,
         max_workers: int | None = None,
+        autoscale: tuple[int, int] | None = None,
         keys: str | os.PathLike[str] | None = None,
         python: str | os.PathLike[str] | None = None,
         swift: str | os.PathLike[str] | None = None,
         backends: Sequence[str] = (),
+        dashboard: bool = False,
         initializer: Callable[..., object] | None = None,
         initargs: tuple[Any, ...] = (),
+        py_modules: Sequence[Module] = (),
+        working_dir: str | os.PathLike[str] | None = None,
+        env: Mapping[str, str] | None = None,
+        max_tasks_per_child: int | None = None,
         name: str = "",
         durability: Durability | None = None,
         forward_output: bool = False,
@@ -139,38 +150,43 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
     ) -> None:
         slots = slots_of(slots, max_workers)
         address = None if address is None else joined(address)
-        check_arguments(address, slots, python, swift, backends, initializer, keys)
+        check_arguments(address, slots, python, swift, backends, initializer, keys, dashboard)
+        check_autoscale(autoscale, address, max_workers)
         check_times(reconnect_timeout, lease)
         check_durability(durability, address)
         check_text("the name of a client", str(name))
+        shipment = shipment_of(py_modules, working_dir, env, max_tasks_per_child, tenant_at(address))
         cluster: Cluster | None = None
         loaded = read_keys(keys) if keys is not None else None
         if address is None:
             _import_guard.check("starts a cluster")
-            cluster = Cluster(slots, python, swift, backends)
+            cluster = Cluster(slots, python, swift, backends, autoscale, dashboard)
             cluster.wait_until_ready()
             address = cluster.address
         #: The scheduler's address, or several with commas between them. Other clients can connect to it.
         self.address: str = address
         #: The control socket of an embedded cluster, for `isthmus status --control`; otherwise empty.
         self.control: str = cluster.control if cluster is not None else ""
+        #: The URL of the page of `dashboard=True`, with its token; otherwise empty.
+        self.dashboard_url: str = cluster.dashboard_url if cluster is not None else ""
         #: Its name in listings, and that of its batch.
         self.name: str = name
         self._detached_arguments: dict[str, Any] = {
             "keys": keys, "initializer": initializer, "initargs": initargs, "durability": durability,
             "forward_output": forward_output, "reconnect_timeout": reconnect_timeout, "lease": lease,
+            "py_modules": shipment,
         }  # fmt: skip
-        new_session = partial(
-            _new_session, address, loaded, name=name, lease=lease, durability=durability,
+        make_session = partial(
+            new_session, address, loaded, name=name, lease=lease, durability=durability,
             is_detached=isinstance(self, _DetachedClient), discards=isinstance(self, _DiscardingClient),
             reconnect_timeout=reconnect_timeout, forward_output=forward_output, initializer=initializer,
             initargs=initargs,
         )  # fmt: skip
         #: For forked children. An embedded cluster would end under them whenever their parent is done.
-        self._new_session = new_session if cluster is None else None
-        _send_main_by_value()
+        self._new_session = make_session if cluster is None else None
+        send_main_by_value()
         try:
-            engine, submitter = new_session()
+            engine, submitter = make_session(shipment)
         except BaseException:
             if cluster is not None:
                 cluster.stop()
@@ -179,26 +195,40 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
             engine.watch_process(cluster.descriptor, cluster.say_why_it_ended)
             engine.link.quote_log = cluster.quoted_log
             engine.when_closed(cluster.stop)
-            engine.outbox.folder = FolderWatch(cluster.folder, engine.later)
-        self._engine = engine
-        self._submitter = submitter
+            engine.shares_files = not backends
+        self._engine, self._submitter, self._shipment = engine, submitter, shipment
+        self._watch(engine, None if cluster is None else cluster.folder)
         self._task_options, self._number = TaskOptions(), 0
         self._slots = cluster.slots if cluster is not None else None
         self._start(engine)
+        # Tasks that outlive the program should not be submitted without saying so.
+        if not isinstance(self, _DetachedClient):
+            offer(self)
+
+    def _watch(self, engine: Engine, folder: str | None) -> None:
+        """Warn if tasks would not see what the program sees. `folder` is that of an embedded cluster."""
+        self._folder = folder
+        if folder is not None and not self._shipment.has_working_dir:
+            engine.outbox.folder = FolderWatch(folder, engine.later)
+        self._stale = StaleWatch(engine, self._shipment, is_embedded=bool(self.control))
 
     def _start(self, engine: Engine) -> None:
-        _live.add(engine)
+        _process_events.live.add(engine)
         weakref.finalize(self, engine.abandon).atexit = False
         engine.start()
+        _metric_outlet.attach(engine)
 
     def _leave_parent(self) -> None:
         if not self._engine.is_inherited:
             return
-        with _leaving:
+        with _process_events.leaving:
             inherited = self._engine
             if not inherited.is_inherited or inherited.is_shut or self._new_session is None:
                 return
-            engine, submitter = self._new_session()
+            shipment = self._shipment.for_new_session()
+            engine, submitter = self._new_session(shipment)
+            self._shipment = self._detached_arguments["py_modules"] = shipment
+            self._watch(engine, None)
             engine.outbox.inherit_options(inherited.outbox)
             self._start(engine)
             # The engine comes last, because other threads look at it without the lock.
@@ -223,7 +253,8 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
         name: shown in listings.
         result: the codec of the value: "pickle", "neutral" or "raw" (bytes).
         priority: from -10 to 10; tasks with a larger number run earlier. Default: 0.
-        mode: "process"; "asyncio" if the function must be a coroutine function. "thread" is as "process".
+        mode: "process"; "thread"; "asyncio" if the function must be a coroutine function.
+        concurrency: with "thread" or "asyncio": how many of these tasks share an executor and its slot.
         resources: what the task needs: {"cpu": 0.5, "gpu": 1, "memory": "2GiB", "licence": 1}.
         affinity: labels that the worker must have, for example {"zone": "a"}.
         anti_affinity: labels that the worker must not have.
@@ -235,8 +266,32 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
         fallback: False if the task must not run elsewhere when its `backend` is unavailable.
         backend_options: options of the engine that `backend` names: {"runtime_env": {...}} for Ray,
             {"queue": "slow"} for Celery. Such a task never runs elsewhere.
+        cache: an equal call returns the stored result. True: from the cluster's cache; a path: a directory.
         """
         return TaskView(self, TaskOptions().changed({**options}))
+
+    def gather(self, futures: Any, timeout: float | None = None) -> Any:
+        """The values of futures: `gather([a, {"b": b}])` is `[a.result(), {"b": b.result()}]`.
+
+        Futures are found in lists, tuples, sets and the values of dicts, at any depth; anything else stays as
+        it is. An iterator, such as a generator, gives a list. The exception of a task is raised as soon as it
+        is known, and `TimeoutError` after `timeout` seconds. The other tasks go on in both cases.
+        """
+        return gather(futures, timeout)
+
+    def restart_executors(self) -> None:
+        """Run the Python tasks submitted from now on in new processes, so that edited modules count.
+
+        `py_modules` and `working_dir` are read again. This does not wait: an executor is replaced when the
+        next task of this client reaches it. Running tasks and actors go on with the code that they have.
+        Raises `LimitExceeded`, `OSError` if a file cannot be read, and `RuntimeError` after `shutdown`.
+        """
+        self._leave_parent()
+        if self._engine.ledger.refusal is not None:
+            raise self._submitter.refusal()
+        self._shipment.restart(self._engine)
+        self._stale.restarted()
+        self._engine.push()
 
     def memory(self) -> list[_memory.StoreMemory]:
         """The state of the stores that keep large values: one for each worker, and the scheduler's own.
@@ -265,7 +320,7 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
     def detached(self, name: str | None = None, *, discard_results: bool = False) -> Client:
         """A new client of the same cluster, whose tasks outlive it. `attach(name)` finds them later.
 
-        It has the settings and the initializer of this client. Without a name, one is generated; see `name`.
+        It has this client's settings, code and initializer. Without a name, one is generated; see `name`.
         Its `shutdown`, the end of its `with` block and the end of the program only wait until its tasks are
         accepted. Ctrl-C does not cancel them.
 
@@ -278,9 +333,7 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
             raise TypeError(f"discard_results is True or False, not {discard_results!r}")
         kind = _DiscardingClient if discard_results else _DetachedClient
         client = kind(self.address, name=name, **self._detached_arguments)
-        watch = self._engine.outbox.folder
-        if watch is not None:
-            client._engine.outbox.folder = FolderWatch(watch.folder, client._engine.later)
+        client._watch(client._engine, self._folder)
         return client
 
     def attach(self, name: str) -> list[Future[Any]]:
@@ -320,6 +373,18 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
             if is_interactive():
                 self._engine.interrupt(wait=False)
             raise
+
+    def close(self) -> None:
+        """Cancel all unfinished tasks, including running ones, and end the session and an embedded cluster.
+
+        Values that have arrived can still be read. `shutdown` lets the tasks finish instead. The tasks of a
+        detached client go on, so for it this is `shutdown`.
+        """
+        leave(self)
+        if self._engine.ledger.detached or self._engine.is_inherited:
+            self.shutdown()
+        else:
+            self._engine.interrupt(wait=True, after="close")
 
     def cancel_all(self, *, running: bool = False) -> None:
         """Cancel all tasks of this client that have not started; with `running`, also those that are running.
@@ -362,7 +427,7 @@ class Client(View, ServiceMethods, Executor):  # type: ignore[misc]
 
     def _repr_html_(self) -> str:
         """The representation in notebooks."""
-        facts = {"address": self.address, "control": self.control}
+        facts = {"address": self.address, "control": self.control, "dashboard": self.dashboard_url}
         facts["unfinished tasks"] = str(len(self._engine.table))
         title = f"Client {self._engine.session_id:016x}"
         return html_table(title, {name: fact for name, fact in facts.items() if fact})
@@ -395,95 +460,3 @@ class _DetachedClient(Client):
 
 class _DiscardingClient(_DetachedClient):
     """See `discard_results` of `Client.detached`."""
-
-
-def _new_session(
-    address: str,
-    keys: Keys | None,
-    *,
-    name: str,
-    lease: float | None,
-    durability: Durability | None,
-    is_detached: bool,
-    discards: bool,
-    reconnect_timeout: Timeout,
-    forward_output: bool,
-    initializer: Callable[..., object] | None,
-    initargs: tuple[Any, ...],
-) -> tuple[Engine, Submitter]:
-    """The parts of a client for one session, which is not connected yet."""
-    check_address(address, keys)
-    hello = introduction(address, name, lease, durability, is_detached)
-    if discards:
-        hello["discard"] = True
-    engine = Engine(search_at(address, keys), secrets.randbits(64) | 1, hello, reconnect_timeout)
-    submitter = Submitter(engine)
-    if forward_output:
-        engine.when_closed(engine.forward_output())
-    if initializer is not None:
-        submitter.set_up(initializer, initargs)
-    return engine, submitter
-
-
-def _send_main_by_value() -> None:
-    """Send functions of the script by value, if this is a child process spawned by multiprocessing.
-
-    The script is then a module that executors cannot import.
-    """
-    main = sys.modules.get("__mp_main__")
-    # In the parent process, this is only another name for `__main__`.
-    if main is not None and main.__name__ == "__mp_main__":
-        cloudpickle.register_pickle_by_value(main)
-
-
-_live: weakref.WeakSet[Engine] = weakref.WeakSet()
-#: Held while a forked child opens a session of its own, so that its threads open only one.
-_leaving: Final = reentrant_lock()
-
-
-def _has_own_threads() -> bool:
-    """Whether the program will wait for threads, other than those of pools, which are usually idle."""
-    pooled = getattr(sys.modules.get("concurrent.futures.thread"), "_threads_queues", ())
-    main = threading.main_thread()
-    return any(not one.daemon and one is not main and one not in pooled for one in threading.enumerate())
-
-
-def _finish_at_exit() -> None:
-    """Let unfinished tasks finish when a program ends without `shutdown`, like concurrent.futures."""
-    # Detached clients come first, because their cluster may end with another client.
-    engines = sorted(_live, key=lambda engine: not engine.ledger.detached)
-    has_threads = _has_own_threads()
-    # The exception that has ended a script. At a prompt, it may be that of any earlier input.
-    error = None if is_interactive() else getattr(sys, "last_value", None)
-    if error is not None:
-        for engine in engines:
-            engine.limit_patience(is_interrupted=isinstance(error, KeyboardInterrupt))
-    try:
-        for engine in engines:
-            # Only callbacks and other threads can still read results.
-            if engine.link.unfetched.wanted == "all" and not has_threads:
-                engine.link.unfetched.wanted = "callbacks"
-            engine.stop_interrupted()
-            engine.close(wait=True)
-    except KeyboardInterrupt:
-        if threading.current_thread() is threading.main_thread():
-            signal.signal(signal.SIGINT, signal.SIG_IGN)
-        for engine in engines:
-            engine.interrupt(wait=False)
-        for engine in engines:
-            if engine.ledger.calls is not None:
-                # Its thread logs the puts that are lost.
-                engine.lead.closed.wait(2 * engine.patience)
-
-
-def _forked() -> None:
-    # Another thread of the parent may have held the lock, even if there is no client left.
-    reset_outcome_lock()
-    _leaving._at_fork_reinit()
-    for engine in list(_live):
-        engine.forked()
-
-
-# Run this before the program's threads are joined, like concurrent.futures.
-threading._register_atexit(_finish_at_exit)  # type: ignore[attr-defined]
-os.register_at_fork(after_in_child=_forked)

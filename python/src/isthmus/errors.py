@@ -97,6 +97,13 @@ class NotHeld(ServiceError):
         super().__init__(message, code)
 
 
+class CacheUnavailable(ServiceError):
+    """A cache gave no answer within its timeout, or lost a key during a change. A write may have happened."""
+
+    def __init__(self, message: str, code: str = "unavailable") -> None:
+        super().__init__(message, code)
+
+
 class LimitExceeded(IsthmusError, ValueError):
     """Arguments or a result exceed a limit, which the message names.
 
@@ -150,6 +157,22 @@ class DependencyFailed(IsthmusError):
     `__cause__` is the error of the task that failed first; the message names this task. If that task raised
     an exception, the dependent tasks raise the same exception instead of `DependencyFailed`.
     """
+
+
+class ActorEnded(DependencyFailed):
+    """The actor of this call has ended: it was killed or closed, its client left, or its process was lost.
+
+    The message says why, and `__cause__` is the error that ended it, if there was one. If its constructor
+    raised an exception, its calls raise that exception instead.
+    """
+
+
+class ActorExists(IsthmusError, ValueError):
+    """Another actor has this name."""
+
+
+class UnknownActor(IsthmusError, LookupError):
+    """No actor has this name. The message names some that exist."""
 
 
 class TaskRefused(IsthmusError):

@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from isthmus_bridge.dependencies import dependency
 
 from . import _outcomes as outcomes
+from ._hyperlink import as_html
 from ._ledger import (
     EXCEPTION,
     NOTHING,
@@ -392,6 +393,8 @@ class Future(Entry[T], pickling.Dependency):
         else:
             details, parts = outcomes.decode(data)
             value, error = outcomes.result_of(details, parts, self.task_id, getattr(self, "_limits", None))
+            if details.head.detail and error is None and type(getattr(self, "_kept", None)) is outcomes.OnHit:
+                self._kept.report(details, parts)
         with outcome_lock:
             # Another thread may have been faster. All callers must get the same object.
             if self._stage == PICKLED or self._stage == RAW:
@@ -477,7 +480,7 @@ def html_table(title: str, facts: Mapping[str, object]) -> str:
     """Format names and values as a table for a notebook."""
     rows = "".join(
         f"<tr><th style='text-align:left'>{html.escape(name)}</th>"
-        f"<td style='text-align:left'>{html.escape(str(value))}</td></tr>"
+        f"<td style='text-align:left'>{as_html(value)}</td></tr>"
         for name, value in facts.items()
     )
     return f"<b>{html.escape(title)}</b><table>{rows}</table>"

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import difflib
+import os
 from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
-from typing import Any, Final, Literal, TypedDict, get_args
+from typing import Any, Final, Literal, NamedTuple, TypedDict, get_args
 
 from . import _limits as limits
 from . import _requirements as requirements
@@ -16,6 +17,9 @@ from .errors import LimitExceeded
 #: The protocol represents milliseconds in 32 bits.
 _MILLISECONDS_MAX: Final = 2**32 - 1
 
+#: Tasks in one executor, as in the scheduler. So many coroutines take about 300 MB.
+CONCURRENCY_MAX: Final = 65_536
+
 ResultCodec = Literal["pickle", "neutral", "raw"]
 Mode = Literal["process", "thread", "asyncio"]
 Kind = Literal["cpu", "io", "dataframe", "ml", "background", "latency", "gpu"]
@@ -24,8 +28,8 @@ Kind = Literal["cpu", "io", "dataframe", "ml", "background", "latency", "gpu"]
 ExceptionName = type[BaseException] | str
 
 
-class Options(TypedDict, total=False):
-    """The options of `Client.options` and `task`, for type checkers. None means the cluster's default."""
+class ServeOptions(TypedDict, total=False):
+    """The options of `Queue.serve`, which has a parameter `concurrency` of its own."""
 
     timeout: float | None
     deadline: float | None
@@ -48,6 +52,35 @@ class Options(TypedDict, total=False):
     kind: Kind | None
     fallback: bool | None
     backend_options: Mapping[str, Any] | None
+    cache: bool | str | os.PathLike[str] | None
+
+
+class Options(ServeOptions, total=False):
+    """The options of `Client.options` and `task`, for type checkers. None means the cluster's default."""
+
+    concurrency: int | None
+
+
+class ActorRole(NamedTuple):
+    """Internal: makes a task the call of an actor, or else the actor itself."""
+
+    #: The id of the actor that is called.
+    callee: str | None
+    name: str = ""
+    about: str = ""
+    restarts: int = 0
+    concurrency: int = 1
+
+    def fields(self) -> dict[str, FieldValue]:
+        """The fields for the protocol."""
+        if self.callee is not None:
+            return {"actor_call": self.callee}
+        return {
+            "actor": self.name,
+            "actor_about": self.about,
+            "restarts": self.restarts,
+            "concurrency": self.concurrency,
+        }
 
 
 @dataclass(frozen=True)
@@ -77,6 +110,10 @@ class TaskOptions:
     replicas: int | None = None
     #: Internal: the value is only used by other tasks and is not sent to the client.
     quiet: bool | None = None
+    #: True, False or the absolute path of a directory. It changes the function, and is not sent.
+    cache: Any = None
+    concurrency: int | None = None
+    role: ActorRole | None = None
 
     def __post_init__(self) -> None:
         """Refuse invalid values here, and not only at a worker."""
@@ -106,11 +143,34 @@ class TaskOptions:
         set_once(self, "backend_options", requirements.backend_options(self.backend_options))
         for name in ("affinity", "anti_affinity"):
             set_once(self, name, requirements.labels(name, getattr(self, name)))
+        if self.cache is not None:
+            set_once(self, "cache", _checked_cache(self.cache, self.backend))
+        if self.concurrency is not None:
+            self._check_concurrency()
+
+    def _check_concurrency(self) -> None:
+        _check_integer("concurrency", self.concurrency, 1, CONCURRENCY_MAX + 1)
+        if self.is_concurrent and self.mode not in {"thread", "asyncio"}:
+            raise ValueError(
+                f'concurrency={self.concurrency} needs mode="thread" for ordinary functions, or '
+                'mode="asyncio" for coroutine functions and Swift. For an actor, say '
+                "client.actor(..., concurrency=N)"
+            )
+        if self.is_concurrent and self.has_engine:
+            raise ValueError(
+                f"the option concurrency works only on the cluster's own workers, not with "
+                f"backend={self.backend!r}: leave out one of them"
+            )
+
+    @property
+    def is_concurrent(self) -> bool:
+        """Whether many of these tasks share an executor."""
+        return self.concurrency is not None and self.concurrency > 1
 
     def changed(self, changes: dict[str, Any], asked: str = "options") -> TaskOptions:
         """A copy with some options replaced. An unknown option raises `TypeError`, which names `asked`."""
-        for name in changes:
-            if name not in _NAMES:
+        for name, value in changes.items():
+            if name not in _NAMES and not isinstance(value, ActorRole):
                 raise TypeError(f"{asked}() has no option {name!r}{_instead_of(name)}")
         return replace(self, **changes)
 
@@ -130,6 +190,11 @@ class TaskOptions:
         return self.backend not in {None, "native"}
 
     @property
+    def is_plain(self) -> bool:
+        """Whether `submit` has nothing to do for these options but to send their number."""
+        return self.time_limits is None and not self.has_engine and not self.cache
+
+    @property
     def may_fall_back(self) -> bool:
         """Whether the task may run elsewhere if the backend that it requests is unavailable."""
         return self.backend is not None and self.fallback is not False
@@ -144,8 +209,9 @@ class TaskOptions:
             "retries": self.retries,
             "idempotent": self.idempotent,
             "replicas": self.replicas,
-            # They run alike, and not every released scheduler knows "thread".
-            "mode": "process" if self.mode == "thread" else self.mode,
+            # Without a concurrency they run alike, and not every released scheduler knows "thread".
+            "mode": "process" if self.mode == "thread" and not self.is_concurrent else self.mode,
+            "concurrency": self.concurrency if self.is_concurrent else None,
             "name": self.name,
             "priority": self.priority,
             "spread": self.spread or None,
@@ -167,12 +233,14 @@ class TaskOptions:
             if seconds is not None:
                 fields[name] = max(least, round(seconds * 1000))
         fields |= requirements.fields(self.resources, self.affinity, self.anti_affinity, self.retry_on)
+        if self.role is not None:
+            fields |= self.role.fields()
         _check_fields(fields)
         return fields
 
 
 #: The names that users can set.
-_NAMES: Final = tuple(field.name for field in fields(TaskOptions) if field.name != "quiet")
+_NAMES: Final = tuple(field.name for field in fields(TaskOptions) if field.name not in {"quiet", "role"})
 
 
 def _instead_of(name: str) -> str:
@@ -195,6 +263,22 @@ def _check_fields(fields: Mapping[str, FieldValue]) -> None:
             raise LimitExceeded(
                 f"the option {name} is {value}, more than resource_amount_max ({limits.RESOURCE_AMOUNT_MAX})"
             )
+
+
+def _checked_cache(cache: object, backend: str | None) -> bool | str:
+    if cache and backend not in {None, "native"}:
+        raise ValueError(
+            f"the option cache works only on the cluster's own workers, not with backend={backend!r}: "
+            "leave out one of them, or say cache=False"
+        )
+    if isinstance(cache, bool):
+        return cache
+    path = os.fspath(cache) if isinstance(cache, (str, os.PathLike)) else None
+    if not isinstance(path, str):
+        raise TypeError(f"cache is True, False or the path of a directory, not {cache!r}")
+    if not path or "\0" in path or "://" in path:
+        raise ValueError(f"cache is True, False or the path of a directory, not {cache!r}")
+    return os.path.abspath(os.path.expanduser(path))
 
 
 def _check_seconds(name: str, value: float | None) -> None:
@@ -237,7 +321,7 @@ def swift(name: str) -> SwiftFunction:
     """Refer to a registered Swift function. Pass the result to `submit` or `map` in place of a callable.
 
     Arguments and results are sent in the neutral form, which supports None, bool, int, float, str, bytes,
-    list, dict and n-dimensional arrays, as well as `datetime`, `Decimal` and `UUID`.
+    list, dict and n-dimensional arrays, as well as data frames, `date`, `datetime`, `Decimal` and `UUID`.
     """
     if not isinstance(name, str) or not name:
         raise TypeError(f"swift() takes the name of a registered function, not {name!r}")

@@ -12,6 +12,7 @@ from typing import Any, Final
 from isthmus_bridge.backends import base
 from isthmus_bridge.backends.base import Call, CallId, Options, Outcome
 from isthmus_bridge.backends.driver import Cancel
+from isthmus_bridge.metric_reports import REPORT_PART
 
 from .. import _limits as limits
 from .. import _requirements as requirements
@@ -98,8 +99,8 @@ class WorkerSession:
         if self._open:
             self._cancel(Cancel(tuple(self._open), running=True))
 
-    def _report_load(self) -> None:
-        self.link.add(records.report(len(self._open), len(self._waiting), draining=self.is_draining))
+    def _report_load(self, metrics: bytes = b"") -> None:
+        self.link.add(records.report(len(self._open), len(self._waiting), metrics, draining=self.is_draining))
 
     def report(self, outcomes: Sequence[Outcome]) -> None:
         """Send the outcomes of this session's calls, and ignore the others."""
@@ -125,6 +126,9 @@ class WorkerSession:
         reason = outcome.reason
         if outcome.is_given_back and reason not in (base.EXECUTOR_CRASHED, base.UNSERVABLE):
             reason = base.WORKER_LOST
+        while outcome.parts and outcome.parts[-1][0] == REPORT_PART:
+            self._report_load(bytes(outcome.parts[-1][2]))
+            outcome = outcome._replace(parts=outcome.parts[:-1])
         is_held = False
         if outcome.kept is not None:
             value: Any = outcome.parts[0][1:]

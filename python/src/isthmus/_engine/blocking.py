@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable
 from typing import Any, Protocol
 
-from isthmus_bridge import cancellation
+from isthmus_bridge import cancellation, guests
 
 from .. import _limits as limits
 from .._link.outbox import Outbox
@@ -27,7 +27,7 @@ from .._protocol import attempt_records as records
 from ..future import Awaited, Future
 from .inner import InnerTasks
 from .lead import Lead
-from .subtasks import Attempt, Canceller, SubTasks
+from .subtasks import Attempt, Canceller, SubTasks, current_attempt
 from .waiting import Condition
 
 
@@ -60,6 +60,8 @@ class BlockedTask:
         self._looked_at = self._used = 0.0
         #: `Ledger.returns` at the last look.
         self._returns = 0
+        guests.wakers.append(self.wake)
+        engine.when_closed(lambda: guests.wakers.remove(self.wake))
 
     def enter(self, awaited: int = 0, *, runs: bool = False) -> None:
         """A wait begins, for the task with this sequence number, if it is not 0.
@@ -155,9 +157,8 @@ class BlockedTask:
         if not isinstance(future, Future):
             return
         task = self._engine.ledger.session, future.sequence
-        if any(
-            attempt is not None and attempt[:2] == task for attempt in (self._running(), *cancellation.inner)
-        ):
+        around = self._running(), current_attempt(), *cancellation.inner
+        if any(attempt is not None and attempt[:2] == task for attempt in around):
             raise RuntimeError(
                 f"task {future.task_id} waits for its own end, which never comes: do not wait in a task for "
                 "its own future, or for that of a task that waits for it"

@@ -15,6 +15,7 @@ from .._interrupts import is_interactive
 from .._ledger import Callbacks, Ledger
 from .._link.link import Link
 from ..future import Future, run_callbacks
+from .hosts import Hosts
 from .lead import Lead
 from .subtasks import Feed
 
@@ -25,6 +26,7 @@ class Cancelling(ABC):
     ledger: Ledger
     link: Link
     lead: Lead
+    hosts: Hosts
     table: dict[int, Any]
     feeds: set[Feed]
     #: The tasks that a script was waiting for when it was interrupted.
@@ -52,7 +54,7 @@ class Cancelling(ABC):
             self._interrupted |= waited
             return
         cells = {cell for cell in map(self.ledger.cells.of, waited) if len(cell) > 1}
-        unfinished = list(self.table)
+        unfinished = self.hosts.without(list(self.table))
         self.cancel_own([one for one in unfinished if one in waited or any(one in cell for cell in cells)])
 
     def stop_interrupted(self) -> None:
@@ -123,10 +125,10 @@ class Cancelling(ABC):
         self._announce(cancelled)
 
     def cancel_everything(self, running: bool) -> None:
-        """Cancel all tasks and stop reading the iterables of maps."""
+        """Cancel all tasks and stop reading the iterables of maps. Actors go on."""
         for feed in list(self.feeds):
             feed.give_up()
-        self.cancel_all(list(self.table), running)
+        self.cancel_all(self.hosts.without(list(self.table)), running)
 
     def cancel_own(self, sequences: Iterable[int]) -> None:
         """Cancel these tasks, even running ones, unless they are meant to outlive this client."""

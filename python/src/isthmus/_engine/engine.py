@@ -32,6 +32,7 @@ from ..future import Awaited, Future, run_callbacks
 from .blocking import AsyncWait, BlockedTask, Waiters
 from .cancelling import Cancelling
 from .closing_room import ClosingRoom
+from .hosts import Hosts
 from .lead import Lead, Poller
 from .subtasks import Feed, running_attempt
 from .waiting import Condition
@@ -54,6 +55,8 @@ class Engine(Cancelling):
         self.session_id = session_id
         #: Whether the scheduler is on this machine, and can be given shared memory.
         self.is_local = search.is_local
+        #: Whether all tasks are known to run on this machine. Others may join a cluster at a local address.
+        self.shares_files = False
         self.ledger = Ledger(self._call_back, session_id)
         self.link = Link(search, hello, self.ledger, Outage(reconnect_timeout, self.later))
         if self.ledger.detached:
@@ -62,6 +65,7 @@ class Engine(Cancelling):
         self.released = self.ledger.released
         self.outbox = self.link.outbox
         self.table = self.ledger.table
+        self.hosts = Hosts(self.link)
         #: Maps whose iterables have not been read completely.
         self.feeds = set()
         #: After the shutdown, only operations that had already begun may still submit tasks.
@@ -77,6 +81,8 @@ class Engine(Cancelling):
         self.blocked: BlockedTask | None = None
         self._interrupted = set()
         self._when_closed: list[Callable[[], None]] = []
+        #: Run when a closing client has no tasks left. They may still call services.
+        self.last_calls: list[Callable[[], None]] = []
         self._say_why: Callable[[], str] | None = None
         self._callbacks: deque[Callable[[], object]] = deque()
         self.lead = Lead(self.link, self._leader_stopped, self._cluster_gone)
@@ -145,7 +151,12 @@ class Engine(Cancelling):
         if is_first:
             if outbox.folder is not None:
                 outbox.folder.look()
-            if len(self.table) > 1 and _monotonic() - self.link.pushed_at < limits.GATHER_SECONDS:
+            others = len(self.table) - 1
+            if (
+                others
+                and others > self.hosts.count
+                and _monotonic() - self.link.pushed_at < limits.GATHER_SECONDS
+            ):
                 self.wake()
                 return
         elif outbox.records and outbox.size < limits.FRAME_BYTES:
@@ -262,11 +273,15 @@ class Engine(Cancelling):
         while True:
             self._run_callbacks()
             is_done = self._closing and self._has_no_tasks() and (not self.feeds or ledger.has_failed)
+            while is_done and self.last_calls:
+                self.last_calls.pop()()
             calls = ledger.calls
             if is_done and not link.unfetched.fetch_all() and (not calls or self._may_close(calls)):
                 break
             if self._closing and self.table:
                 room.tend(may_submit=bool(self.feeds))
+                if self.hosts.count and not self.feeds:
+                    self.hosts.end(self.cancel_own)
             look = math.inf if self.blocked is None else self.blocked.look()
             if calls is not None:
                 look = min(look, calls.look())
@@ -381,6 +396,9 @@ class Engine(Cancelling):
             return
         for feed in feeds:
             feed.finish()
+        if self.hosts.count:
+            self.wait_for(Condition(lambda: self.hosts.are_alone() or self._is_done()), None)
+            self.wake()
         self.wait_for(Condition(self._is_done), None)
         self.wake()
         self._closed.wait()
@@ -402,14 +420,14 @@ class Engine(Cancelling):
             ledger.has_failed or ledger.has_accepted(ledger.sequence) if ledger.detached else not self.table
         )
 
-    def interrupt(self, wait: bool) -> None:
+    def interrupt(self, wait: bool, after: str = "an interrupt") -> None:
         """Handle Ctrl-C: cancel all tasks, including running ones, except those that outlive this client.
 
         `wait` is for the end of the session only.
         """
         with self.outbox.lock:
             if self.ledger.refusal is None:
-                self.ledger.refusal = RuntimeError("cannot schedule new futures after an interrupt")
+                self.ledger.refusal = RuntimeError(f"cannot schedule new futures after {after}")
         for feed in list(self.feeds):
             feed.give_up()
         self.cancel_own(list(self.table))

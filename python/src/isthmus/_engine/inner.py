@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, Protocol
 
-from isthmus_bridge import cancellation
+from isthmus_bridge import cancellation, guests
 
 from .. import _limits as limits
 from .._ledger import Ledger
@@ -72,6 +72,7 @@ class InnerTasks:
         """Whether this thread can run a task now."""
         return (
             threading.current_thread() is threading.main_thread()
+            and guests.host.attempt is None
             and len(cancellation.inner) < limits.INNER_TASKS_MAX
         )
 
@@ -110,8 +111,9 @@ class InnerTasks:
                 wire.STATUSES.index(status), wire.REASONS.index(reason), "", (), 0.0, None
             )
         self._report(
-            told.attempt, outcome.status, outcome.reason, outcome.detail, outcome.ran, worker, outcome.parts
-        )
+            told.attempt, outcome.status, outcome.reason, outcome.detail, outcome.ran, worker, outcome.parts,
+            outcome.cpu,
+        )  # fmt: skip
         if outcome.stopped is not None:
             raise outcome.stopped
 
@@ -160,9 +162,10 @@ class InnerTasks:
         ran: float,
         worker: int,
         parts: records.Parts,
+        cpu: float | None = None,
     ) -> None:
         outbox = self._engine.outbox
-        record, attachments = records.finished(attempt, status, reason, detail, ran, worker, parts)
+        record, attachments = records.finished(attempt, status, reason, detail, ran, worker, parts, cpu=cpu)
         with outbox.lock:
             outbox.add(record, attachments)
         self._engine.push()

@@ -1,6 +1,7 @@
 """The tasks that the running task has submitted. If it is stopped, they are cancelled.
 
-An executor runs one task at a time, so all tasks that its clients submit meanwhile belong to this task.
+An executor runs one task at a time, so all tasks that its clients submit meanwhile belong to this task. If
+that task is a host, each of its guests also has a list of its own.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Protocol
 
-from isthmus_bridge import cancellation
+from isthmus_bridge import cancellation, guests
 
 from .._ledger import Ledger
 
@@ -73,7 +74,23 @@ class SubTasks:
             return None
         if attempt != self._of[0]:
             self._of = (attempt, self._ledger.sequence + 1)
-        return attempt[:2]
+        guest = guests.running()
+        if guest is None:
+            return attempt[:2]
+        self._note(guest)
+        return guest.attempt[:2]
+
+    def _note(self, guest: guests.Guest) -> None:
+        """A guest is submitting the next task."""
+        if guest.subtasks is None:
+            guest.subtasks = {}
+        own = guest.subtasks.setdefault(self._guest_stopped, [])
+        if len(own) > 2 * len(self._ledger.table):
+            own[:] = [number for number in own if number in self._ledger.table]
+        own.append(self._ledger.sequence + 1)
+
+    def _guest_stopped(self, attempt: Attempt, sequences: list[int]) -> None:
+        self._engine.later(partial(self._cancel_these, attempt, sequences.copy()))
 
     def set_aside(self) -> Callable[[], None]:
         """Called before another task runs inside this one. Returns the function to call afterwards."""
@@ -86,6 +103,10 @@ class SubTasks:
 
     def oldest(self) -> int:
         """The number of the oldest unfinished task of the running task; 0 if there is none."""
+        guest = guests.running()
+        if guest is not None:
+            own = (guest.subtasks or {}).get(self._guest_stopped, ())
+            return next((number for number in own if number in self._ledger.table), 0)
         parent, first = self._of
         if parent is None or self._running() != parent:
             return 0
@@ -113,10 +134,15 @@ class SubTasks:
             self._engine.later(partial(self._cancel, attempt, first, self._ledger.sequence))
 
     def _cancel(self, attempt: Attempt, first: int, last: int) -> None:
+        self._cancel_these(
+            attempt, [number for number in list(self._ledger.table) if first <= number <= last]
+        )
+
+    def _cancel_these(self, attempt: Attempt, sequences: list[int]) -> None:
         for feed in list(self._engine.feeds):
             if feed.parent == attempt:
                 feed.give_up()
-        self._engine.cancel_own([number for number in list(self._ledger.table) if first <= number <= last])
+        self._engine.cancel_own(sequences)
 
 
 def running_attempt() -> Callable[[], Attempt | None] | None:
@@ -126,9 +152,11 @@ def running_attempt() -> Callable[[], Attempt | None] | None:
 
 
 def current_attempt() -> Attempt | None:
-    """The running attempt, the innermost one if tasks run inside others; None outside an executor."""
+    """The attempt that the calling code belongs to: a guest, or the innermost one; None outside executors."""
     running = running_attempt()
-    return None if running is None else _innermost(running)
+    if running is None:
+        return None
+    return _innermost(running) if guests.host.attempt is None else guests.attempt(running)
 
 
 def _innermost(running: Callable[[], Attempt | None]) -> Attempt | None:

@@ -44,6 +44,10 @@ class Graph:
         self._collect(self._nodes[key], found)
         return list(found)
 
+    def content(self, key: Any) -> Any:
+        """What the node consists of, for `constants`."""
+        return (self._nodes[key],)
+
     def ordered(self, keys: list[Any]) -> list[Any]:
         """Sort these nodes in the order in which Dask would run them. Each node comes after its inputs.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from operator import is_
 from typing import Any
 
 from .._task import Node
@@ -18,6 +19,10 @@ class Nodes:
     def inputs(self, key: Node[Any]) -> list[Any]:
         """The nodes whose values this one uses."""
         return key.inputs
+
+    def content(self, key: Node[Any]) -> Any:
+        """What the node consists of, for `constants`."""
+        return key.args, key.kwargs
 
     def ordered(self, keys: list[Node[Any]]) -> list[Node[Any]]:
         """Keep the given order."""
@@ -37,8 +42,11 @@ def _replaced(value: Any, values: Mapping[Any, Any]) -> Any:
     kind = type(value)
     if kind is Node:
         return values[value]
+    # A container without nodes keeps its identity, so that it can be sent once for the whole graph.
     if kind in {list, tuple, set, frozenset}:
-        return kind([_replaced(item, values) for item in value])
+        items = [_replaced(item, values) for item in value]
+        return value if all(map(is_, items, value)) else kind(items)
     if kind is dict:
-        return {name: _replaced(item, values) for name, item in value.items()}
+        items = [_replaced(item, values) for item in value.values()]
+        return value if all(map(is_, items, value.values())) else dict(zip(value, items, strict=True))
     return value

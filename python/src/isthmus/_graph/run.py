@@ -14,19 +14,24 @@ from dataclasses import replace
 from importlib import import_module
 from typing import Any, Final
 
-from isthmus_bridge.graphs import Call, evaluate, identity
+from isthmus_bridge.graphs import Call, evaluate, identity, value_of
 
 from .. import _limits as limits
 from .._engine.engine import Engine
 from .._engine.waiting import Condition
+from .._function_names import node_name
+from .._ledger import is_unfetched
+from .._put import put
 from .._submitter import Submitter
 from .._task import Node, TaskFunction
 from ..future import Future
-from ..options import TaskOptions
+from ..options import SwiftFunction, TaskOptions
+from .constants import Constants
 from .dask_callbacks import Observer, observed
 from .dask_graph import Graph, Invocation
 from .dask_shuffle import without_files
 from .nodes import Nodes
+from .parts import Part, as_futures, persist_caller, warn_if_large
 
 #: Values of these types are copied into each task that uses them, because that costs less than another task.
 _SMALL: Final = (type(None), bool, int, float, complex, slice)
@@ -95,28 +100,37 @@ class Run:
         self._raises = raises
         self._ledger = engine.ledger
         self._submitter = submitter
+        self._submit_listing = (submitter.cached() if options.cache else submitter).submit_listing
         self._gathered = submitter.options(options)
         self._inner = submitter.options(replace(options, quiet=True))
+        self._options = options
+        #: Whether requested values are fetched even if they are large.
+        self.fetches = True
         #: The sequence numbers of submitted tasks, oldest first. Finished ones are removed from time to time.
         self._tasks: deque[int] = deque()
         #: Notified of each submitted task.
         self.observer: Observer | None = None
         self._failures = engine.ledger.failures
 
+    @as_futures()
     def submit_all(self, plan: Plan) -> dict[Any, Any]:
         """Submit every node. Returns a future or a value for each requested key."""
         values: dict[Any, Any] = {}
         uses = plan.uses
         observer = self.observer
         gathers_all = observer is not None and observer.wants_values
+        constants = Constants(self._engine, self.put, ((key, plan.graph.content(key)) for key in plan.order))
         for key in plan.order:
             needed = plan.inputs.pop(key)
             made = plan.graph.lower(key, values)
             if type(made) is Invocation:
-                made = self.submit(made, gathered=gathers_all or key in plan.gathered)
+                gathered = gathers_all or key in plan.gathered
+                kept = None if gathered or observer is not None else self._persisted(made)
+                made = self.submit(made, gathered, key, constants) if kept is None else kept
             elif uses[key] > 1 and not isinstance(made, (Future, *_SMALL)) and key not in plan.gathered:
                 made = self.submit(Invocation(identity, (made,), {}), gathered=False)
             values[key] = made
+            constants.submitted(key)
             if observer is not None:
                 observer.submitted(key, made)
             for used in needed:
@@ -128,22 +142,50 @@ class Run:
                 self.check(values.values())
         return values
 
-    def submit(self, node: Invocation, gathered: bool) -> Future[Any]:
+    def _persisted(self, node: Invocation) -> Future[Any] | None:
+        """If the node only reads a part that this session has persisted, the future of that part."""
+        if node.function is value_of and type(node.args[0]) is Part:
+            return node.args[0].future_in(self._engine)
+        return None
+
+    def put(self, value: Any, *, is_quiet: bool = True) -> Future[Any]:
+        """Send a value for other tasks."""
+        options = TaskOptions(quiet=is_quiet or None, replicas=self._options.replicas)
+        return put(self._engine, self._submitter, value, self._submitter.options(options))
+
+    def parts(self, values: Mapping[Any, Any], *, is_quiet: bool) -> dict[Any, Future[Any]]:
+        """The result of `submit_all` with a future in the place of each plain value."""
+        return {
+            key: value if isinstance(value, Future) else self.put(value, is_quiet=is_quiet)
+            for key, value in values.items()
+        }
+
+    def submit(
+        self, node: Invocation, gathered: bool, key: object = None, constants: Constants | None = None
+    ) -> Future[Any]:
         """Submit one task. Blocks while too many tasks of this run are unfinished."""
         while len(self._tasks) >= limits.GRAPH_TASKS_MAX:
             self._wait_for_room()
         options = self._gathered if gathered else self._inner
         submitter = self._submitter
         function, args, kwargs = node
+        if name := node_name(key, function):
+            options = self._engine.outbox.named(options, name)
         future: Future[Any]
-        if any(type(argument) is Call for argument in (*args, *kwargs.values())):
-            options = submitter.named(function, options)
-            future = submitter.submit_listing(evaluate, (Call(function, args, kwargs),), {}, options)
+        # Swift cannot read pickles.
+        if constants and not isinstance(function, SwiftFunction):
+            call = constants.replaced(Call(identity, args, kwargs))
+            args, kwargs = call.args, call.kwargs
+            # The key of a cached task depends on what is its function and what is an argument.
+            function = function if self._options.cache else constants.replaced(function)
+        if function is not node.function or any(type(one) is Call for one in (*args, *kwargs.values())):
+            options = submitter.named(node.function, options)
+            future = self._submit_listing(evaluate, (Call(function, args, kwargs),), {}, options)
         elif isinstance(function, TaskFunction):
             future = submitter.submit_task(function, args, kwargs, options)
         else:
-            future = submitter.submit_listing(function, args, kwargs, options)
-        if gathered:
+            future = self._submit_listing(function, args, kwargs, options)
+        if gathered and self.fetches:
             self._engine.link.unfetched.fetch(future)
         if not future.sequence:
             if self._raises:
@@ -199,22 +241,58 @@ def compute(
     keys: Any,
     callbacks: Any = None,
 ) -> Any:
-    """The values of `keys`, nested in the same way, with tuples instead of lists."""
+    """The values of `keys`, nested in the same way, with tuples instead of lists.
+
+    `dask.persist` gets nodes instead that stand for the values, which stay in the cluster.
+    """
     wanted = list(_flat(keys))
+    persists = persist_caller()
     with observed(without_files(_mapping(graph), wanted), wanted, callbacks) as (nodes, observer):
         run = Run(engine, submitter, options)
-        run.observer = observer
+        run.observer, run.fetches = observer, persists != "direct"
         try:
             values = run.submit_all(Plan(Graph(nodes), wanted))
             if observer is not None:
                 observer.wait()
             run.wait(values.values())
-            return _nested(keys, values)
+            if persists == "direct":
+                return _nested(keys, _lasting(engine, submitter, run, values))
+            results = _nested(keys, values)
+            if persists:
+                warn_if_large(results)
+            return results
         except BaseException as error:
             waited = run.cancel()
             if isinstance(error, KeyboardInterrupt):
                 engine.cancel_interrupted(waited)
             raise
+
+
+def _lasting(engine: Engine, submitter: Submitter, run: Run, values: Mapping[Any, Any]) -> dict[Any, Any]:
+    """Nodes for these values. As with other schedulers, they can still be used when the client is gone."""
+    computed = [value for value in values.values() if isinstance(value, Future)]
+    warn_if_large(future.result() for future in computed if not is_unfetched(future))
+    futures = run.parts(values, is_quiet=False)
+    run.wait(futures.values())
+    engine.link.unfetched.lasting.update(future.sequence for future in futures.values())
+    return {key: Part(engine, submitter, one, is_quiet=False).node(key) for key, one in futures.items()}
+
+
+def persist(
+    engine: Engine, submitter: Submitter, options: TaskOptions, graph: Any, keys: Any, **_: Any
+) -> Any:
+    """A scheduler for `dask.persist` that does not wait. It returns nodes that stand for the values."""
+    wanted = list(_flat(keys))
+    run = Run(engine, submitter, options, raises=False)
+    try:
+        plan = Plan(Graph(without_files(_mapping(graph), wanted)), wanted)
+        plan.gathered.clear()
+        futures = run.parts(run.submit_all(plan), is_quiet=True)
+    except BaseException:
+        run.cancel()
+        raise
+    nodes = {key: Part(engine, submitter, one, is_quiet=True).node(key) for key, one in futures.items()}
+    return _nested(keys, nodes)
 
 
 def start(engine: Engine, submitter: Submitter, options: TaskOptions, wanted: Any) -> Any:

@@ -61,6 +61,7 @@ class Outbox:
         #: The same sets of options, indexed by number.
         self.option_sets: list[TaskOptions] = [TaskOptions()]
         self._named: dict[tuple[int, str], int] = {}
+        self._named_sets = 0
         #: Only the clients of an embedded cluster have one.
         self.folder: FolderWatch | None = None
 
@@ -230,10 +231,13 @@ class Outbox:
         found = self._named.get((number, name))
         if found is None:
             found = number
-            if self.option_sets[number].name is None and len(self._named) < limits.TASK_NAMES_MAX:
+            if self.option_sets[number].name is None:
                 # The user has not chosen it as a name for tasks, so it must not fail the call.
                 shown = name[: limits.TASK_NAME_CHARACTERS_MAX].encode(errors="replace").decode()
-                found = self.options(replace(self.option_sets[number], name=shown))
+                options = replace(self.option_sets[number], name=shown)
+                if options in self._options or self._named_sets < limits.TASK_NAMES_MAX:
+                    self._named_sets += options not in self._options
+                    found = self.options(options)
             self._named[number, name] = found
             if len(self._named) > 2 * limits.TASK_NAMES_MAX:
                 self._named.clear()

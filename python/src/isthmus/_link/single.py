@@ -98,7 +98,7 @@ def take(link: LinkState, frame: bytes) -> bool:
             return False
     elif records != 1 or end != following:
         return False
-    head = frame[wire.FRAME_HEADER_BYTES + 8 : wire.FRAME_HEADER_BYTES + 56]
+    head = frame[wire.FRAME_HEADER_BYTES + 8 : wire.FRAME_HEADER_BYTES + 64]
     if not link.ledger.take_value(sequence, head, frame[_OUTCOME.size : following], session, number, epoch):
         return False
     if accepted:

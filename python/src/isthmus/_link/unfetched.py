@@ -31,6 +31,8 @@ class UnfetchedValues:
         self.wanted: Literal["all", "callbacks", "none"] = "all"
         self._outbox = outbox
         self._asked: set[int] = set()
+        #: The tasks whose values the end waits for even if they were passed to other tasks.
+        self.lasting: set[int] = set()
         self._futures: dict[int, weakref.ref[Future[Any]]] = {}
 
     def fetch(self, future: Future[Any]) -> bool:
@@ -84,6 +86,7 @@ class UnfetchedValues:
         """These futures no longer exist."""
         for sequence in sequences:
             self._asked.discard(sequence)
+            self.lasting.discard(sequence)
             self._futures.pop(sequence, None)
 
     def fetch_all(self) -> bool:
@@ -100,7 +103,7 @@ class UnfetchedValues:
                 continue
             if self.wanted == "callbacks" and not has_callbacks(future):
                 continue
-            if future.sequence in self._asked or not is_passed_on(future):
+            if future.sequence in self._asked or future.sequence in self.lasting or not is_passed_on(future):
                 self.fetch(future)
                 missing = True
         return missing

@@ -387,14 +387,14 @@ def map_chunks(
         if value is not None and value < 1:
             raise ValueError(f"{name} must be >= 1")
     # These options apply to single calls, so each call becomes a task of its own.
-    single = options.idempotent is False
+    single = options.idempotent is False or options.is_concurrent or getattr(function, "never_chunked", False)
     single = single or options.retries is not None or options.result is not None
     single = single or (options.timeout is not None and chunksize is None)
     if options.timeout is not None and not single:
         options = replace(options, timeout=options.timeout * (chunksize or 1))
     remaining = min((_length(iterable) for iterable in iterables), default=0)
     known = None if remaining == _UNKNOWN else remaining
-    pace = Pace(1 if single else chunksize, known, slots)
+    pace = Pace(1 if single else chunksize, known, slots, options.concurrency or 1)
     feed = Feed(
         engine, submitter, function, iterables, deadline, pace, options, buffersize,
         chunked=not single,

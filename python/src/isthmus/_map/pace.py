@@ -18,6 +18,9 @@ _PROBES: Final = 64
 _PROBES_PER_SLOT: Final = 4
 #: Chunks per slot that may be running or not yet taken, however large their results are.
 _CHUNKS_PER_SLOT_MIN: Final = 2
+#: Calls per seat of the option `concurrency`. Beyond those that run, as many wait, so that no seat is idle,
+#: and as many have ended without being noticed yet.
+_CALLS_PER_SEAT: Final = 3
 #: The assumed size of a result that stayed in the cluster. Until it arrives, only its being large is known.
 _UNFETCHED_BYTES: Final = limits.LOOKAHEAD_BYTES_MAX // 4
 
@@ -41,7 +44,9 @@ class Chunk:
 class Pace:
     """Decides how many elements the next chunk gets, and how many chunks may be pending."""
 
-    def __init__(self, fixed: int | None, remaining: int | None, slots: int | None = None) -> None:
+    def __init__(
+        self, fixed: int | None, remaining: int | None, slots: int | None = None, seats: int = 1
+    ) -> None:
         self.fixed = fixed
         self.remaining = remaining
         self.slots = slots or len(os.sched_getaffinity(0))
@@ -50,6 +55,12 @@ class Pace:
         self.chunks_min = _CHUNKS_PER_SLOT_MIN * self.slots
         if slots is None:
             self.chunks = self.chunks_min = max(_PROBES, self.chunks)
+        self._chunks_max = limits.LOOKAHEAD_CHUNKS_MAX
+        if seats > 1:
+            self.chunks = max(self.chunks, _CALLS_PER_SEAT * seats * self.slots)
+            # Large results must not leave the seats of the first slot empty.
+            self.chunks_min = max(self.chunks_min, seats)
+            self._chunks_max *= seats
         #: Whether the last call had to be a task of its own; the next one probably has to, too.
         self.is_single = False
         self.element_seconds = 0.0
@@ -84,7 +95,7 @@ class Pace:
             self.chunks = max(self.chunks, _PROBES)
         if outcome.waited < max(outcome.ran, limits.CHUNK_SECONDS):
             # The chunk hardly waited, so the cluster can take more chunks at once.
-            self.chunks = min(self.chunks + 1, limits.LOOKAHEAD_CHUNKS_MAX)
+            self.chunks = min(self.chunks + 1, max(self.chunks, self._chunks_max))
         wanted = limits.CHUNK_SECONDS / max(self.element_seconds, 1e-9)
         wanted = min(wanted, limits.CHUNK_BYTES_MAX / max(self.element_bytes, 1.0))
         self.length = max(1, min(int(wanted), 8 * self.length, limits.CHUNK_ELEMENTS_MAX))

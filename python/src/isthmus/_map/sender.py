@@ -16,6 +16,7 @@ from isthmus_bridge.references import Reference, are_possible, replaced
 
 from .. import _limits as limits
 from .._engine.engine import Engine
+from .._function_names import function_name
 from .._interrupts import raise_if_from_handler
 from .._pickling.diagnosis import too_large_calls, wrapped
 from .._pickling.packing import pack
@@ -45,9 +46,13 @@ class Sender:
         self._has_engine = options.has_engine
         self._pace = pace
         self._chunked = chunked
-        self._options = submitter.named(function, submitter.options(options))
+        self._options = submitter.options(options)
         self._number = 0
+        name = function_name(function)
+        if options.cache:
+            function = submitter.cached().wrapped(function, options, is_whole_task=not chunked)
         if not isinstance(function, SwiftFunction):
+            self._options = engine.outbox.named(self._options, f"map({name})" if chunked else name)
             self._number = submitter.define_value(partial(run_chunk, function) if chunked else function)
 
     def send(self, columns: Columns) -> Iterator[Chunk]:

@@ -58,6 +58,7 @@ _LEAVES_BY_NAME: Final = frozenset(
         *("pathlib.PosixPath", "pathlib.PurePosixPath"),
         *("pathlib._local.PosixPath", "pathlib._local.PurePosixPath"),
         *("logging.Logger", "numpy.ufunc", "numpy._ArrayFunctionDispatcher", "_abc._abc_data"),
+        *(f"isthmus_bridge.instruments.{kind}" for kind in ("Counter", "Gauge", "Histogram", "Timer")),
         *("isthmus.options.TaskOptions", "isthmus.options.SwiftFunction"),
         *("_thread.lock", "_thread.RLock", "_thread._local", "annotationlib.ForwardRef"),
         *("_collections._tuplegetter", "collections._tuplegetter", "dataclasses._DataclassParams"),

@@ -17,7 +17,8 @@ from typing import Any, Final, NamedTuple, Protocol
 
 import cloudpickle
 
-from isthmus_bridge import arrays, by_value
+from isthmus_bridge import arrays, by_value, mapped
+from isthmus_bridge.bundles import bundled
 from isthmus_bridge.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.graphs import Listing
 from isthmus_bridge.payload_limit import ADVICE
@@ -31,6 +32,9 @@ PROTOCOL: Final = 5
 
 class PickleOwner(Protocol):
     """The client for which a pickle is made."""
+
+    #: Whether all of its tasks are known to run on this machine.
+    shares_files: bool
 
     def share_authkey(self) -> None:
         """Let its executors use proxies of this process's `multiprocessing` managers."""
@@ -95,7 +99,7 @@ class _Pickling(threading.local):
     client: PickleOwner | None = None
     buffers: list[Any] | None = None
     dependencies: dict[int, int] | None = None
-    keep: Callable[[memoryview], Any] = bytes
+    is_call: bool = True
 
 
 #: Modules whose functions the user wants to send by value (`cloudpickle.register_pickle_by_value`).
@@ -123,8 +127,8 @@ def pack(
     `is_compared`, see `by_value.dumps`.
     """
     current = _current
-    outer = current.client, current.buffers, current.dependencies, current.keep
-    current.client, current.keep = client, keep
+    outer = current.client, current.buffers, current.dependencies, current.is_call
+    current.client, current.is_call = client, is_call
     current.buffers = current.dependencies = None
     try:
         try:
@@ -137,9 +141,14 @@ def pack(
         if _MANAGERS in sys.modules and _MANAGERS.encode() in data:
             client.share_authkey()
         buffers, dependencies = current.buffers, current.dependencies
+        if buffers:
+            # Joining costs a copy. A task has only one call, but may get the values of many others.
+            if not is_call or len(buffers) > limits.CALL_BUFFERS_MAX:
+                data, buffers = bundled(data, buffers)
+            buffers = [keep(buffer.raw()) for buffer in buffers]
         return Packed(data, buffers or [], list(dependencies) if dependencies else [])
     finally:
-        current.client, current.buffers, current.dependencies, current.keep = outer
+        current.client, current.buffers, current.dependencies, current.is_call = outer
 
 
 def pack_futures(
@@ -154,8 +163,10 @@ def pack_futures(
     return only_dependencies(len(futures)), [], dependencies
 
 
-def neutral_arguments(client: PickleOwner, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Packed:
-    """Encode arguments so that Swift can read them.
+def neutral_arguments(
+    client: PickleOwner, args: tuple[Any, ...], kwargs: dict[str, Any], join: Any = b"".join
+) -> Packed:
+    """Encode arguments so that Swift can read them. `join` makes one buffer of the pieces of large ones.
 
     Raises `NeutralError`, which names the type and its place.
     """
@@ -169,8 +180,8 @@ def neutral_arguments(client: PickleOwner, args: tuple[Any, ...], kwargs: dict[s
         return found.setdefault(value.sequence_in(client), len(found))
 
     value: Any = {"args": list(args), "kwargs": kwargs} if kwargs else list(args)
-    data = neutral.pack(value, dependency=dependency)
-    return Packed(data, [], list(found))
+    pieces = neutral.pack_pieces(value, dependency=dependency)
+    return Packed(join(pieces) if len(pieces) > 1 else bytes(pieces[0]), [], list(found))
 
 
 def _take_buffer(buffer: pickle.PickleBuffer) -> bool:
@@ -182,12 +193,25 @@ def _take_buffer(buffer: pickle.PickleBuffer) -> bool:
     buffers = _current.buffers
     if buffers is None:
         buffers = _current.buffers = []
-    if view.nbytes < limits.INLINE_BYTES_MAX or len(buffers) >= limits.ATTACHMENTS_PER_RECORD_MAX - 1:
+    if view.nbytes < limits.INLINE_BYTES_MAX:
         return True
     if view.nbytes > limits.PAYLOAD_BYTES_MAX:
         raise LimitExceeded(too_large(view.nbytes), view.nbytes)
-    buffers.append(_current.keep(view))
+    buffers.append(buffer)
     return False
+
+
+def _receiver() -> mapped.Receiver | None:
+    client = _current.client
+    return None if client is None else mapped.Receiver(client.shares_files and _current.is_call)
+
+
+mapped.senders.append(_receiver)
+
+
+def is_packing_for(client: PickleOwner) -> bool:
+    """Whether this thread is making a pickle that may contain futures of this client."""
+    return _current.client is client
 
 
 def dependency_index(future: Dependency) -> int:

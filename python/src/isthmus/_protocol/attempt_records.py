@@ -25,7 +25,7 @@ _ASSIGN = Struct("<QQIIBBBbIII")
 _DEVICES = Struct("<Q")
 _PREDECESSOR = Struct("<QII")
 _OUTCOME = Struct("<QQIBBBBIIQII")
-_PART = Struct("<B7x")
+_PART = Struct("<Q")
 _PAYLOAD = Struct("<BBHI")
 
 _HAS_DEVICES = 1
@@ -199,8 +199,9 @@ def finished(
     parts: Parts,
     *,
     is_held: bool = False,
+    cpu: float | None = None,
 ) -> tuple[bytes, list[wire.Bytes]]:
-    """Encode an outcome. `ran` is in seconds.
+    """Encode an outcome. `ran` and `cpu` are in seconds.
 
     `is_held` says that this worker keeps the value until it is told to forget it.
     """
@@ -208,9 +209,10 @@ def finished(
     microseconds = min(int(ran * 1e6), 2**32 - 1)
     head = _OUTCOME.pack(*attempt, status, reason, 0, len(parts), 0, microseconds, worker, len(text), 0)
     body, attachments = [head, text], []
+    used = 0 if cpu is None else int(cpu * 1e6) << 16 | wire.PART_HAS_CPU
     for kind, codec, data, buffers in parts:
         written, more = wire.payload(codec, data, buffers)
-        body += (_PART.pack(kind), written)
+        body += (_PART.pack(kind | used), written)
         attachments += more
     flags = _VALUE_IS_HELD if is_held else 0
     return wire.record(wire.FINISHED, b"".join(body), flags=flags, attachments=len(attachments)), attachments
@@ -240,7 +242,9 @@ def attempts(kind: int, names: Iterable[Attempt]) -> bytes:
     return wire.record(kind, _PAIR.pack(len(packed), 0) + b"".join(packed))
 
 
-def report(running: int, queued: int, *, draining: bool) -> bytes:
-    """Encode the worker's load."""
-    fields = {"running": running, "queued": queued, "draining": draining}
+def report(running: int, queued: int, metrics: bytes = b"", *, draining: bool) -> bytes:
+    """Encode the worker's load, and a report of users' metrics."""
+    fields: dict[str, wire.FieldValue] = {"running": running, "queued": queued, "draining": draining}
+    if metrics:
+        fields["metrics"] = metrics
     return wire.record(wire.REPORT, _PAIR.pack(len(fields), 0) + wire.encode_fields(fields))

@@ -37,13 +37,11 @@ REPLY: Final = 25
 FINISHED, WORKER_STARTED, RETURNED, REPORT = range(33, 37)
 FUNCTION, ASSIGN, RETRACT, STOP, WORKER_SETUP, FORGET_SESSION, FORGET_WORKER_FUNCTION, DRAIN = range(49, 57)
 VALUE, FORGET_VALUES, FREE_SLOT, RECORDED = 57, 58, 59, 62
-_KNOWN_RECORDS: Final = frozenset(
-    (*range(1, 19), *range(20, 26), *range(33, 38), *range(49, 63), *range(64, 70))
-)
+_KNOWN_RECORDS: Final = frozenset((*range(1, 19), *range(20, 26), *range(33, 38), *range(49, 70)))
 #: The verbs of a `batches` record.
 LIST_BATCHES, DESCRIBE_BATCH, FORGET_BATCH = 1, 2, 3
 
-KIND_PYTHON, KIND_SWIFT = 1, 2
+KIND_PYTHON, KIND_SWIFT, KIND_COMMAND = 1, 2, 3
 PICKLE, NEUTRAL, RAW = 1, 2, 3
 FORM_NOTHING, FORM_INLINE, FORM_ATTACHED, FORM_REFERENCE, FORM_STORED = range(5)
 #: Flags of a submission: a task has submitted it; its payload is its value and not its arguments; its
@@ -100,6 +98,7 @@ _U64_PAIR = Struct("<QQ")
 
 FRAME_HEADER_BYTES: Final = _FRAME.size
 RECORD_HEADER_BYTES: Final = _RECORD.size
+PART_HAS_CPU: Final = 0x100
 OUTCOME_HEAD_BYTES: Final = _OUTCOME_HEAD.size
 
 #: An outcome with one inline part and no detail, from the header of its record to the length of its payload:
@@ -174,6 +173,8 @@ class OutcomeHead:
     detail: str
     #: How long the attempt was expected to take; 0 if this was not known.
     estimate_microseconds: int
+    #: From the first part; None if it is not known.
+    cpu_microseconds: int | None = None
 
 
 def encode_handshake(
@@ -384,8 +385,10 @@ def decode_outcome_head(data: Bytes, offset: int) -> tuple[OutcomeHead, int]:
         raise WireError(f"unknown reason {reason}")
     start = offset + _OUTCOME_HEAD.size
     detail = text_at(data, start, length, "detail")
+    word = int.from_bytes(data[start + length : start + length + _PART.size], "little") if parts else 0
+    cpu = word >> 16 if word & PART_HAS_CPU else None
     head = OutcomeHead(
-        session, sequence, attempt, status, reason, choice, parts, waited, ran, worker, detail, estimate
+        session, sequence, attempt, status, reason, choice, parts, waited, ran, worker, detail, estimate, cpu
     )
     return head, start + length
 

@@ -57,6 +57,11 @@ def _encode(value: Any, codec: Codec) -> tuple[int, bytes]:
     return PICKLE, dump_by_value(value)
 
 
+def is_plain(value: Any) -> bool:
+    """Whether the neutral form of a value gives back the same types."""
+    return type(value) in _SCALARS or _is_plain(value, set())
+
+
 def _is_plain(value: Any, around: set[int]) -> bool:
     """Whether the neutral form gives back the same types. `around` has the containers that it is in."""
     kind = type(value)

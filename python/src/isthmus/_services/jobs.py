@@ -10,8 +10,10 @@ from typing import Any
 
 from isthmus_bridge import by_value, neutral
 
+from .. import _command
 from .. import _limits as limits
 from .._engine.engine import Engine
+from .._function_names import function_name
 from .._interrupts import raise_if_from_handler
 from .._pickling.diagnosis import not_serializable, wrapped
 from .._pickling.packing import Packed, definition_by_name, neutral_arguments, pack
@@ -38,7 +40,11 @@ def describe(
             "body would never run. Pass a function without yield"
         )
     options = TaskOptions().changed(task_options, asked)
-    if isinstance(function, SwiftFunction):
+    if isinstance(function, _command.Command):
+        _command.check_options(function, options)
+        kind, codec, name = wire.KIND_COMMAND, wire.NEUTRAL, function.name
+        parts = _command.job_parts(function, call)
+    elif isinstance(function, SwiftFunction):
         kind, codec, name = wire.KIND_SWIFT, wire.NEUTRAL, function.name
         parts = [neutral.pack(name)]
         if call is not None:
@@ -49,6 +55,8 @@ def describe(
             options, function = function.merged_options(options), function.importable()
         options = replace(options, name=options.name or name)
         parts = _for_python(engine, function, call)
+    if options.cache:
+        raise TypeError(f"{asked}() drops the values of its tasks, so it cannot cache them: pass cache=False")
     size = sum(map(len, parts))
     if size > limits.MESSAGE_BYTES_MAX:
         raise LimitExceeded(
@@ -76,8 +84,7 @@ def _is_generator(function: Callable[..., Any]) -> bool:
 
 
 def _name_of(function: object) -> str:
-    name = getattr(function, "__qualname__", None)
-    name = name if isinstance(name, str) else type(function).__qualname__
+    name = function_name(function)
     return name.encode(errors="replace")[: limits.SERVICE_NAME_BYTES_MAX].decode(errors="ignore")
 
 

@@ -81,6 +81,8 @@ class Lock(Handle):
     """
 
     _service = _SERVICE
+    #: Whether other tasks may use the slot of a task that waits for it.
+    _lends = True
 
     def __init__(
         self, client: Owner | None, name: str, limit: int = 1, timeout: float | timedelta | None = None
@@ -113,7 +115,7 @@ class Lock(Handle):
         calls = self._calls()
         call = self._own(calls, _Acquisition(calls, self.name), "acquire", self._arguments)
         try:
-            if (yield from ask(calls, call, timeout, lends=True)):
+            if (yield from ask(calls, call, timeout, lends=self._lends)):
                 held = Held(self._owner(), calls, self.name, call.result())
                 # No calls from here to the block of the `with`; see `_interrupts`.
                 if block is not None:

@@ -24,7 +24,7 @@ from .steps import Steps, ask, checked_timeout, deadline_of, left_until, run, ru
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from ..options import Options
+    from ..options import ServeOptions
 
 T = TypeVar("T")
 
@@ -190,7 +190,7 @@ class Queue(Sender, Generic[T]):
         return group
 
     def serve(
-        self, fn: Callable[[T], object], concurrency: int | None = None, **task_options: Unpack[Options]
+        self, fn: Callable[[T], object], concurrency: int | None = None, **task_options: Unpack[ServeOptions]
     ) -> None:
         """Let the cluster run `fn(value)` as a task for each message, also after this client has ended.
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
 from typing import Final
 
 from .. import _limits as limits
@@ -66,7 +68,21 @@ def _check_one(address: str, keys: Keys | None) -> None:
 
 def search_at(addresses: str, keys: Keys | None = None) -> Search:
     """Create the channels for a list of addresses. None is connected yet."""
-    return Search([_channel_to(address, keys) for address in split(addresses)])
+    channels = [_channel_to(address, keys) for address in split(addresses)]
+    path = os.environ.get("ISTHMUS_SCHEDULER_LIST")
+    if path and addresses == os.environ.get("ISTHMUS_SCHEDULER"):
+        return Search(channels, partial(_channels_of_worker, Path(path), keys))
+    return Search(channels)
+
+
+def _channels_of_worker(path: Path, keys: Keys | None, known: str) -> list[Channel]:
+    """Channels to the schedulers that this process's worker has learnt by gossip, unless they are known."""
+    try:
+        # The worker appends a line for each change, and may be in the middle of one.
+        latest = path.read_text().split("\n")[-2]
+    except (OSError, IndexError):
+        return []
+    return [] if latest == known else [_channel_to(address, keys) for address in split(latest)]
 
 
 def _channel_to(address: str, keys: Keys | None) -> Channel:

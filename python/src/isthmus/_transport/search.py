@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from .. import _limits as limits
@@ -27,7 +27,11 @@ _TIMEOUT_MAX: Final = SessionPolicy.handshake_timeout
 class Search:
     """The channels to all schedulers of a cluster. One of them is used at a time."""
 
-    def __init__(self, channels: Sequence[Channel]) -> None:
+    def __init__(
+        self, channels: Sequence[Channel], newer: Callable[[str], Sequence[Channel]] | None = None
+    ) -> None:
+        #: Given the addresses in use, returns the channels that replace them, if any.
+        self._newer = newer
         self._channels = channels
         #: All addresses, separated by commas.
         self.address = ",".join(channel.address for channel in channels)
@@ -64,6 +68,8 @@ class Search:
 
     def connect(self) -> Channel:
         """Open the channel to the next scheduler. Raises `ClusterError` if this can never succeed."""
+        if self._newer and (newer := self._newer(self.address)):
+            self._use_channels(newer)
         now, channels = time.monotonic_ns(), self._channels
         if self._began is None:
             self._began = now
@@ -79,6 +85,14 @@ class Search:
         self._stays = False
         self.channel.open()
         return self.channel
+
+    def _use_channels(self, channels: Sequence[Channel]) -> None:
+        self.dispose()
+        self._channels, self.channel, self._stays = channels, channels[0], True
+        self.address = ",".join(channel.address for channel in channels)
+        self.is_eager = False
+        self._hurry()
+        self.policy.handshake_timeout = _TIMEOUT_MIN if len(channels) > 1 else _TIMEOUT_MAX
 
     def _count_try(self, lasted: int, searched: int) -> None:
         policy = self.policy

@@ -1,0 +1,61 @@
+"""What clients of both languages tell each other about an actor."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, replace
+from typing import Any
+
+from isthmus_bridge import actors
+
+from .._function_names import function_name
+from .._limits import TASK_NAME_CHARACTERS_MAX
+from ..options import SwiftFunction
+from . import limits
+
+
+@dataclass(frozen=True)
+class About:
+    """The option `actor_about`. Durable clusters store it, so readers ignore the keys that they lack."""
+
+    is_swift: bool
+    type: str
+    #: None if they are not known.
+    methods: tuple[str, ...] | None
+    repeats_calls: bool
+
+    @property
+    def text(self) -> str:
+        """Its form in the protocol."""
+        language = "swift" if self.is_swift else "python"
+        facts = {
+            "language": language,
+            "type": self.type,
+            "methods": self.methods,
+            "repeat_calls": self.repeats_calls,
+        }
+        return json.dumps(facts, separators=(",", ":"))
+
+
+def about_constructor(constructor: Any, *, repeats_calls: bool) -> About:
+    """Describe the actor that a constructor will make."""
+    if isinstance(constructor, SwiftFunction):
+        return About(True, constructor.name, None, repeats_calls)
+    kind = actors.class_of(constructor)
+    methods = None if kind is None or hasattr(kind, "__getattr__") else tuple(actors.method_names(kind))
+    name = function_name(constructor).rpartition("<locals>.")[2][:TASK_NAME_CHARACTERS_MAX]
+    about = About(False, name, methods, repeats_calls)
+    return about if len(about.text) <= limits.ABOUT_BYTES_MAX else replace(about, methods=None)
+
+
+def read_about(text: str) -> About:
+    """Raises `ValueError` unless a client has written this text."""
+    try:
+        facts = json.loads(text)
+        methods = facts.get("methods")
+        names = None if methods is None else tuple(map(str, methods))
+        return About(
+            facts["language"] == "swift", str(facts["type"]), names, facts.get("repeat_calls") is True
+        )
+    except (ValueError, TypeError, LookupError, AttributeError):
+        raise ValueError(f"{text!r:.200} does not describe an actor") from None

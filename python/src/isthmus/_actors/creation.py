@@ -1,0 +1,173 @@
+"""Makes actors. An actor is a task, its *host*, whose function is the constructor."""
+
+from __future__ import annotations
+
+import inspect
+import math
+import threading
+import weakref
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Final
+
+from isthmus_bridge import actors
+
+from .._engine.engine import Engine
+from .._services.handle import calls_of, check_integer, check_name, engine_of
+from .._task import TaskFunction
+from ..errors import ActorExists, TaskRefused
+from ..future import Future
+from ..options import CONCURRENCY_MAX, ActorRole, SwiftFunction, TaskOptions
+from . import limits
+from .about import about_constructor
+from .listing import find
+from .service import SERVICE
+from .target import OF_HOST, Target, check_call_options
+
+#: For each session, the client whose batch has its detached actors.
+_companions: Final[weakref.WeakKeyDictionary[Engine, Any]] = weakref.WeakKeyDictionary()
+_making_companion: Final = threading.Lock()
+
+
+@dataclass(frozen=True)
+class Settings:
+    """The keywords of `Client.actor` that are not for the constructor."""
+
+    name: str | None = None
+    restarts: float = 0
+    concurrency: int | None = None
+    detached: bool = False
+    repeat_calls: bool = False
+    get_if_exists: bool = False
+
+    def __post_init__(self) -> None:
+        if self.name is not None:
+            check_name("an actor", self.name)
+        if self.restarts != math.inf:
+            check_integer("restarts", self.restarts, 0, limits.RESTARTS_UNLIMITED - 1)
+        if self.concurrency is not None:
+            check_integer("concurrency", self.concurrency, 1, CONCURRENCY_MAX)
+        for name in ("detached", "repeat_calls", "get_if_exists"):
+            if not isinstance(getattr(self, name), bool):
+                raise TypeError(f"{name} is True or False, not {getattr(self, name)!r}")
+        if self.get_if_exists and self.name is None:
+            raise ValueError("get_if_exists looks for an actor by its name: give one")
+
+    def given(self) -> list[str]:
+        """The names of those that differ from their defaults."""
+        return [name for name, value in vars(self).items() if value != getattr(Settings, name)]
+
+
+def call_options(options: TaskOptions) -> dict[str, Any]:
+    """Those of a view's options that become the options of calls."""
+    return {name: value for name, value in vars(options).items() if value is not None and name not in OF_HOST}
+
+
+class Recipe:
+    """A checked request for one or more equal actors."""
+
+    def __init__(
+        self, client: Any, options: TaskOptions, constructor: Callable[..., Any], settings: Settings
+    ) -> None:
+        if isinstance(constructor, TaskFunction):
+            options = constructor.merged_options(options)
+            constructor = constructor.__wrapped__  # type: ignore[attr-defined]
+        if not callable(constructor) or getattr(constructor, "never_chunked", False):
+            raise TypeError(f"an actor is made from a class or from swift(name), not from {constructor!r}")
+        self._client, self._constructor, self._settings = client, constructor, settings
+        self._about = about_constructor(constructor, repeats_calls=settings.repeat_calls)
+        self._changes = call_options(options)
+        check_call_options(self._changes, repeats_calls=settings.repeat_calls)
+        kind = actors.class_of(constructor)
+        is_asynchronous = kind is not None and actors.is_asynchronous(kind)
+        self.concurrency = settings.concurrency or (
+            limits.ASYNC_CONCURRENCY_DEFAULT if is_asynchronous else 1
+        )
+        ends_slowly = kind is None or actors.checkpoint_period(kind) is not None or hasattr(kind, "__stop__")
+        grace = limits.ENDING_GRACE_SECONDS if ends_slowly and options.grace is None else options.grace
+        restarts = int(min(settings.restarts, limits.RESTARTS_UNLIMITED))
+        role = ActorRole(None, settings.name or "", self._about.text, restarts, self.concurrency)
+        self._of_host = {name: getattr(options, name) for name in (*OF_HOST, "priority")}
+        self._of_host |= {"name": self._about.type, "grace": grace, "role": role}
+
+    def check_keywords(self, keywords: list[str], args: tuple[Any, ...]) -> None:
+        """Raise `TypeError` if one of these settings may have been meant for the constructor."""
+        if not keywords or isinstance(self._constructor, SwiftFunction):
+            return
+        try:
+            signature = inspect.signature(self._constructor)
+            bound = signature.bind_partial(*args).arguments
+        except (TypeError, ValueError):
+            return
+        bound |= getattr(self._constructor, "keywords", {})
+        for name in keywords:
+            found = signature.parameters.get(name)
+            if found is not None and name not in bound and found.kind is not found.VAR_KEYWORD:
+                raise TypeError(
+                    f"{name} is a setting of the actor, but {self._about.type} has such a parameter too: "
+                    "give the constructor its own by position, or as "
+                    f"functools.partial({self._about.type}, {name}=...)"
+                )
+
+    def make(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Target:
+        """Make an actor, or find the one with its name."""
+        client, name = self._client, self._settings.name
+        calls_of(client, SERVICE)
+        while True:
+            found = None if name is None else find(client, name, {})
+            if found is None:
+                host = self._submit(args, kwargs)
+                if name is None or not self._has_lost_name(host, name):
+                    return Target(host.task_id, self._about, client, self._changes, host)
+            elif not self._settings.get_if_exists:
+                raise ActorExists(
+                    f"an actor named {name!r} exists already ({found.about.type} {found.id}): get it with "
+                    "get_actor or get_if_exists=True, kill it, or choose another name"
+                )
+            else:
+                return found.with_options(self._changes)
+
+    def _submit(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Future[Any]:
+        owner = self._client
+        if self._settings.detached and not engine_of(owner).ledger.detached:
+            owner = _companion(owner)
+        host: Future[Any] = owner.options(**self._of_host).submit(self._constructor, *args, **kwargs)
+        if not host.sequence:
+            host.result()
+        engine = engine_of(owner)
+        engine.hosts.add(host.sequence)
+        if owner is not self._client or self._settings.name is not None:
+            # Calls of another session must not arrive before it.
+            try:
+                owner.flush()
+            except TaskRefused as error:
+                if not _is_name_taken(error):
+                    raise
+        return host
+
+    def _has_lost_name(self, host: Future[Any], name: str) -> bool:
+        """Whether another client was faster. Raises the reason if the host was refused for something else."""
+        found = find(self._client, name, {})
+        if found is not None and found.id == host.task_id:
+            return False
+        error = None if host.cancelled() else host.exception()
+        if isinstance(error, TaskRefused) and not _is_name_taken(error):
+            raise error
+        return isinstance(error, TaskRefused)
+
+
+def _is_name_taken(error: TaskRefused) -> bool:
+    return "exists already" in str(error)
+
+
+def _companion(client: Any) -> Any:
+    """A detached client that stays open as long as `client`. Its batch goes away with its last actor."""
+    engine = engine_of(client)
+    with _making_companion:
+        companion = _companions.get(engine)
+        if companion is None or not companion.is_open:
+            name = f"actors-{engine.session_id:016x}"
+            companion = _companions[engine] = client.detached(name, discard_results=True)
+            own = engine_of(companion)
+            engine.last_calls.append(lambda: own.close(wait=not own.ledger.has_failed))
+    return companion

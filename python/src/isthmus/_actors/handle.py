@@ -1,0 +1,165 @@
+"""The handle of an actor. Stored pickles name `restored`, and the bridge names `from_neutral`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, Final
+
+from isthmus_bridge import actors
+
+from ..future import Future
+from .about import read_about
+from .mapping import Spreader
+from .service import request
+from .target import Target
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+    from .._streams.stream import Stream
+    from ..options import Options
+
+#: The methods of a handle. Those of the actor's class have precedence.
+_OWN: Final = frozenset({"close", "kill", "method", "options"})
+
+
+class ActorMethod:
+    """A method of an actor. Calling it submits a task and returns its future."""
+
+    __slots__ = ("_method", "_target")
+
+    def __init__(self, target: Target, method: str) -> None:
+        self._target = target
+        self._method = method
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Future[Any]:
+        """Call the method, after the earlier calls of this client. Arguments are as for `Client.submit`."""
+        target = self._target
+        future: Future[Any] = target.view().submit(target.function, self._method, *args, **kwargs)
+        return future
+
+    def options(self, **options: Unpack[Options]) -> ActorMethod:
+        """The same method with options for its calls; see `Actor.options`."""
+        return ActorMethod(self._target.with_options(options), self._method)
+
+    def stream(self, /, *args: Any, **kwargs: Any) -> Stream[Any]:
+        """Call a method that is a generator, and read its items as they come; see `Client.stream`."""
+        from .._streams.stream import start
+
+        return start(self._target.view(), self._target.function, (self._method, *args), kwargs)
+
+    def map(
+        self, *iterables: Iterable[Any], timeout: float | None = None, buffersize: int | None = None
+    ) -> Iterator[Any]:
+        """Call the method for each element; see `ActorPool.map`."""
+        found = request(self._target.client(), "find", self._target.id).result()
+        spreader = Spreader([self._target], found["concurrency"] if found else 1)
+        return spreader.map(self._method, iterables, timeout, buffersize)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Actor.method, (Actor(self._target), self._method)
+
+    def __repr__(self) -> str:
+        return f"<method {self._method} of the actor {self._target.about.type} {self._target.id}>"
+
+
+class Actor:
+    """The handle of an actor, from `Client.actor`. `handle.name(*args)` calls a method and returns a future.
+
+    It can be passed to tasks and to other actors, also in Swift. Dropping it does not end the actor; the end
+    of a `with` block does. If the actor's class has a method `close`, `kill`, `method` or `options`, that one
+    is meant, and the handle's own is `Actor.close(handle)`.
+    """
+
+    def __init__(self, target: Target) -> None:
+        self._target = target
+        for name in _OWN.intersection(target.about.methods or ()):
+            vars(self)[name] = ActorMethod(target, name)
+
+    @property
+    def actor_id(self) -> str:
+        """The id of the actor, as used by `isthmus actors` and `explain`."""
+        return self._target.id
+
+    def method(self, name: str) -> ActorMethod:
+        """A method by its name, which only the actor checks. It may be private, or an attribute."""
+        if not isinstance(name, str):
+            raise TypeError(f"the name of a method is a string, not {name!r}")
+        return ActorMethod(self._target, name)
+
+    def options(self, **options: Unpack[Options]) -> Actor:
+        """A handle of the same actor whose calls have these options; see `Client.options`.
+
+        Those that say where and how a task runs raise `ValueError`. `idempotent=True` allows a call to be
+        repeated after a restart, and `retries` needs it.
+        """
+        return Actor(self._target.with_options(options))
+
+    def close(self) -> None:
+        """Stop this client's streams of the actor, wait for its other calls, and then end the actor."""
+        self._target.wait_for_calls()
+        self._target.kill()
+
+    def kill(self) -> None:
+        """End the actor now, without a restart. Its unfinished and later calls raise `ActorEnded`."""
+        self._target.kill()
+
+    def __getattr__(self, name: str) -> ActorMethod:
+        # Notebooks, pickle and the like look for names of their own.
+        if name.startswith("_"):
+            raise AttributeError(f"a handle has no attribute {name!r}; a private method is method({name!r})")
+        about = self._target.about
+        if about.methods is not None and name not in about.methods:
+            raise actors.no_method(about.type, name, about.methods)
+        method = vars(self)[name] = ActorMethod(self._target, name)
+        return method
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        if not name.startswith("_"):
+            raise AttributeError(f"a handle cannot set {name!r} in its actor: call a method that does")
+        super().__setattr__(name, value)
+
+    def __dir__(self) -> list[str]:
+        return sorted({*super().__dir__(), *(self._target.about.methods or ())})
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        """Close the actor. After an interrupt it is killed instead."""
+        if self._target.client().is_open:
+            (Actor.close if kind is None or issubclass(kind, Exception) else Actor.kill)(self)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Actor) and other._target.id == self._target.id
+
+    def __hash__(self) -> int:
+        return hash(self._target.id)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        target = self._target
+        return restored, (target.id, target.about.text, dict(target.changes))
+
+    def __isthmus_neutral__(self) -> dict[str, str]:
+        """The form in which Swift reads it."""
+        return {"isthmus.actor": self._target.id, "about": self._target.about.text}
+
+    def __repr__(self) -> str:
+        return f"<Actor {self._target.about.type} {self._target.id}>"
+
+
+def restored(actor_id: str, about: str, changes: Mapping[str, Any]) -> Actor:
+    """An unpickled handle, which uses the current client."""
+    return Actor(Target(actor_id, read_about(about), None, changes, None))
+
+
+def from_neutral(form: dict[Any, Any]) -> Any:
+    """The handle that a neutral map stands for, or the map itself if it only looks like one."""
+    actor_id, about = form.get("isthmus.actor"), form.get("about")
+    try:
+        return restored(actor_id, about, {}) if isinstance(actor_id, str) and isinstance(about, str) else form
+    except ValueError:
+        return form

@@ -1,0 +1,81 @@
+"""Equal actors that share the calls."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from types import TracebackType
+from typing import TYPE_CHECKING, Any
+
+from isthmus_bridge import actors
+
+from ..future import Future
+from .handle import Actor
+from .mapping import Spreader
+from .target import Target
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+
+class ActorPool:
+    """Equal actors, from `Client.actor_pool`. Each call goes to the one with the fewest unfinished calls."""
+
+    def __init__(self, targets: Sequence[Target], concurrency: int) -> None:
+        self._spreader = Spreader(targets, concurrency)
+        #: The handles of its members.
+        self.actors: tuple[Actor, ...] = tuple(map(Actor, targets))
+
+    def submit(self, method: str, /, *args: Any, **kwargs: Any) -> Future[Any]:
+        """Call the method with this name on one of the actors."""
+        self._check(method)
+        return self._spreader.submit(method, args, kwargs)
+
+    def map(
+        self,
+        method: str,
+        /,
+        *iterables: Iterable[Any],
+        timeout: float | None = None,
+        buffersize: int | None = None,
+    ) -> Iterator[Any]:
+        """Call the method with this name for each element, and return the results in order.
+
+        The iterables may be endless: calls are made while results are taken, a limited way ahead of them, and
+        at most `buffersize`. If a result is not available `timeout` seconds after the call of `map`, the
+        iterator raises `TimeoutError`. When it ends early, calls that have not started are cancelled.
+        """
+        self._check(method)
+        return self._spreader.map(method, iterables, timeout, buffersize)
+
+    def _check(self, method: object) -> None:
+        about = self._spreader.targets[0].about
+        if not isinstance(method, str):
+            raise TypeError(f"give the name of a method of {about.type}, as a string, not {method!r}")
+        if about.methods is not None and method not in about.methods and not method.startswith("_"):
+            raise actors.no_method(about.type, method, about.methods)
+
+    def close(self) -> None:
+        """Wait for the calls that this client has made, and then end the actors."""
+        for actor in self.actors:
+            Actor.close(actor)
+
+    def kill(self) -> None:
+        """End the actors now."""
+        for actor in self.actors:
+            Actor.kill(actor)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        """Close the actors. After an interrupt they are killed instead."""
+        for actor in self.actors:
+            actor.__exit__(kind, error, trace)
+
+    def __reduce__(self) -> Any:
+        raise TypeError(f"{self!r} cannot be pickled: pass its `actors` instead")
+
+    def __repr__(self) -> str:
+        return f"<ActorPool of {len(self.actors)} {self._spreader.targets[0].about.type}>"

@@ -1,0 +1,20 @@
+"""The scheduler's service `actors`."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from .._protocol.service_records import call_body
+from .._services.call import Call
+from .._services.handle import Owner, calls_of, packed
+from .._services.steps import ask, run
+
+SERVICE: Final = "actors"
+
+
+def request(client: Owner, verb: str, name: str = "", **arguments: object) -> Call[Any]:
+    """Make a call that the scheduler answers at once, and wait for it."""
+    calls = calls_of(client, SERVICE)
+    call: Call[Any] = Call(calls, call_body(SERVICE, verb, name, packed(arguments)))
+    run(ask(calls, call))
+    return call

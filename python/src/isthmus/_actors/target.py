@@ -1,0 +1,116 @@
+"""Turns the calls of an actor into tasks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from isthmus_bridge import actors
+
+from .. import _current
+from .._ledger import label_of
+from .._services.handle import engine_of
+from .._streams.reader import Reader
+from ..future import Future
+from ..options import ActorRole, SwiftFunction, TaskOptions
+from .about import About
+from .service import request
+
+#: The options that say where an actor runs. All others concern its calls.
+OF_HOST: Final = frozenset({"resources", "affinity", "anti_affinity", "spread"})
+#: The options that mean nothing for either.
+_FOREIGN: Final = frozenset(
+    {"mode", "concurrency", "backend", "kind", "fallback", "backend_options", "cache", "role"}
+)
+
+
+def check_call_options(changes: Mapping[str, Any], *, repeats_calls: bool) -> None:
+    """Raise `TypeError` or `ValueError` unless the calls of an actor can have these options."""
+    options = TaskOptions().changed({**changes})
+    for name, value in changes.items():
+        if value is None or (name, value) in (("cache", False), ("backend", "native")):
+            continue
+        if name in OF_HOST:
+            raise ValueError(f"a call runs where its actor is: say client.options({name}=...).actor(...)")
+        if name in _FOREIGN:
+            raise ValueError(
+                f"the option {name} does not apply to actors: they run on the cluster's own workers, and "
+                "client.actor(..., concurrency=N) says how many calls run at once"
+            )
+    if options.retries and not (repeats_calls if options.idempotent is None else options.idempotent):
+        raise ValueError("a retry repeats a call of the actor: allow that with idempotent=True")
+
+
+class Target:
+    """An actor, with the client and the options of its calls."""
+
+    def __init__(
+        self, actor_id: str, about: About, client: Any, changes: Mapping[str, Any], host: Future[Any] | None
+    ) -> None:
+        self.id = actor_id
+        self.about = about
+        self.changes = changes
+        self.function: Callable[..., Any] = SwiftFunction(about.type) if about.is_swift else actors.call
+        #: None for an unpickled handle, which uses the current client.
+        self._client = client
+        #: The actor's own task. While its future exists, calls get the exception of a failed constructor.
+        self._host = host
+        self._view: Any = None
+        self._viewed: Any = None
+
+    def with_options(self, changes: Mapping[str, Any]) -> Target:
+        """The same actor with additional options."""
+        both = {**self.changes, **changes}
+        check_call_options(both, repeats_calls=self.about.repeats_calls)
+        return Target(self.id, self.about, self._client, both, self._host)
+
+    def client(self) -> Any:
+        """The client that makes the calls."""
+        if self._client is not None:
+            return self._client
+        return self._viewed if self._viewed is not None and self._viewed.is_open else _current.current()
+
+    def view(self) -> Any:
+        """The view that submits the calls."""
+        view = self._view
+        if view is not None and (self._client is not None or self._viewed.is_open):
+            return view
+        client, about = self.client(), self.about
+        given = {name: value for name, value in self.changes.items() if value is not None}
+        defaults = {"idempotent": about.repeats_calls, "name": about.type}
+        view = client.options(**defaults | given, role=ActorRole(callee=self.id))
+        # `wait_for_calls` finds the calls by their labels.
+        engine_of(client).ledger.labels_tasks = True
+        self._viewed, self._view = client, view
+        return view
+
+    def wait_for_calls(self) -> None:
+        """Wait until the calls that this client has made so far have ended, through whichever handle.
+
+        Streams are stopped, because they end only if they are read.
+        """
+        engine = engine_of(self.client())
+        sets = engine.outbox.option_sets
+
+        def is_call(future: Future[Any]) -> bool:
+            role = sets[label_of(future)[1]].role
+            return role is not None and role.callee == self.id
+
+        for feed in list(engine.feeds):
+            if isinstance(feed, Reader) and is_call(feed.task):
+                feed.stop(RuntimeError("the actor was closed before the stream had ended: read it before"))
+        for future in filter(is_call, reversed(list(engine.table.values()))):
+            engine.wait_for(future, None)
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether the actor is known to be gone for good. Only its creator learns that."""
+        return self._host is not None and self._host.done()
+
+    def kill(self) -> None:
+        """End the actor. Its creator also waits until it has cleaned up."""
+        client = self.client()
+        request(client, "kill", self.id).result()
+        engine, host = engine_of(client), self._host
+        if host is not None and host.task_id == f"{engine.session_id:016x}-{host.sequence}":
+            engine.wait_for(host, None)

@@ -1,0 +1,1 @@
+"""The client of the distributed cache; see docs/internals/cache.md."""

@@ -1,0 +1,207 @@
+"""Submits calls with the option `cache`: each function is hashed, wrapped and defined once."""
+
+from __future__ import annotations
+
+import pickle
+import types
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from isthmus_bridge import by_value, graphs, mapped
+from isthmus_bridge.cached import libraries, outlines
+from isthmus_bridge.cached.in_cluster import NAME
+from isthmus_bridge.cached.keys import KeyHasher
+from isthmus_bridge.cached.values import LEAVES, UnhashableError, encoded
+from isthmus_bridge.cached_calls import CachedFunction, Plan, cached
+from isthmus_bridge.results import CACHED
+
+from .. import _current
+from .. import _limits as limits
+from .._command import Command
+from .._engine.engine import Engine
+from .._interrupts import raise_if_from_handler
+from .._outcomes import OnHit
+from .._pickling.captured import Watch
+from .._pickling.packing import definition_by_name, pack, registered
+from .._protocol import wire
+from .._service_methods import ServiceMethods
+from .._services.handle import engine_of
+from .._submitter import Submitter
+from ..future import Future, keep
+from ..options import SwiftFunction, TaskOptions
+from .answers import Answered, Answers
+
+
+class _Session(ServiceMethods):
+    """Reaches the services of a session without keeping its client alive."""
+
+    def __init__(self, engine: Engine) -> None:
+        self._engine = engine
+
+    def _leave_parent(self) -> None:
+        """A forked child gets another submitter, and with it another object of this class."""
+
+
+class _Known:
+    """A wrapped function with a set of options."""
+
+    __slots__ = ("function", "make_task", "number", "options", "watch", "wrapped")
+
+    def __init__(self, wrapped: CachedFunction, options: int) -> None:
+        self.function = wrapped.function
+        self.wrapped = wrapped
+        self.options = options
+        #: That of its definition. 0: each call contains the function, and hashes it again.
+        self.number = 0
+        #: None for an importable function, whose changes in this process do not reach the executors.
+        self.watch: Watch | None = None
+        #: Set if calls may be answered here.
+        self.make_task: Callable[[bytes], Future[Any]] | None = None
+
+
+class CachedCalls:
+    """The cached calls of one session."""
+
+    def __init__(self, engine: Engine, submitter: Submitter) -> None:
+        self._engine = engine
+        self._submitter = submitter
+        self._known: dict[tuple[int, int], _Known] = {}
+        self._registered = frozenset(registered)
+        self._handle = b""
+        self._answers: Answers | None = None
+
+    def submit(
+        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: int
+    ) -> Future[Any]:
+        """Like `Submitter.submit`."""
+        if self._registered != registered:
+            self._registered = frozenset(registered)
+            for key in list(self._known):
+                self._drop(key)
+        # The functions that one `lambda` makes in a loop share an entry.
+        key = id(function.__code__ if type(function) is types.FunctionType else function), options
+        known = self._known.get(key)
+        if known is None or not (
+            known.watch.holds(function) if known.watch else known.number and known.function is function
+        ):
+            try:
+                known = self._learn(key, function)
+            except UnhashableError as error:
+                raise_if_from_handler(error.__cause__ or error)
+                return self._submitter.failed(error)
+        answers = self._answers
+        if known.make_task is None or answers is None or not LEAVES.issuperset(map(type, args)):
+            return self._submitter.submit(known.wrapped, args, kwargs, known.options)
+        if kwargs and not LEAVES.issuperset(map(type, kwargs.values())):
+            return self._submitter.submit(known.wrapped, args, kwargs, known.options)
+        call = known.number, encoded([args, kwargs])
+        results = answers.current() if answers.is_in_use and self._engine.ledger.refusal is None else None
+        if results is not None and (pickled := results.get(call)) is not None:
+            return Answered(self._engine, pickled, known.make_task)
+        future = self._submitter.submit(known.wrapped, args, kwargs, known.options)
+        if len(call[1]) < limits.INLINE_BYTES_MAX:
+            keep(future, OnHit(CACHED, limits.INLINE_BYTES_MAX, partial(answers.note, results, call)))
+        return future
+
+    def submit_listing(
+        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: int
+    ) -> Future[Any]:
+        """Like `Submitter.submit_listing`."""
+        if function is graphs.identity:
+            return self._submitter.submit_listing(function, args, kwargs, options)
+        _refuse_swift(function)
+        return self.submit(self._submitter.listing(function), args, kwargs, options)
+
+    def wrapped(self, function: Any, options: TaskOptions, *, is_whole_task: bool = True) -> CachedFunction:
+        """The function with its digest. Raises `TypeError` if it cannot be hashed."""
+        _refuse_swift(function)
+        hasher = KeyHasher()
+        # It may set the globals that the function reads.
+        hasher.add([("", function), ("the initializer of the client", self._submitter.initializer)])
+        names = {name for name in hasher.names - hasher.assigned if _is_imported(name[0])}
+        plan = Plan(
+            hasher.digest(),
+            outlines.of_names(names, hasher.libraries),
+            tuple(kind for kind in hasher.classes if not by_value.is_importable(kind)),
+            options.cache if isinstance(options.cache, str) else self._handle or self._open(),
+            is_whole_task,
+            options.mode == "asyncio" and is_whole_task,
+        )
+        return CachedFunction(function, plan)
+
+    def _open(self) -> bytes:
+        own = (client for client in _current.task_clients if engine_of(client) is self._engine)
+        client: Any = next(own, None) or _Session(self._engine)
+        self._answers = Answers(client.cache(NAME, timeout=limits.ANSWER_CHECK_SECONDS))
+        self._handle = pickle.dumps(client.cache(NAME))
+        return self._handle
+
+    def _learn(self, key: tuple[int, int], function: Callable[..., Any]) -> _Known:
+        submitter, options = self._submitter, self._engine.outbox.option_sets[key[1]]
+        if self._engine.ledger.refusal is not None:
+            raise submitter.refusal()
+        known = _Known(self.wrapped(function, options), submitter.named(function, key[1]))
+        before = self._drop(key)
+        is_importable = definition_by_name(function) is not None
+        # Most functions that are sent by value are called once, or capture other values each time.
+        if is_importable or (before is not None and before.wrapped.plan.digest == known.wrapped.plan.digest):
+            self._define(known, is_importable)
+        keeps_tasks = self._engine.ledger.detached
+        if known.number and options.cache is True and options.result in {None, "pickle"} and not keeps_tasks:
+            known.make_task = self._ended_task
+        while len(self._known) >= limits.VALUES_KEPT_MAX:
+            self._drop(next(iter(self._known.copy())))
+        self._known[key] = known
+        return known
+
+    def _define(self, known: _Known, is_importable: bool) -> None:
+        try:
+            watch = None if is_importable else Watch(known.function)
+            if watch is not None and watch.is_blind:
+                # The digest covers the content of mapped files, so the comparison has to see it too.
+                packed = mapped.copied()(pack)(self._engine, known.function)
+                watch.compare = mapped.copied()(partial(packed.is_same, self._engine))
+            number = self._submitter.define_value(known.wrapped)
+        except Exception as error:
+            # If it cannot be pickled at all, the call reports that.
+            raise_if_from_handler(error)
+            return
+        with self._engine.outbox.lock:
+            self._engine.outbox.by_name[known.wrapped] = number
+        known.number, known.watch = number, watch
+
+    def _drop(self, key: tuple[int, int]) -> _Known | None:
+        known, outbox = self._known.pop(key, None), self._engine.outbox
+        if known is not None and known.number:
+            with outbox.lock:
+                if outbox.by_name.pop(known.wrapped, None) is not None:
+                    # Another thread may be about to use the number.
+                    outbox.forgotten.add(known.number)
+                    outbox.forget(known.number)
+        return known
+
+    def _ended_task(self, pickled: bytes) -> Future[Any]:
+        """A task that the scheduler ends at once with this value, as for `put`."""
+        number = self._submitter.importable_number(cached)
+        payload = wire.Payload(wire.PICKLE, pickled, ())
+        future = self._submitter.add(number, 0, wire.KIND_PYTHON, payload, [], True, wire.IS_VALUE)
+        self._engine.push()
+        return future
+
+
+def _refuse_swift(function: object) -> None:
+    if isinstance(function, Command):
+        raise TypeError(f"{function!r} cannot have the option cache, because a program cannot be hashed")
+    if isinstance(function, SwiftFunction):
+        raise TypeError(
+            f"swift({function.name!r}) cannot have the option cache, because compiled code cannot be hashed. "
+            "Use getOrCompute of a cache inside the function"
+        )
+
+
+def _is_imported(module: object) -> bool:
+    """Whether this is a module of the user that executors import."""
+    if not isinstance(module, str) or module == "__main__" or libraries.version(module) is not None:
+        return False
+    return not any(f"{module}.".startswith(f"{name}.") for name in registered)

@@ -1,0 +1,1 @@
+"""Brings the code of a program to the executors, and keeps it up to date there."""

@@ -1,0 +1,18 @@
+"""The limits of the code that a client ships. Swift's client has the same ones."""
+
+from __future__ import annotations
+
+from typing import Final
+
+#: The scheduler, each worker and each executor keep the files in memory, and they travel in one piece.
+CODE_BYTES_MAX: Final = 64 << 20
+#: Each new executor compares every file. A folder with more was probably given by mistake.
+CODE_FILES_MAX: Final = 10_000
+#: The files that restarts have sent are kept as well, until the session ends.
+SENT_BYTES_MAX: Final = 2 * CODE_BYTES_MAX
+#: Each restart is a setup, of which a session may have 1,024.
+RESTARTS_MAX: Final = 1_000
+#: Linux starts no program with a longer variable.
+VARIABLE_BYTES_MAX: Final = 128 << 10
+#: Clients that an executor keeps open for tasks with other code than the running one. Each has a thread.
+IDLE_TASK_CLIENTS_MAX: Final = 4

@@ -1,0 +1,162 @@
+"""The code, environment and restarts of one client, and the setups that bring them to executors."""
+
+from __future__ import annotations
+
+import copy
+import os
+import pickle
+import threading
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from isthmus_bridge.shipping import sessions
+from isthmus_bridge.shipping.folders import File
+from isthmus_bridge.shipping.modules import WORKING
+
+from .._engine.engine import Engine
+from .._protocol import wire
+from ..errors import LimitExceeded
+from . import files
+from .limits import RESTARTS_MAX, SENT_BYTES_MAX, VARIABLE_BYTES_MAX
+
+#: A flag of a setup: the task that contains this client has had the same, so tasks can run inside it.
+_IS_INHERITED: Final = 1
+
+
+class Shipment:
+    """What the executors of one session are told. Raises `TypeError` or `ValueError` for bad arguments."""
+
+    def __init__(
+        self,
+        py_modules: Sequence[files.Module],
+        working_dir: str | os.PathLike[str] | None,
+        env: Mapping[str, str] | None,
+        max_tasks: int | None,
+    ) -> None:
+        self.env = _checked_env(env)
+        self.max_tasks = _checked_max_tasks(max_tasks)
+        self.sources = files.sources(py_modules, working_dir)
+        self.has_working_dir = WORKING in self.sources
+        self.files: Mapping[str, File] = files.read(self.sources)
+        #: The restarts of other sessions that count for this one too, by session.
+        self._inherited: dict[int, int] = {}
+        self._is_of_task = False
+        self._session = self._restarts = self._sent_bytes = 0
+        self._lock = threading.Lock()
+
+    def inherit(self, tenant: sessions.Tenant) -> None:
+        """Take over what the running task has, unless this client was given code or variables of its own."""
+        self._inherited = {session: number for session, number in tenant.restarts.items() if number}
+        if self.sources or self.env:
+            return
+        self._is_of_task = not self.max_tasks
+        self.env, self.has_working_dir = tenant.env, tenant.has_working_dir
+        if tenant.version is not None:
+            self.files = tenant.version.files
+
+    def for_new_session(self) -> Shipment:
+        """The present state, for a detached client or a forked child."""
+        other = copy.copy(self)
+        other._inherited = self._inherited | ({self._session: self._restarts} if self._restarts else {})
+        other._restarts, other._lock = 0, threading.Lock()
+        return other
+
+    @property
+    def has_code(self) -> bool:
+        """Whether files are shipped."""
+        return bool(self.files) or self.has_working_dir
+
+    def begin(self, engine: Engine) -> None:
+        """Send the first setup of a session, if it needs one. It must come before the initializer."""
+        self._session, self._sent_bytes = engine.session_id, _size(self.files)
+        if self.has_code or self.env or self.max_tasks or self._inherited:
+            _send(
+                engine, self.files, _IS_INHERITED if self._is_of_task else 0, env=self.env,
+                has_working_dir=self.has_working_dir, max_tasks=self.max_tasks,
+                inherited=list(self._inherited.items()),
+            )  # fmt: skip
+
+    def restart(self, engine: Engine) -> None:
+        """Read the files again, and ask for new executors. If this raises, everything stays as it was."""
+        with self._lock:
+            now = files.read(self.sources) if self.sources else self.files
+            changed = {name: file for name, file in now.items() if self.files.get(name) != file}
+            sent = self._sent_bytes + _size(changed)
+            if self._restarts >= RESTARTS_MAX or sent > SENT_BYTES_MAX:
+                raise LimitExceeded(
+                    f"a client can restart its executors {RESTARTS_MAX} times and send "
+                    f"{SENT_BYTES_MAX >> 20} MiB of code in all; this would be restart {self._restarts + 1}, "
+                    f"with {sent} bytes: create a new client"
+                )
+            # Counted first: after an interrupt, a number may be missing, but must not be used twice.
+            self._restarts, self._sent_bytes = self._restarts + 1, sent
+            _send(engine, changed, 0, removed=sorted(self.files.keys() - now), restart=self._restarts)
+            self.files = now
+
+    def content_of(self, path: str) -> bytes | None:
+        """What was shipped of a local file; None if it was not."""
+        for top, source in self.sources.items():
+            if path == source or path.startswith(source + os.sep):
+                file = self.files.get(top + path[len(source) :])
+                if file is not None:
+                    return file[0]
+        return None
+
+
+def shipment_of(
+    py_modules: Sequence[files.Module] | Shipment,
+    working_dir: str | os.PathLike[str] | None,
+    env: Mapping[str, str] | None,
+    max_tasks: int | None,
+    tenant: sessions.Tenant | None,
+) -> Shipment:
+    """The shipment of a new client. `Client.detached` gives its own in the place of `py_modules`."""
+    if isinstance(py_modules, Shipment):
+        return py_modules.for_new_session()
+    shipment = Shipment(py_modules, working_dir, env, max_tasks)
+    if tenant is not None:
+        shipment.inherit(tenant)
+    return shipment
+
+
+def _send(engine: Engine, new: Mapping[str, File], flags: int, **more: Any) -> None:
+    more["files"] = {name: content for name, (content, _) in new.items()}
+    more["executable"] = [name for name, (_, is_executable) in new.items() if is_executable]
+    payload, attachments = wire.payload(wire.PICKLE, pickle.dumps(((sessions.FORMAT,), more), 5), ())
+    outbox = engine.outbox
+    with outbox.lock:
+        # Each setup has a function of its own, by which a durable session tells them apart.
+        number = outbox.define(wire.KIND_PYTHON, wire.PICKLE, pickle.dumps(sessions.set_up, 5))
+        body = wire.setup(number, payload)[wire.RECORD_HEADER_BYTES :]
+        outbox.add(wire.record(wire.SETUP, body, flags, len(attachments)), attachments)
+
+
+def _size(some: Mapping[str, File]) -> int:
+    return sum(len(content) for content, _ in some.values())
+
+
+def _checked_env(env: Mapping[str, str] | None) -> dict[str, str]:
+    # The messages show no values, which may be secrets.
+    if env is not None and not isinstance(env, Mapping):
+        raise TypeError(f'env is a dict of strings, as {{"MODE": "test"}}, not a {type(env).__name__}')
+    for name, value in (env or {}).items():
+        if not isinstance(name, str) or not isinstance(value, str):
+            raise TypeError(f"the names and values of env are strings; {name!r} is a {type(value).__name__}")
+        if not name or "=" in name or "\0" in name + value:
+            raise ValueError(
+                f"env: {name!r} cannot be set: a name is not empty and has no '=', and no NUL occurs"
+            )
+        if len(os.fsencode(f"{name}={value}")) >= VARIABLE_BYTES_MAX:
+            raise ValueError(f"env: {name!r} has {VARIABLE_BYTES_MAX >> 10} KiB or more: send it as a file")
+    return dict(env or {})
+
+
+def _checked_max_tasks(count: int | None) -> int:
+    """The errors are those of `ProcessPoolExecutor`."""
+    if count is None:
+        return 0
+    if isinstance(count, bool) or not isinstance(count, int):
+        raise TypeError("max_tasks_per_child must be an integer")
+    if count <= 0:
+        raise ValueError("max_tasks_per_child must be >= 1")
+    return count

@@ -1,0 +1,1 @@
+"""Tasks that yield items, which their caller reads as they come."""
