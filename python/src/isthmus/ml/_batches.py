@@ -1,0 +1,282 @@
+"""Batch inference: a model is built once in each of some actors, which share the batches.
+
+`ActorPool.map` gives calls to actors that still wait for a gpu, and results come in order, so one such actor
+would hold up all. Here an actor gets batches only once its model is built, and a batch whose actor is lost
+goes to any other.
+"""
+
+from __future__ import annotations
+
+import inspect
+import itertools
+from collections import deque
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
+
+import isthmus
+
+from ._capacity import Demand, capacity
+from ._crews import LOSSES, check_count, dismiss, raise_if_refused
+from ._output import show_output
+from ._views import check_view, client_of, known_slots
+
+if TYPE_CHECKING:
+    from isthmus import Actor, Client, Future, TaskView
+
+#: One batch runs and one waits behind it, which hides the way there and back.
+BATCHES_PER_ACTOR: Final = 2
+#: The batches per actor that are read and not yet yielded. So many let the others go on past a slow one.
+READ_AHEAD_PER_ACTOR: Final = 8
+#: A batch or a constructor that has lost its process more often than this is probably the cause.
+LOSSES_MAX: Final = 3
+#: Each actor is a process, and takes some of the client's sets of options.
+ACTORS_MAX: Final = 1_024
+
+
+def map_batches(
+    model: Callable[..., Any],
+    items: Iterable[Any],
+    /,
+    *,
+    batch_size: int | None = None,
+    args: Sequence[Any] = (),
+    kwargs: Mapping[str, Any] | None = None,
+    method: str = "__call__",
+    actors: int | None = None,
+    client: Client | TaskView | None = None,
+) -> Generator[Any]:
+    """Build `model(*args, **kwargs)` once per actor, call it for each batch, and yield the results in order.
+
+    The actors start with the first result that is asked for, and end with the iterator.
+
+    Args:
+        model: a class, or a function that returns the model.
+        items: the input, which may be endless. It is read a limited way ahead of the results.
+        batch_size: the items in a batch. Arrays, tensors, data frames and Arrow tables are sliced, and other
+            items are gathered in lists. By default, each item is a batch already.
+        args: arguments of `model`. They are sent once, and may be futures.
+        kwargs: its keyword arguments.
+        method: the method that gets a batch. By default, the model itself is called.
+        actors: the most actors. By default, one per slot; if the scheduler is reached over TCP, one per
+            worker. Those that get no resources are not waited for.
+        client: a client, or a view with options such as `resources`. By default, the current client.
+    """
+    check_view(client)
+    if isinstance(args, (str, bytes)) or not isinstance(args, Sequence):
+        raise TypeError(f"args is a tuple of arguments for the model, such as args=(path,), not {args!r}")
+    if not isinstance(method, str):
+        raise TypeError(f"method is the name of a method of the model, not {method!r}")
+    if actors is not None:
+        check_count("actors", actors, 1, ACTORS_MAX)
+    recipe = (model, tuple(args), dict(kwargs or {}))
+    _check_recipe(*recipe)
+    batches = _batches_of(items, batch_size)
+    return _Inference(isthmus.current() if client is None else client, method).results(
+        recipe, batches, actors
+    )
+
+
+def _check_recipe(model: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+    advice = "give a class, or a function that returns the model, such as `lambda: fitted.predict`"
+    if not callable(model) or isinstance(model, isthmus.SwiftFunction):
+        raise TypeError(f"map_batches cannot build a model from {model!r}: {advice}")
+    try:
+        signature = inspect.signature(model)
+    except (TypeError, ValueError):
+        return
+    try:
+        signature.bind(*args, **kwargs)
+    except TypeError as error:
+        raise TypeError(f"map_batches calls {model!r} with args and kwargs ({error}): {advice}") from None
+
+
+def _batches_of(items: Any, size: int | None) -> Iterator[Any]:
+    if isinstance(items, (str, bytes, Mapping)):
+        raise TypeError(f"the input is a list or another iterable of items, not one {type(items).__name__}")
+    is_table = bool(getattr(items, "shape", None)) or hasattr(items, "to_pylist")
+    if size is None:
+        if is_table:
+            raise TypeError(f"say how many rows of the {type(items).__name__} make a batch: batch_size=N")
+        return iter(items)
+    check_count("batch_size", size, 1)
+    if not is_table:
+        return _lists(iter(items), size)
+    rows, count = getattr(items, "iloc", items), items.shape[0] if hasattr(items, "shape") else len(items)
+    return (_compact(rows[start : start + size]) for start in range(0, count, size))
+
+
+def _compact(rows: Any) -> Any:
+    """A slice of a tensor would be pickled with all of its storage."""
+    return rows.clone() if hasattr(rows, "untyped_storage") else rows
+
+
+def _lists(items: Iterator[Any], size: int) -> Iterator[list[Any]]:
+    while True:
+        batch: list[Any] = []
+        try:
+            batch.extend(itertools.islice(items, size))
+        except Exception:
+            if batch:
+                yield batch
+            raise
+        if not batch:
+            return
+        yield batch
+
+
+class BatchModel:
+    """The actor. Keywords of the user's constructor cannot collide with the settings of actors here."""
+
+    def __init__(self, recipe: tuple[Any, ...], method: str) -> None:
+        build, args, kwargs = recipe
+        model = build(*args, **kwargs)
+        if not callable(getattr(model, method, None)):
+            raise TypeError(
+                f"the model, a {type(model).__name__}, has no method {method}: name the one that takes a "
+                'batch, as in method="predict"'
+            )
+        self._apply = getattr(model, method)
+
+    def ready(self) -> None:
+        """Ends when the model is built."""
+
+    def apply(self, batch: Any) -> Any:
+        """The result for one batch."""
+        return self._apply(batch)
+
+
+@dataclass(eq=False)
+class _Batch:
+    #: It is kept in the cluster until its result is here.
+    value: Future[Any]
+    call: Future[Any] | None = None
+    #: Whether the call has ended for good.
+    is_done: bool = False
+    losses: int = 0
+
+
+@dataclass(eq=False)
+class _Member:
+    actor: Actor
+    #: None once the model is built.
+    building: Future[None] | None
+    batches: deque[tuple[_Batch, Future[Any]]] = field(default_factory=deque)
+
+
+class _Inference:
+    """One call of `map_batches`."""
+
+    def __init__(self, view: Client | TaskView, method: str) -> None:
+        self._view, self._method = view, method
+        self._client = client_of(view)
+        self._members: list[_Member] = []
+        #: The batches that are read and not yet yielded, and those of them that no actor has.
+        self._pending: deque[_Batch] = deque()
+        self._unsent: deque[_Batch] = deque()
+        self._failed_starts = 0
+
+    def results(self, recipe: tuple[Any, ...], batches: Iterator[Any], most: int | None) -> Generator[Any]:
+        most = most or min(self._default_size(), ACTORS_MAX)
+        sent, pending = self._client.put(recipe), self._pending
+        read, has_more, failure = 0, True, None
+        try:
+            while pending or has_more:
+                self._collect()
+                # A short input needs few actors.
+                while pending and len(self._members) < min(most, read):
+                    self._add_member(sent)
+                self._send()
+                if pending and pending[0].is_done:
+                    yield from self._take_first()
+                elif has_more and len(pending) < most * READ_AHEAD_PER_ACTOR:
+                    try:
+                        pending.append(_Batch(self._client.put(next(batches))))
+                    except Exception as error:
+                        # It is raised after the earlier results.
+                        has_more, failure = False, None if isinstance(error, StopIteration) else error
+                    else:
+                        self._unsent.append(pending[-1])
+                        read += 1
+                else:
+                    isthmus.wait(self._awaited(), return_when=isthmus.FIRST_COMPLETED)
+        finally:
+            calls = [call for member in self._members for _, call in member.batches]
+            dismiss(self._client, [member.actor for member in self._members], calls)
+        if failure is not None:
+            raise failure
+
+    def _default_size(self) -> int:
+        slots = known_slots(self._view) or capacity(self._client, Demand())
+        # One of the stores is the scheduler's own.
+        return slots or max(1, len(self._client.memory()) - 1)
+
+    def _add_member(self, recipe: Future[Any]) -> None:
+        actor = self._view.actor(BatchModel, recipe, self._method, repeat_calls=True)
+        self._members.append(_Member(actor, actor.ready.options(deadline=None, result=None)()))
+
+    def _awaited(self) -> list[Future[Any]]:
+        building = [member.building for member in self._members if member.building is not None]
+        return building + [member.batches[0][1] for member in self._members if member.batches]
+
+    def _send(self) -> None:
+        while self._unsent:
+            ready = (member for member in self._members if member.building is None)
+            member = min(ready, key=lambda member: len(member.batches), default=None)
+            if member is None or len(member.batches) >= BATCHES_PER_ACTOR:
+                return
+            batch = self._unsent.popleft()
+            batch.call = member.actor.apply(batch.value)
+            member.batches.append((batch, batch.call))
+
+    def _collect(self) -> None:
+        """Note the calls that have ended."""
+        for member in list(self._members):
+            if member.building is not None and member.building.done():
+                self._note_start(member, member.building.exception())
+            while member.batches and member.batches[0][1].done():
+                batch, call = member.batches.popleft()
+                show_output(call)
+                if isinstance(call.exception(), LOSSES):
+                    self._drop(member)
+                    self._repeat(batch)
+                else:
+                    batch.is_done = True
+
+    def _note_start(self, member: _Member, error: BaseException | None) -> None:
+        member.building = None
+        if error is None:
+            self._failed_starts = 0
+            return
+        raise_if_refused(error, self._view)
+        self._failed_starts += 1
+        if not isinstance(error, LOSSES) or self._failed_starts > LOSSES_MAX * len(self._members):
+            raise error
+        self._drop(member)
+
+    def _drop(self, member: _Member) -> None:
+        """The batches that waited behind the running one are not to blame."""
+        self._members.remove(member)
+        dismiss(self._client, [member.actor], [call for _, call in member.batches])
+        while member.batches:
+            self._unsent.appendleft(member.batches.pop()[0])
+
+    def _repeat(self, batch: _Batch) -> None:
+        batch.losses += 1
+        batch.is_done = batch.losses > LOSSES_MAX
+        if not batch.is_done:
+            self._unsent.appendleft(batch)
+
+    def _take_first(self) -> Iterator[Any]:
+        batch = self._pending[0]
+        assert batch.call is not None
+        try:
+            result = batch.call.result()
+        except isthmus.ValueLost:
+            # A large result stays with its worker until now.
+            self._repeat(batch)
+            if batch.is_done:
+                raise
+        else:
+            self._pending.popleft()
+            yield result

@@ -1,0 +1,1 @@
+"""Gangs: processes that start, stop and restart together."""

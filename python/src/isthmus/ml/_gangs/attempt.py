@@ -1,0 +1,143 @@
+"""One attempt of a gang: starts the ranks, answers their requests, and notices the first failure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import isthmus
+
+from .._crews import LOSSES, dismiss
+from .._output import show_output
+from . import limits
+from .network import Site
+from .rank import Place, Verb
+
+if TYPE_CHECKING:
+    from isthmus import Actor, Client, Future
+
+
+@dataclass
+class Checkpoints:
+    """What the client keeps from one attempt to the next."""
+
+    shared: bytes | None = None
+    own: list[bytes] | None = None
+
+
+class Attempt:
+    """Owns the actors until `stop`."""
+
+    def __init__(self, client: Client, placed: list[tuple[Actor, Site]], checkpoints: Checkpoints) -> None:
+        self._client, self._checkpoints = client, checkpoints
+        self._actors = [actor for actor, _ in placed]
+        self._sites = [site for _, site in placed]
+        self._runs: list[Future[Any]] = []
+        #: The calls that are not dealt with, each with its rank.
+        self._open: dict[Future[Any], int] = {}
+        #: The ranks that wait for the others.
+        self._meeting: dict[int, tuple[Verb, bytes]] = {}
+        self._results: dict[int, Any] = {}
+        self._saver: int | None = None
+        #: The errors by rank, in the order in which they were seen.
+        self.failures: dict[int, BaseException] = {}
+
+    def prepare(self, job: list[Future[Any]], number: int) -> None:
+        """Everything that can fail before the function runs, so that all ranks begin it or none."""
+        sites, saved = self._sites, self._checkpoints
+        host, store_port, port = self._actors[0].listen(sites).result()
+        machines = [site.machine for site in sites]
+        for index, machine in enumerate(machines):
+            local = index - machines.index(machine), machines.count(machine)
+            place = Place(index, len(sites), *local, host, port, number)
+            self._open[self._actors[index].join(place, sites, store_port)] = index
+        self._wait_for_all()
+        shared = None if saved.shared is None else self._client.put(saved.shared)
+        for index, actor in enumerate(self._actors):
+            self._open[actor.load(job, shared, saved.own[index] if saved.own else None)] = index
+        self._wait_for_all()
+
+    def _wait_for_all(self) -> None:
+        for call in isthmus.wait(self._open, return_when=isthmus.FIRST_EXCEPTION).done:
+            call.result()
+        self._open.clear()
+
+    def run(self, options: Mapping[str, Any]) -> list[Any] | None:
+        """The results by rank; None if there are `failures`."""
+        for index, actor in enumerate(self._actors):
+            self._runs.append(actor.run.options(**options)())
+            self._open[self._runs[index]] = index
+            self._open[actor.request()] = index
+        while len(self._results) < len(self._actors):
+            for call in isthmus.wait(self._open, return_when=isthmus.FIRST_COMPLETED).done:
+                self._take(call, self._open.pop(call))
+            if self.failures:
+                return None
+            self._end_meeting()
+        return [self._results[index] for index in range(len(self._actors))]
+
+    def _take(self, call: Future[Any], index: int) -> None:
+        show_output(call)
+        error = call.exception()
+        try:
+            value = call.result() if error is None else None
+        except isthmus.ValueLost as lost:
+            error = lost
+        if error is not None:
+            # A timeout ends the process, and with it the call for requests, but only the run says why.
+            if call is self._runs[index] or not (index in self._results or index in self.failures):
+                self.failures[index] = error
+        elif call is self._runs[index]:
+            self._results[index] = value
+        elif value is not None and value[0] == "save":
+            self._save(index, value[1])
+        elif value is not None:
+            self._meeting[index] = value
+
+    def _answer(self, index: int, answer: object) -> None:
+        self._open[self._actors[index].request(answer)] = index
+
+    def _save(self, index: int, data: bytes) -> None:
+        if self._saver not in (None, index):
+            words = (
+                f"ranks {self._saver} and {index} have both called rank.save, but all ranks load the same "
+                "state: call it under `if rank.index == 0`, or call rank.save_own on all ranks"
+            )
+            self._answer(index, RuntimeError(words))
+        else:
+            self._saver, self._checkpoints.shared = index, data
+            self._answer(index, None)
+
+    def _end_meeting(self) -> None:
+        """Answer the ranks that wait, if all are there or never will be."""
+        meeting = self._meeting
+        verbs = {verb: index for index, (verb, _) in meeting.items()}
+        answer: object = None
+        if len(verbs) > 1 or (verbs and self._results):
+            doings = [f"rank {index} is in rank.{verb}" for verb, index in verbs.items()]
+            doings += [f"rank {min(self._results)} has returned"] if self._results else []
+            answer = RuntimeError(f"{' and '.join(doings)}: all ranks must make the same collective calls")
+        elif len(meeting) < len(self._actors):
+            return
+        elif "save_own" in verbs:
+            self._checkpoints.own = [meeting[index][1] for index in sorted(meeting)]
+        elif "exchange" in verbs:
+            answer = self._client.put([meeting[index][1] for index in sorted(meeting)])
+        for index in meeting:
+            self._answer(index, answer)
+        meeting.clear()
+
+    def await_cause(self) -> None:
+        """Give the other ranks a moment to fail too."""
+        for call in isthmus.wait(self._runs, limits.CAUSE_SECONDS).done:
+            if not call.cancelled() and (error := call.exception()) is not None:
+                self.failures[self._runs.index(call)] = error
+
+    def cause(self) -> tuple[int, BaseException]:
+        """A lost rank, because its peers then raise errors of their connections; otherwise the first."""
+        return min(self.failures.items(), key=lambda failure: not isinstance(failure[1], LOSSES))
+
+    def stop(self) -> None:
+        """End all ranks. Their processes are not used again, whatever a library has left in them."""
+        dismiss(self._client, self._actors, self._open)

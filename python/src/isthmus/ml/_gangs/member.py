@@ -1,0 +1,93 @@
+"""The actor of a rank. One call runs the user's function, and a second one beside it fetches its requests.
+
+So a rank needs no client and no key, and it does not lend its slot while it waits for the others.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import os
+import socket
+import threading
+from collections.abc import Callable
+from queue import SimpleQueue
+from typing import Any
+
+import isthmus
+
+from . import network, torch_store
+from .rank import Place, Rank, Verb
+
+
+class GangMember:
+    """The client calls these methods in the order in which they stand here."""
+
+    _place: Place
+    _function: Callable[[], Any]
+
+    def __init__(self) -> None:
+        self._requests: SimpleQueue[tuple[Verb, bytes] | None] = SimpleQueue()
+        self._answers: SimpleQueue[Any] = SimpleQueue()
+        self._asking = threading.Lock()
+        self._process = os.getpid()
+
+    def site(self) -> network.Site:
+        """Where it is. An answer shows that it has its slot."""
+        return network.site()
+
+    def listen(self, sites: list[network.Site]) -> tuple[str, int, int]:
+        """Only for rank 0: its address, the port of PyTorch's store, and a free port."""
+        host = network.own_address(sites, 0)
+        store_port = torch_store.listen(host)
+        with socket.create_server((host, 0)) as free:
+            return host, store_port, free.getsockname()[1]
+
+    def join(self, place: Place, sites: list[network.Site], store_port: int) -> None:
+        """Set the variables of `torchrun`, before a library is imported that reads them."""
+        self._place = place
+        variables = {
+            "RANK": place.number,
+            "WORLD_SIZE": place.size,
+            # Programs choose their gpu by it, and a rank sees only its own.
+            "LOCAL_RANK": 0 if isthmus.get_devices() else place.local_index,
+            "LOCAL_WORLD_SIZE": place.local_size,
+            "MASTER_ADDR": place.host,
+            "MASTER_PORT": store_port,
+            "TORCHELASTIC_USE_AGENT_STORE": True,
+        }
+        os.environ.update({name: str(value) for name, value in variables.items()})
+        interface = network.interface_of(network.own_address(sites, place.number))
+        for name in ("GLOO_SOCKET_IFNAME", "NCCL_SOCKET_IFNAME"):
+            if interface is not None and (place.local_size == place.size or name not in os.environ):
+                os.environ[name] = interface
+
+    def load(self, job: list[Any], shared: bytes | None, own: bytes | None) -> None:
+        """Receive the function, its arguments and the checkpoints."""
+        function, (args, kwargs) = job
+        rank = Rank(self._place, self._ask, shared, own)
+        self._function = lambda: function(rank, *args, **kwargs)
+
+    def run(self) -> Any:
+        """The result of the function."""
+        try:
+            result = self._function()
+            return asyncio.run(result) if inspect.iscoroutine(result) else result
+        finally:
+            self._requests.put(None)
+
+    def request(self, *answer: Any) -> tuple[Verb, bytes] | None:
+        """Take the answer to the last request, and wait for the next. None if the function has ended."""
+        if answer:
+            self._answers.put(answer[0])
+        return self._requests.get()
+
+    def _ask(self, verb: Verb, data: bytes) -> Any:
+        if os.getpid() != self._process:
+            raise RuntimeError(f"rank.{verb} works only in the rank's own process, not in a forked child")
+        with self._asking:
+            self._requests.put((verb, data))
+            answer = self._answers.get()
+        if isinstance(answer, RuntimeError):
+            raise answer
+        return answer

@@ -1,0 +1,1 @@
+"""A backend for joblib, and with it for scikit-learn."""

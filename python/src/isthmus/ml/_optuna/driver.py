@@ -1,0 +1,80 @@
+"""`optimize`: Optuna's own loop, with an objective that hands each trial to a task."""
+
+from __future__ import annotations
+
+import contextvars
+from collections.abc import Callable, Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import isthmus
+
+from .._views import check_view, estimated_slots
+
+if TYPE_CHECKING:
+    from optuna import Study, Trial
+    from optuna.trial import FrozenTrial
+
+
+def optimize(
+    study: Study,
+    objective: Callable[[Trial], float | Sequence[float]],
+    n_trials: int | None = None,
+    timeout: float | None = None,
+    n_jobs: int = -1,
+    catch: Iterable[type[Exception]] | type[Exception] = (),
+    callbacks: Iterable[Callable[[Study, FrozenTrial], None]] | None = None,
+    *,
+    client: isthmus.Client | isthmus.TaskView | None = None,
+    gc_after_trial: bool = False,
+    show_progress_bar: bool = False,
+) -> None:
+    """Like `study.optimize`, but each trial is a task. The study needs no database.
+
+    `client` is a client or a view with options; by default, the current client. `n_jobs` trials run at once.
+    -1 stands for the slots of the cluster; if its scheduler is elsewhere, they are estimated as its workers
+    times the cores of this machine. The sampler, the pruner and the callbacks run in this process.
+
+    A trial whose executor or worker is lost runs again with the same parameters. If its task is lost for
+    good, the trial fails and the study goes on. No trial is left running when this returns or raises.
+    """
+    try:
+        import optuna
+    except ImportError as error:
+        raise ImportError("isthmus.ml.optimize needs Optuna: pip install 'isthmus[optuna]'") from error
+    from .switchboard import Switchboard
+
+    if not isinstance(study, optuna.Study):
+        raise TypeError(f"study must be an optuna.Study, not {type(study).__name__}")
+    if not callable(objective):
+        raise TypeError(f"objective must be a function of a trial, not {type(objective).__name__}")
+    if type(n_jobs) is not int or (n_jobs < 1 and n_jobs != -1):
+        raise ValueError(f"n_jobs must be a positive integer, or -1 for all slots, not {n_jobs!r}")
+    check_view(client)
+    view = client or isthmus.get_client()
+    jobs = estimated_slots(view) if n_jobs == -1 else n_jobs
+    caught = (*(catch if isinstance(catch, Iterable) else [catch]), isthmus.TaskLost)
+    with Switchboard(view, objective) as board:
+        loop = partial(
+            study.optimize, board.run, n_trials=n_trials, timeout=timeout, n_jobs=jobs, catch=caught,
+            callbacks=None if callbacks is None else list(callbacks), show_progress_bar=show_progress_bar,
+            gc_after_trial=gc_after_trial,
+        )  # fmt: skip
+        if jobs == 1:
+            loop()
+        else:
+            _run_aside(loop, board.interrupt)
+
+
+def _run_aside(loop: Callable[[], Any], interrupt: Callable[[], None]) -> None:
+    """After Ctrl-C, Optuna waits for its threads. So this thread stays free to stop their trials."""
+    with ThreadPoolExecutor(1, "isthmus-optuna") as aside:
+        try:
+            running = aside.submit(contextvars.copy_context().run, loop)
+            # Unlike `result`, this can be interrupted after Polars was imported.
+            isthmus.wait([running])  # type: ignore[type-var]
+            running.result()
+        except BaseException:
+            interrupt()
+            raise

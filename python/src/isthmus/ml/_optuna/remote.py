@@ -1,0 +1,126 @@
+"""The side of a task: a trial and a study that pass each call on to the real ones."""
+
+from __future__ import annotations
+
+import inspect
+import threading
+import uuid
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+import optuna
+
+import isthmus
+
+from .messages import Question, Target, pack, send_now, unpack
+
+#: Attributes of a study that are not in its class. A trial gets copies of them.
+_OF_A_STUDY: Final = frozenset({"study_name", "sampler", "pruner"})
+
+
+class Line:
+    """The connection of a task to its trial. Each attempt, and each copy in a subtask, has its own."""
+
+    def __init__(self, board: str, number: int) -> None:
+        self.board, self.number = board, number
+        self._turn = threading.Lock()
+        self._asked = 0
+        self._name = f"{board}/{uuid.uuid4().hex}"
+        self._ends: tuple[isthmus.Topic[Any], isthmus.Subscription[Any]] | None = None
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Line, (self.board, self.number)
+
+    def ask(self, question: Question) -> Any:
+        """Return or raise what the real trial or study does."""
+        data = pack(question)
+        with self._turn:
+            if self._ends is None:
+                client = isthmus.get_client()
+                self._ends = client.topic(self.board), client.topic(self._name).subscribe("wait")
+            requests, replies = self._ends
+            self._asked += 1
+            sent = requests.publish([self.number, self._name, self._asked, data])
+            send_now(isthmus.get_client())
+            if not sent.result():
+                raise RuntimeError(f"the call of optimize that has started trial {self.number} has ended")
+            # An earlier question may have been interrupted before its answer.
+            answer = next(answer for asked, answer in replies if asked == self._asked)
+        error, value = unpack(answer)
+        if error is not None:
+            raise error
+        return value
+
+
+class RemoteStudy(optuna.Study):
+    """`trial.study` in a task."""
+
+    def __init__(self, line: Line) -> None:
+        self._line = line
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return RemoteStudy, (self._line,)
+
+    def __getattr__(self, name: str) -> Any:
+        if name not in _OF_A_STUDY:
+            raise AttributeError(f"a study has no attribute {name!r} in a task: only its public API is there")
+        return self._line.ask(("study", name, None))
+
+
+class RemoteTrial(optuna.Trial):
+    """What the objective gets in a task."""
+
+    def __init__(self, line: Line) -> None:
+        self._line, self.study = line, RemoteStudy(line)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return RemoteTrial, (self._line,)
+
+    def __getattr__(self, name: str) -> Any:
+        raise AttributeError(f"a trial has no attribute {name!r} in a task: its storage stays with the study")
+
+    @property
+    def number(self) -> int:
+        """The number of the trial in its study."""
+        return self._line.number
+
+    def report(self, value: float, step: int) -> None:
+        """See `optuna.Trial.report`."""
+        self._line.ask(("trial", "report", ((_plain(value), step), {})))
+
+
+def _passed_on(target: Target, name: str, is_method: bool) -> Any:
+    def call(self: Any, *args: Any, **kwargs: Any) -> Any:
+        return self._line.ask((target, name, (args, kwargs) if is_method else None))
+
+    call.__name__ = name
+    return call if is_method else property(call)
+
+
+def _pass_on_the_rest(kind: type, target: Target) -> None:
+    """The public members are looked up, so that those of any version of Optuna are covered."""
+    for name, member in inspect.getmembers(kind.__base__):
+        if not name.startswith("_") and name not in vars(kind):
+            setattr(kind, name, _passed_on(target, name, callable(member)))
+
+
+_pass_on_the_rest(RemoteStudy, "study")
+_pass_on_the_rest(RemoteTrial, "trial")
+
+
+def _plain(value: Any) -> Any:
+    """A float for a tensor, whose device the study's machine may lack. Optuna judges any other value."""
+    with suppress(TypeError, ValueError, RuntimeError):
+        return float(value) if hasattr(value, "__float__") else value
+    return value
+
+
+def run_trial(objective: Callable[[optuna.Trial], Any], board: str, number: int) -> tuple[str | None, Any]:
+    """The message of `TrialPruned` or None, and the value. Pruning is no failure, so it causes no retry."""
+    try:
+        value = objective(RemoteTrial(Line(board, number)))
+    except optuna.TrialPruned as pruned:
+        return str(pruned), None
+    is_several = isinstance(value, Sequence) and not isinstance(value, (str, bytes))
+    return None, [_plain(one) for one in value] if is_several else _plain(value)

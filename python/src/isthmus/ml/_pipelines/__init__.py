@@ -1,0 +1,1 @@
+"""Named steps as a graph of cached tasks, and the records of their runs."""

@@ -1,0 +1,191 @@
+"""A pipeline: its steps, and the way to its runs."""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeVar, overload
+
+from isthmus import Client, get_client, task
+
+from . import records
+from .driver import Driver, Planned
+from .run import Run
+from .stamps import stamp_of
+from .steps import Step, check_parameters, inputs_of, language, ordered, parameters_of
+from .table import Table
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from isthmus.options import Options
+
+    class _Settings(Options, total=False):
+        inputs: Sequence[str] | Mapping[str, str] | None
+        metrics: bool
+        files: Sequence[str | os.PathLike[str]]
+        version: str | int | None
+
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+_logger = logging.getLogger("isthmus")
+
+
+class Pipeline:
+    """Named steps, which run as a graph of cached tasks.
+
+    Args:
+        directory: keeps the values of steps in `results`, and the record of each run in `runs`.
+        parameters: defaults for the parameters of runs. They have precedence over those of functions.
+        options: task options for all steps; see `Client.options`. With `cache=True`, the values are kept in
+            the memory of the workers and not in the directory.
+    """
+
+    def __init__(
+        self,
+        directory: str | os.PathLike[str],
+        *,
+        parameters: Mapping[str, Any] | None = None,
+        **options: Unpack[Options],
+    ) -> None:
+        if not os.fspath(directory):
+            raise ValueError("a pipeline needs the path of a directory, not an empty text")
+        self.directory: Path = Path(directory).expanduser().absolute()
+        self._defaults = dict(parameters or {})
+        self._options = _checked({"cache": self.directory / "results", **options})
+        self._steps: dict[str, Step] = {}
+
+    @overload
+    def step(self, function: F, /, **settings: Unpack[_Settings]) -> F: ...
+
+    @overload
+    def step(self, /, **settings: Unpack[_Settings]) -> Callable[[F], F]: ...
+
+    def step(self, function: Any = None, /, **settings: Any) -> Any:
+        """Add a step, or replace the one of the same name. Returns the function, so it is a decorator too.
+
+        Each parameter of the function gets the value of the step with that name, or else the parameter of the
+        run. The function may also be `swift(name)` or `command(...)`.
+
+        Args:
+            name: the name of the step. Default: that of the function.
+            inputs: the names of the steps and parameters that the function takes by position. A dict gives
+                other names for some of a Python function's parameters.
+            metrics: the value is a number, or a dict whose numbers the run records.
+            files: files or folders of this machine; the step is computed again when they change.
+            version: the step is computed again when this changes. Compiled code cannot be hashed, so a Swift
+                function or a command needs this, or its executable in `files`.
+            settings: all others are task options. With `cache=False`, each run computes the step.
+        """
+        if function is None:
+            return lambda decorated: self.step(decorated, **settings)
+        if not callable(function) and language(function) == "python":
+            raise TypeError(f"a step is a function, not {function!r}. Name it with step(function, name=...)")
+        own = function.name if language(function) == "swift" else getattr(function, "__name__", None)
+        name = settings.pop("name", None) or own
+        if not isinstance(name, str) or name == "<lambda>":
+            raise TypeError(f"the step {function!r} needs a name: step(function, name=...)")
+        inputs = inputs_of(name, function, settings.pop("inputs", None))
+        files, version = settings.pop("files", ()), settings.pop("version", None)
+        files = [files] if isinstance(files, (str, os.PathLike)) else files
+        paths = tuple(Path(file).expanduser().absolute() for file in files)
+        has_metrics = settings.pop("metrics", False)
+        if not isinstance(has_metrics, bool):
+            raise TypeError(f"metrics of the step {name!r} is True or False, not {has_metrics!r}")
+        options = _checked({**self._options, **settings})
+        if options["cache"] and language(function) != "python" and not paths and version is None:
+            raise TypeError(
+                f"the step {name!r} would keep its old values when its code changes, because compiled code "
+                "cannot be hashed. Give it files=[the path of its executable], or a version= that you change "
+                "with the code, or cache=False"
+            )
+        self._steps[name] = Step(name, function, inputs, paths, version, has_metrics, options)
+        return function
+
+    def run(
+        self,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        targets: str | Sequence[str] | None = None,
+        client: Client | None = None,
+        **keywords: Any,
+    ) -> Run:
+        """Compute the steps whose code or inputs have changed, and wait for them.
+
+        Parameters are given as keywords, or as a dict. `targets` limits the run to these steps and what they
+        need. `client` is the current one by default.
+
+        If a step fails, no further one starts, and its exception is raised when those that had started have
+        ended. Ctrl-C cancels them. Either way the run is recorded, and the next one goes on from there.
+        """
+        if not isinstance(parameters, (Mapping, type(None))):
+            raise TypeError(
+                f"run takes a dict of parameters, not {parameters!r}; use the keywords targets and client"
+            )
+        if not isinstance(client, (Client, type(None))):
+            raise TypeError(f"client is a Client, not {client!r}; give options to Pipeline or to its steps")
+        steps = dict(self._steps)
+        given = {**self._defaults, **(parameters or {}), **keywords}
+        check_parameters(steps, given)
+        plan = []
+        for step in ordered(
+            steps, steps if targets is None else [targets] if isinstance(targets, str) else targets
+        ):
+            values = parameters_of(step, steps, given)
+            stamp = stamp_of(step, values.values(), self.directory) if step.options["cache"] else ()
+            plan.append(Planned(step, values, stamp))
+        if not plan:
+            raise ValueError("there is no step to run: add one with @pipeline.step")
+        client = client or get_client()
+        with records.new_folder(self.directory / "runs") as folder:
+            return Driver(client, plan, folder).run()
+
+    def runs(self) -> list[Run]:
+        """All runs in the directory, oldest first, without their values. This needs no cluster."""
+        found = []
+        for folder in records.folders(self.directory / "runs"):
+            try:
+                if (record := records.load(folder)) is not None:
+                    found.append(Run(folder, record, {}))
+            except (ValueError, TypeError) as error:
+                _logger.warning("the record of the run %s is left out: %s", folder, error)
+        return found
+
+    def table(self) -> Table:
+        """A row for each run, with its parameters and metrics: a list of dicts that prints as a table."""
+        runs = self.runs()
+        own = ("run", "status", "seconds", "computed")
+        parameters = {
+            name: f"{name} (parameter)" if name in own else name for run in runs for name in run.parameters
+        }
+        taken = {*own, *parameters}
+        metrics = {
+            name: f"{name} (metric)" if name in taken else name for run in runs for name in run.metrics
+        }
+        return Table(
+            {
+                **dict(
+                    zip(own, (run.number, run.status, round(run.seconds, 3), len(run.computed)), strict=True)
+                ),
+                **{title: run.parameters.get(name) for name, title in parameters.items()},
+                **{title: run.metrics.get(name) for name, title in metrics.items()},
+            }
+            for run in runs
+        )
+
+    def __repr__(self) -> str:
+        return f"<Pipeline in {self.directory}: {', '.join(self._steps) or 'no steps'}>"
+
+
+def _checked(options: dict[str, Any]) -> dict[str, Any]:
+    """Raises the errors of invalid task options now, and not in the middle of a run."""
+    # They are checked apart, because a step can have both `cache` and an engine.
+    task(**{**options, "cache": None})
+    task(cache=options["cache"])
+    if isinstance(options["cache"], (str, os.PathLike)):
+        return {**options, "cache": os.path.abspath(os.path.expanduser(options["cache"]))}
+    return options

@@ -1,0 +1,45 @@
+"""The functions that a pipeline runs on workers beside those of the user.
+
+The option `cache` covers only Python functions on the cluster's own workers. Any other step is cached by two
+such functions around it: `ticket` names the call, and `kept` stores its value under that name.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from typing import Any
+
+
+class NotKept(Exception):
+    """The call has a ticket but no value: it failed or was stopped, or the value was deleted."""
+
+
+class Unkeyed:
+    """Carries a value, or none, past the key of a cached call."""
+
+    def __init__(self, *values: Any) -> None:
+        self.values = values
+
+    def __isthmus_key__(self) -> None:
+        return None
+
+
+def stamped(_stamp: object, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    """Call the function. The stamp only counts in the key."""
+    return function(*args, **kwargs)
+
+
+def ticket(*_call: Any) -> str:
+    """A new name. Because this is cached, equal calls get the same one."""
+    return os.urandom(16).hex()
+
+
+def kept(_function: object, _ticket: object, offered: Unkeyed) -> Any:
+    """The value that was first offered with this ticket.
+
+    The function is given so that the cache knows the classes of a script that the value may contain.
+    """
+    if not offered.values:
+        raise NotKept
+    return offered.values[0]

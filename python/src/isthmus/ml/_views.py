@@ -1,0 +1,47 @@
+"""What the integrations need to know about a client or a view of one."""
+
+from __future__ import annotations
+
+import os
+import time
+import weakref
+from typing import Any, Final
+
+import isthmus
+
+from ._capacity import Demand, capacity
+
+#: How long a count of slots is used. Asking starts a process, and joblib asks several times for each call.
+COUNT_SECONDS: Final = 30.0
+
+_counts: Final[weakref.WeakKeyDictionary[isthmus.Client, tuple[float, int]]] = weakref.WeakKeyDictionary()
+
+
+def check_view(view: object) -> None:
+    """Raise `TypeError` unless `view` is a client, a view or None."""
+    if view is not None and not isinstance(view, (isthmus.Client, isthmus.TaskView)):
+        raise TypeError(f"client must be an isthmus.Client or a view of one, not {type(view).__name__}")
+
+
+def client_of(view: Any) -> isthmus.Client:
+    """The client behind a view."""
+    client: isthmus.Client = getattr(view, "_client", view)
+    return client
+
+
+def known_slots(view: Any) -> int | None:
+    """The slots of an embedded cluster. A client is not told those of another one."""
+    return getattr(view, "_slots", None)
+
+
+def estimated_slots(view: Any) -> int:
+    """The slots of a cluster on this machine; for another, its workers times the cores of this machine."""
+    if known := known_slots(view):
+        return known
+    client = client_of(view)
+    until, slots = _counts.get(client, (0.0, 0))
+    if time.monotonic() >= until:
+        # One of the stores is the scheduler's.
+        slots = capacity(client, Demand()) or max(len(client.memory()) - 1, 1) * len(os.sched_getaffinity(0))
+        _counts[client] = time.monotonic() + COUNT_SECONDS, slots
+    return slots

@@ -1,0 +1,98 @@
+"""XGBoost and PyTorch in gangs, compared with one process. A rank is killed during each training."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import numpy as np
+import psutil
+
+import isthmus
+
+
+def test_xgboost_goes_on_from_its_checkpoint():
+    # Its ranks listen on all addresses, whatever they are told, so they get a network with only loopback.
+    apart = ["unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+    done = subprocess.run([*apart, sys.executable, __file__], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def check_xgboost():
+    import xgboost
+
+    # With few distinct values, the ranks find the same bins as one process.
+    random = np.random.default_rng(0)
+    rows = random.integers(0, 8, (2000, 5)).astype(np.float32)
+    labels = rows[:, 0] * rows[:, 1] - rows[:, 2] + random.normal(size=len(rows))
+    parameters = {"max_depth": 3, "base_score": 0.5, "nthread": 1}
+
+    def train(rank, rows, labels):
+        class Checkpoint(xgboost.callback.TrainingCallback):
+            def after_iteration(self, model, epoch, evals_log):
+                if rank.index == 0:
+                    rank.save(model)
+                if (rank.attempt, rank.index, epoch) == (1, 1, 4):
+                    os.kill(os.getpid(), signal.SIGKILL)
+                return False
+
+        mine, model = slice(rank.index, None, rank.size), rank.load()
+        done = model.num_boosted_rounds() if model else 0
+        with rank.xgboost():
+            assert xgboost.collective.get_rank() == rank.index
+            data = xgboost.DMatrix(rows[mine], labels[mine])
+            return done, xgboost.train(parameters, data, 10 - done, xgb_model=model, callbacks=[Checkpoint()])
+
+    with isthmus.Client(slots=2) as client:
+        found = client.gang(train, rows, labels, size=2, restarts=1)
+    data = xgboost.DMatrix(rows, labels)
+    for done, model in found:
+        assert done in (4, 5)
+        assert model.num_boosted_rounds() == 10
+        expected = xgboost.train(parameters, data, 10).predict(data)
+        np.testing.assert_allclose(model.predict(data), expected, atol=1e-4)
+
+
+def test_pytorch_goes_on_from_its_checkpoint_and_listens_only_on_loopback():
+    folder = Path(sys.prefix, "torch")
+    assert (folder / "torch").is_dir(), "run dev/setup.sh --tests"
+    random = np.random.default_rng(0)
+    rows, targets = random.normal(size=(64, 4)), random.normal(size=(64, 1))
+
+    def train(rank):
+        sys.path.append(str(folder))
+        import torch
+
+        torch.distributed.init_process_group("gloo")
+        done, weight = rank.load((0, torch.zeros(1, 4, dtype=torch.float64)))
+        layer = torch.nn.Linear(4, 1, bias=False)
+        layer.weight = torch.nn.Parameter(weight)
+        model = torch.nn.parallel.DistributedDataParallel(layer)
+        optimizer = torch.optim.SGD(model.parameters(), lr=0.1)
+        x, y = (torch.tensor(part[rank.index :: rank.size]) for part in (rows, targets))
+        for step in range(done, 10):
+            optimizer.zero_grad()
+            torch.nn.functional.mse_loss(model(x), y).backward()
+            optimizer.step()
+            if rank.index == 0:
+                rank.save((step + 1, layer.weight.detach()))
+                if (rank.attempt, step) == (1, 4):
+                    os.kill(os.getpid(), signal.SIGKILL)
+        listening = {one.laddr.ip for one in psutil.Process().net_connections() if one.status == "LISTEN"}
+        return done, layer.weight.tolist(), listening
+
+    with isthmus.Client(slots=2) as client:
+        found = client.gang(train, size=2, restarts=1)
+    expected = np.zeros((1, 4))
+    for _ in range(10):
+        expected -= 0.1 * 2 * (rows @ expected.T - targets).T @ rows / len(rows)
+    for done, weight, listening in found:
+        assert (done, listening) == (5, {"127.0.0.1"})
+        np.testing.assert_allclose(weight, expected)
+
+
+if __name__ == "__main__":
+    check_xgboost()

@@ -1,0 +1,166 @@
+"""Optuna's trials on a real cluster."""
+
+import os
+import signal
+import threading
+import time
+
+import optuna
+import pytest
+from optuna.trial import TrialState
+
+import isthmus
+
+
+@pytest.fixture
+def optimize(cluster):
+    def run(objective, *args, study=None, client=cluster, **settings):
+        study = study or optuna.create_study()
+        isthmus.ml.optimize(study, objective, *args, client=client, **settings)
+        return study
+
+    return run
+
+
+def states(study):
+    return [trial.state.name for trial in study.trials]
+
+
+def test_one_job_gives_the_trials_of_optuna_itself(optimize):
+    def objective(trial):
+        x = trial.suggest_float("x", -5, 5)
+        if trial.suggest_categorical("kind", ["a", None]):
+            x += trial.suggest_int("n", 1, 64, log=True) / 64
+        trial.set_user_attr("seen", (trial.number, trial.params))
+        for step in range(3):
+            trial.report(x * x + 1 / (1 + step), step)
+            if trial.should_prune():
+                raise optuna.TrialPruned
+        return x * x
+
+    here, there = (optuna.create_study(sampler=optuna.samplers.TPESampler(seed=1)) for _ in "ab")
+    here.optimize(objective, 25)
+    optimize(objective, 25, study=there, n_jobs=1)
+    own, remote = (
+        [(one.state, one.params, one.values, one.intermediate_values, one.user_attrs) for one in study.trials]
+        for study in (here, there)
+    )
+    assert own == remote
+    assert set(states(there)) == {"COMPLETE", "PRUNED"}
+
+
+def test_trials_run_at_once_in_executors(optimize, cluster):
+    meeting = cluster.counter(f"trials-{time.time_ns()}")
+
+    def objective(trial):
+        assert isinstance(trial, optuna.Trial)
+        meeting.add(1)
+        meeting.wait(2, timeout=200)
+        return os.getpid(), trial.suggest_float("x", 0, 1)
+
+    told = []
+    study = optuna.create_study(directions=["minimize", "maximize"])
+    optimize(objective, 12, study=study, callbacks=[lambda _, trial: told.append(trial.number)])
+    assert sorted(told) == list(range(12))
+    assert all(
+        trial.values[0] != os.getpid() and trial.values[1] == trial.params["x"] for trial in study.trials
+    )
+
+
+def test_a_grid_and_a_trial_can_stop_the_study(optimize):
+    grid = optuna.create_study(sampler=optuna.samplers.GridSampler({"n": [1, 2, 3]}))
+    optimize(lambda trial: trial.suggest_int("n", 1, 3), study=grid)
+    assert {trial.value for trial in grid.trials} == {1, 2, 3}
+
+    def objective(trial):
+        trial.study.set_user_attr("by", (trial.study.study_name, trial.study.direction.name))
+        trial.study.stop()
+        return 0
+
+    study = optimize(objective)
+    assert study.user_attrs == {"by": (study.study_name, "MINIMIZE")}
+
+
+def test_a_trial_can_be_passed_to_a_subtask(optimize):
+    def objective(trial):
+        return isthmus.current().submit(lambda copy: copy.suggest_int("n", 7, 7), trial).result()
+
+    assert optimize(objective, 1).best_params == {"n": 7}
+
+
+def test_studies_in_tasks_lend_their_slots(cluster):
+    def search():
+        study = optuna.create_study()
+        isthmus.ml.optimize(study, lambda trial: trial.suggest_int("n", 3, 3), 2, n_jobs=1)
+        return study.best_value
+
+    assert [future.result(200) for future in [cluster.submit(search) for _ in range(2)]] == [3, 3]
+
+
+@pytest.mark.parametrize("n_jobs", [1, 2])
+def test_errors_are_raised_or_caught(optimize, n_jobs):
+    study = optuna.create_study()
+    with pytest.raises(ValueError, match="low"):
+        optimize(lambda trial: trial.suggest_float("x", 1, 0), 9, study=study, n_jobs=n_jobs)
+    assert set(states(study)) == {"FAIL"}
+    study = optimize(lambda trial: [1, None][trial.number], 3, n_jobs=n_jobs, catch=IndexError)
+    assert states(study) == ["COMPLETE", "FAIL", "FAIL"]
+
+
+def test_pruning_causes_no_retry(optimize, cluster):
+    def objective(trial):
+        trial.set_user_attr("attempt", isthmus.get_task().attempt)
+        raise optuna.TrialPruned
+
+    (trial,) = optimize(objective, 1, client=cluster.options(retries=2)).trials
+    assert (trial.state, trial.user_attrs) == (TrialState.PRUNED, {"attempt": 1})
+
+
+def test_a_killed_trial_runs_again_with_its_parameters(optimize):
+    def objective(trial):
+        x = trial.suggest_float("x", 0, 1)
+        trial.report(x, 0)
+        if isthmus.get_task().attempt == 1:
+            trial.set_user_attr("first", x)
+            os.kill(os.getpid(), signal.SIGKILL)
+        return x
+
+    (trial,) = optimize(objective, 1).trials
+    assert trial.value == trial.user_attrs["first"]
+
+
+def test_a_lost_trial_fails_and_the_study_goes_on(optimize, cluster):
+    once = cluster.options(idempotent=False)
+    study = optimize(lambda trial: trial.number or os.kill(os.getpid(), signal.SIGKILL), 3, client=once)
+    assert states(study) == ["FAIL", "COMPLETE", "COMPLETE"]
+
+
+@pytest.mark.parametrize("n_jobs", [1, 2])
+def test_ctrl_c_leaves_no_trial_running(optimize, cluster, n_jobs):
+    study, pid = optuna.create_study(), os.getpid()
+
+    def objective(trial):
+        trial.suggest_float("x", 0, 1)
+        if trial.number == n_jobs - 1:
+            os.kill(pid, signal.SIGINT)
+        time.sleep(1000)
+
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            optimize(objective, study=study, n_jobs=n_jobs)
+    finally:
+        signal.signal(signal.SIGINT, previous)
+    assert states(study) == ["FAIL"] * n_jobs
+    assert cluster.submit(abs, -1).result(100) == 1
+
+
+def test_bad_arguments_start_no_trial(optimize):
+    study, lock = optuna.create_study(), threading.Lock()
+    with pytest.raises(isthmus.NotSerializable, match="lock"):
+        optimize(lambda _: lock.locked(), 1, study=study)
+    with pytest.raises(ValueError, match="n_jobs"):
+        optimize(id, 1, study=study, n_jobs=0)
+    with pytest.raises(TypeError, match="objective"):
+        optimize(None, 1, study=study)
+    assert not study.trials
