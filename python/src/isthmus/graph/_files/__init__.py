@@ -1,0 +1,1 @@
+"""Makes graphs from files and from tables in memory."""

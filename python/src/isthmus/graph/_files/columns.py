@@ -1,0 +1,151 @@
+"""Finds the columns of a table that hold the sources, the targets and the weights."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from .limits import SHOWN_CHARACTERS
+
+#: Names of columns that need no argument, as `_word` spells them.
+_ENDS: Final = [
+    ("source", "target"), ("src", "dst"), ("src", "dest"), ("src", "tgt"), ("src", "trg"), ("from", "to"),
+    ("source", "destination"), ("origin", "destination"), ("start", "end"), ("follower", "followee"),
+    ("parent", "child"), ("1", "2"),
+]  # fmt: skip
+_WEIGHTS: Final = ("weight", "weights")
+
+
+class Columns(NamedTuple):
+    """Positions in a table, from 0."""
+
+    source: int
+    target: int
+    weight: int | None
+
+
+@dataclass(frozen=True)
+class Wanted:
+    """The columns as the user has given them: by name, by position, or not at all."""
+
+    source: str | int | None = None
+    target: str | int | None = None
+    weight: str | int | bool | None = None
+
+    def __post_init__(self) -> None:
+        for role, given in (("source", self.source), ("target", self.target), ("weight", self.weight)):
+            if given is None or isinstance(given, str) or (role == "weight" and given is False):
+                continue
+            if not isinstance(given, int) or isinstance(given, bool) or given < 0:
+                raise TypeError(f"{role} is the name of a column or its position from 0, not {shown(given)}")
+        if (self.source is None) != (self.target is None):
+            raise TypeError("give both source= and target=, or neither")
+
+    @property
+    def names(self) -> list[str]:
+        """Those that are given by name."""
+        return [given for given in (self.source, self.target, self.weight) if isinstance(given, str)]
+
+
+def shown(value: object) -> str:
+    """A value of the user's, short enough for a message."""
+    text = repr(value)
+    return text if len(text) <= SHOWN_CHARACTERS else text[:SHOWN_CHARACTERS] + "…"
+
+
+def _word(name: str) -> str:
+    """`FromNodeId` is "from", and `node_1` is "1", but a bare number is no name."""
+    letters = re.sub(r"[\W_]", "", name.casefold())
+    return "" if letters.isdigit() else re.sub(r"^(node|vertex|id)+|(node|vertex|id)+$", "", letters)
+
+
+def positions(name: str, names: Sequence[str]) -> list[int]:
+    """The columns with this name, or else with this name in another case."""
+    exact = [place for place, other in enumerate(names) if other == name]
+    folded = name.strip().casefold()
+    return exact or [place for place, other in enumerate(names) if other.strip().casefold() == folded]
+
+
+def known_ends(names: Sequence[str]) -> tuple[int, int] | None:
+    """The columns with names such as "source" and "target"."""
+    words = [_word(name) for name in names]
+    for source, target in _ENDS:
+        if words.count(source) == words.count(target) == 1:
+            return words.index(source), words.index(target)
+    return None
+
+
+def _listed(names: Sequence[str]) -> str:
+    return ", ".join(map(shown, names[:20])) + (", …" if len(names) > 20 else "")
+
+
+def _position(role: str, given: str | int, names: Sequence[str] | None, width: int) -> int:
+    if isinstance(given, int):
+        if given >= width:
+            raise ValueError(f"{role}={given} is no column: there are {width}, and the first is 0")
+        return given
+    if names is None:
+        raise ValueError(f"{role}={given!r} is a name, but the columns have none. Give a position, from 0")
+    found = positions(given, names)
+    if len(found) != 1:
+        count = "several columns" if found else "no column"
+        raise ValueError(f"{role}={given!r} names {count}. The columns are {_listed(names)}")
+    return found[0]
+
+
+def choose(wanted: Wanted, names: Sequence[str] | None, width: int) -> Columns:
+    """The columns of a table that has `names`, or none. Raises `ValueError` rather than guess."""
+    weight = None
+    if wanted.weight is None:
+        found = [place for place, name in enumerate(names or ()) if _word(name) in _WEIGHTS]
+        if len(found) > 1:
+            raise ValueError("several columns are called weight. Choose one with weight=, by its position")
+        weight = found[0] if found else None
+    elif wanted.weight is not False:
+        weight = _position("weight", wanted.weight, names, width)
+    if wanted.source is not None and wanted.target is not None:
+        source = _position("source", wanted.source, names, width)
+        target = _position("target", wanted.target, names, width)
+        if wanted.weight is None and weight in (source, target):
+            weight = None
+    else:
+        source, target = _ends(names, width, weight)
+    if len({source, target, weight}) < 3:
+        raise ValueError("source, target and weight must be different columns")
+    return Columns(source, target, weight)
+
+
+def _may_be_times(ends: tuple[int, int], names: Sequence[str], free: list[int]) -> bool:
+    """Whether the well-known names may be those of a period, because other columns can hold the edges."""
+    pair = [names[end].strip().casefold() for end in ends]
+    others = [names[place] for place in free if place not in ends]
+    if pair == ["start", "end"]:
+        return bool(others)
+    rival = known_ends([name for name in others if name.strip().casefold() not in {"start", "end"}])
+    return pair == ["from", "to"] and rival is not None
+
+
+def _ends(names: Sequence[str] | None, width: int, weight: int | None) -> tuple[int, int]:
+    if names is None:
+        free = [place for place in range(width) if place != weight][:2]
+    else:
+        # pandas writes its index as a column without a name, or with one of these.
+        free = [
+            place
+            for place, name in enumerate(names)
+            if place != weight
+            and _word(name) not in _WEIGHTS
+            and not re.fullmatch(r"|Unnamed: \d+|__index_level_\d+__", name)
+        ]
+        if (known := known_ends(names)) and not _may_be_times(known, names, free):
+            return known
+    if len(free) == 2:
+        return free[0], free[1]
+    listed = "" if names is None else f" The columns are {_listed(names)}."
+    if len(free) < 2:
+        raise ValueError(f"an edge needs a column of sources and one of targets.{listed}".rstrip("."))
+    raise ValueError(
+        f"it is not clear which columns hold the edges.{listed} Name them with source= and target="
+    )

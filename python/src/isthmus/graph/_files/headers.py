@@ -1,0 +1,184 @@
+"""Tells titles, the header and the first edge apart. If the rows allow two readings, it asks."""
+
+from __future__ import annotations
+
+import re
+from typing import Final, NamedTuple
+
+from .columns import known_ends, shown
+from .layout import BLANKS, INTEGER, NUMBER, Options
+from .limits import TITLE_ROWS_MAX
+from .sample import Row, commonest, is_header
+from .sources import File
+
+#: No column has such a name, but rows have such values.
+_MISSING: Final = {"na", "n/a", "#n/a", "nan", "null", "none", "-", "?"}
+
+
+class Table(NamedTuple):
+    """A sample without its titles."""
+
+    header: Row | None
+    body: list[Row]
+
+
+def _numbers(row: Row) -> list[bool]:
+    return [NUMBER.fullmatch(cell) is not None for cell in row.cells if cell]
+
+
+def _is_marked(row: Row) -> bool:
+    return row.cells[0][:1] in {"#", "%"}
+
+
+def _are_numbers(rows: list[Row], column: int) -> bool:
+    cells = [row.cells[column] for row in rows if column < len(row.cells) and not _is_marked(row)]
+    # A few ids such as NA, or a line of totals, do not change what the column is.
+    return sum(NUMBER.fullmatch(cell) is not None for cell in cells) * 2 > len(cells)
+
+
+def _recurs(row: Row, body: list[Row], *, alike: bool = False) -> bool:
+    """Whether a name in the row is a value further down. With `alike`, node1 counts for node7 too."""
+
+    def key(cell: str) -> str:
+        return re.sub(r"\d+", "0", cell) if alike else cell
+
+    values = {key(cell) for other in body if other.cells != row.cells for cell in other.cells}
+    return any(key(cell) in values for cell in row.cells if cell)
+
+
+def _unclear(file: File, row: Row) -> Exception:
+    cells = ", ".join(map(shown, row.cells[:4]))
+    return file.error(
+        row.number,
+        f"{cells} may be the names of the columns, or an edge. Say which, with header=True or header=False",
+    )
+
+
+def _has_placeholders(file: File, first: Row, body: list[Row]) -> bool:
+    """Whether the row is a header such as a,b or pandas' 0,1, above texts that look nothing like it."""
+    pair = first.cells[:2]
+    ids = {cell for row in body if row.cells != first.cells for cell in row.cells[:2]}
+    if len(pair) < 2 or not ids or ids.intersection(pair):
+        return False
+    are_longer = all(len(cell) != 1 for cell in ids)
+    if first.cells == list(map(str, range(len(first.cells)))) and not any(map(NUMBER.fullmatch, ids)):
+        if not are_longer:
+            raise _unclear(file, first)
+        return True
+    are_letters = all(re.fullmatch("[A-Za-z]", cell) for cell in pair) and ord(pair[1]) == ord(pair[0]) + 1
+    return are_letters and are_longer and not any(_numbers(first))
+
+
+def _has_header(file: File, first: Row, body: list[Row], delimiter: str | None) -> bool:
+    """Whether a row without well-known names is the header."""
+    numbers = _numbers(first)
+    if not first.cells[0] and [row.cells[0] for row in body[:2]] == ["0", "1"][: len(body)] and body:
+        return True  # pandas has written its index
+    if _has_placeholders(file, first, body):
+        return True
+    if any(numbers[:2]):
+        return False
+    has_numeric_ends = _are_numbers(body, 0) and _are_numbers(body, 1)
+    if any(numbers):
+        if has_numeric_ends:
+            raise _unclear(file, first)
+        return False
+    is_odd = any(cell.casefold() in _MISSING for cell in first.cells)
+    if any(cell and _are_numbers(body, column) for column, cell in enumerate(first.cells)):
+        if is_odd or _recurs(first, body):
+            raise _unclear(file, first)
+        return True
+    if delimiter == BLANKS and _recurs(first, body):
+        return False  # columns between blanks rarely have names, and then not those of nodes
+    raise _unclear(file, first)
+
+
+def _named_header(file: File, rows: list[Row], options: Options) -> int | None:
+    """The row with the names that the user has given, or with well-known ones."""
+    wanted = options.wanted
+    candidates = enumerate(rows[:TITLE_ROWS_MAX])
+    tried = (place for place, row in candidates if wanted.names or not all(_numbers(row)))
+    place = next((place for place in tried if is_header(rows[place].cells, wanted)), None)
+    if place is None:
+        return None
+    header, above, body = rows[place], rows[:place], rows[place + 1 :]
+    alike = [row for row in above if row.filled == header.filled and not _is_marked(row)]
+    if any(all(_numbers(row)) for row in alike):
+        return None  # the header of a second file that was appended
+    # An empty line sets a title apart, unless all rows have one between them.
+    is_apart = not alike or (
+        above[-1].number < header.number - 1 and (not body or body[0].number == header.number + 1)
+    )
+    if wanted.names:
+        return place if is_apart or len(alike) <= 2 or _are_numbers(body, 0) else None
+    ends = known_ends(header.cells) or (0, 1)
+    has_numeric_ends = all(_are_numbers(body, end) for end in ends)
+    if not is_apart and not has_numeric_ends:
+        # Rows above it may be edges, and this may be one between the words "from" and "to".
+        if options.header or not any(_are_numbers(body, column) for column in range(header.filled)):
+            return None
+        if any(any(_numbers(row)) for row in alike):
+            return None
+    if options.header is None and any(_numbers(header)):
+        return None
+    is_certain = [header.cells[end].casefold() for end in ends] == ["source", "target"]
+    is_all_text = not any(_are_numbers(body, column) for column in range(header.filled))
+    if options.header is None and not is_certain and is_all_text and _recurs(header, body, alike=True):
+        raise _unclear(file, header)
+    return place
+
+
+def _titles(rows: list[Row]) -> int:
+    """How many rows at the top have neither the shape of the table nor the numbers of an edge."""
+    wide = [row for row in rows if row.filled > 1] or rows
+    width, filled = commonest(len(row.cells) for row in wide), commonest(row.filled for row in wide)
+    for place, row in enumerate(rows):
+        numbers = _numbers(row)
+        if (filled <= row.filled <= width and len(numbers) >= min(filled, 2)) or all(numbers[:2]):
+            return place
+    return 0
+
+
+def table_of(file: File, rows: list[Row], options: Options) -> Table:
+    """The header, if there is one, and the rows below it."""
+    place = None if options.header is False else _named_header(file, rows, options)
+    if place is None:
+        start = _titles(rows)
+        if options.header is not None:
+            has_header = options.header
+        else:
+            has_header = bool(options.wanted.names) or _has_header(
+                file, rows[start], rows[start + 1 :], options.delimiter
+            )
+        if not has_header:
+            _check_titles(file, rows[:start], rows[start:])
+            return Table(None, rows[start:])
+        place = start
+    return Table(rows[place], rows[place + 1 :])
+
+
+def _check_titles(file: File, titles: list[Row], body: list[Row]) -> None:
+    """Without a header below them, titles must not look like damaged edges."""
+    for row in titles:
+        if not _is_marked(row) and (any(_numbers(row)) or not _are_numbers(body, 0)):
+            raise file.error(
+                row.number,
+                f"{shown(' '.join(row.cells))} does not have the {body[0].filled} fields of the rows below. "
+                f"If it is a title, pass skip={titles[-1].number}",
+            )
+
+
+def check_second_header(file: File, table: Table, ends: tuple[int, int]) -> None:
+    """Refuse a row of units or of further names, which would turn all integer ids into texts."""
+    rows = [
+        row for row in table.body if not _is_marked(row) and row.cells != getattr(table.header, "cells", 0)
+    ]
+    ids = [[row.cells[end] for end in ends if end < len(row.cells)] for row in rows]
+    words = next((place for place, pair in enumerate(ids) if any(map(NUMBER.fullmatch, pair))), 0)
+    has_integers = all(INTEGER.fullmatch(cell) for pair in ids[words:] for cell in pair)
+    if table.header and 0 < words <= len(ids) / 3 and has_integers:
+        raise file.error(
+            rows[0].number,
+            f"{', '.join(map(shown, ids[0]))} stands between the header and integer ids. If it is an edge, "
+            f'pass ids="text". If not, remove it, or pass skip={rows[words - 1].number} and header=False',
+        )

@@ -1,0 +1,112 @@
+"""What the user has said about files, and what has been found out about one."""
+
+from __future__ import annotations
+
+import codecs
+import re
+from dataclasses import dataclass, field
+from typing import Final, Literal, get_args
+
+from .columns import Columns, Wanted
+from .sources import File
+
+Format = Literal["table", "parquet", "snap", "konect", "mtx", "metis"]
+IdKind = Literal["integer", "text"]
+
+#: As a delimiter, this stands for any run of spaces and tabs.
+BLANKS: Final = " "
+INTEGER: Final = re.compile(r"-?\d+", re.ASCII)
+NUMBER: Final = re.compile(r"[+-]?(\d+([.,]\d+)*\.?|[.,]\d+)([eE][+-]?\d+)?", re.ASCII)
+#: What becomes of integers in a spreadsheet, or in a column of floats.
+RESPELLED: Final = r"^-?[0-9]+(\.0+|(\.[0-9]+)?[eE][+-][0-9]+)$"
+#: What R, spreadsheets and databases write for a missing value.
+MISSING: Final = r"^(NA|#N/A|\\N)$"
+#: How comments usually begin, and how ids rarely do.
+REMARK: Final = re.compile(r"[ \t]*[#%]+( |$)")
+
+
+@dataclass(frozen=True)
+class Options:
+    """The arguments of `read` that concern a single file."""
+
+    wanted: Wanted = field(default_factory=Wanted)
+    format: Format | None = None
+    header: bool | None = None
+    delimiter: str | None = None
+    comments: str | None = None
+    skip: int = 0
+    quotes: bool = True
+    decimal: str | None = None
+    encoding: str | None = None
+    ids: IdKind | None = None
+
+    def __post_init__(self) -> None:
+        for name, allowed in (
+            ("format", get_args(Format)),
+            ("ids", get_args(IdKind)),
+            ("decimal", (".", ",")),
+        ):
+            if getattr(self, name) not in (None, *allowed):
+                raise ValueError(
+                    f"{name} is one of {', '.join(map(repr, allowed))}, not {getattr(self, name)!r}"
+                )
+        if self.header is not None and not isinstance(self.header, bool):
+            raise TypeError(f"header is True or False, not {self.header!r}. To leave out lines, use skip=")
+        if not isinstance(self.skip, int) or self.skip < 0:
+            raise ValueError(f"skip is a number of lines, not {self.skip!r}")
+        if self.delimiter is not None and not re.fullmatch(r"[\x01-\t !#-/:-@[-`{-~]", str(self.delimiter)):
+            raise ValueError(f"delimiter is one character, such as ',', '\\t' or ' ', not {self.delimiter!r}")
+        if self.comments is not None and not isinstance(self.comments, str):
+            raise TypeError(f'comments is a text such as "#", or "" for none, not {self.comments!r}')
+        try:
+            codecs.lookup(self.encoding or "utf-8")
+        except LookupError:
+            raise ValueError(f'encoding={self.encoding!r} is unknown. An example is "cp1252"') from None
+
+
+@dataclass(frozen=True)
+class Layout:
+    """How the edges stand in one file. It is found once, so all pieces are read in the same way."""
+
+    file: File
+    format: Format
+    columns: Columns = Columns(0, 1, None)  # noqa: RUF009 - it is immutable
+    names: tuple[str, ...] | None = None
+    skip: int = 0
+    """The lines above the first edge."""
+    delimiter: str = BLANKS
+    width: int = 0
+    """The fields of a row; 0 if there are neither rows nor a header."""
+    filled: int = 0
+    """The fields without the empty ones at the end."""
+    comments: str | None = None
+    """How they begin. With None, each line that begins with # or % is judged by its shape."""
+    quotes: bool = True
+    decimal: str = "."
+    ids: IdKind | None = None
+    has_integers: bool = False
+    """Whether the first ids are integers."""
+    has_numbers: bool = False
+    """Whether most of them are numbers of any kind."""
+    refuses_missing: bool = False
+    """Whether they are integers but for marks such as NA, which are then no ids."""
+    refuses_header: bool = False
+    """Whether the names in the header are not among them, so that a row of these is in doubt."""
+    has_attributes: bool = False
+    """Whether rows end with a dict, as networkx writes them."""
+    directed: bool | None = None
+    """What the file says."""
+    edge_count: int | None = None
+    """What the file says."""
+    count_line: int | None = None
+    """Where it says so."""
+    sides: tuple[int, int] | None = None
+    """The largest source and target, if the file says that its nodes are 1 to these."""
+    is_bipartite: bool = False
+    """Whether sources and targets are numbered separately."""
+    is_skew: bool = False
+    """Whether each edge also stands for its reverse with the opposite weight."""
+    row_groups: tuple[int, ...] = ()
+    """The number of rows in each group of a Parquet file."""
+    leading: int = 0
+    """The numbers before the neighbours in a line of METIS."""

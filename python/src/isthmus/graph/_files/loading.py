@@ -1,0 +1,189 @@
+"""Has the pieces of files read: by tasks where they can, and otherwise by this process."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, cast
+
+import pyarrow as pa
+
+from .._tasks.progress import Bar
+from .._tasks.stored import view_for
+from .assembly import check_repeats
+from .errors import CutInQuotes, FileNotShared, GraphFileError
+from .frames import nodes_of
+from .layout import Layout, Options
+from .numbering import Edges, numbered
+from .pieces import Piece, edges_in, pieces_of, places_of, read_piece
+from .plans import Path, Plan, further_nodes, patterns_of, plan_of
+
+if TYPE_CHECKING:
+    from ...client import Client
+    from ...future import Future
+    from .._kernels.building import Repeats
+    from .._kernels.library import RepeatedEdge
+
+
+@dataclass
+class Request:
+    """The arguments of `read` or `scan`, which are checked before a cluster is started for them."""
+
+    patterns: list[str]
+    options: Options
+    directed: bool | None
+    repeats: Repeats | None
+    nodes: pa.Array
+    node_file: str | None
+
+    @classmethod
+    def of(
+        cls, paths: Path | Iterable[Path], options: Options, directed: bool | None, nodes: Any, repeats: Any
+    ) -> Request:
+        """Raises `TypeError` or `ValueError` for a wrong argument."""
+        check_repeats(repeats)
+        if directed is not None and not isinstance(directed, bool):
+            raise TypeError(f"directed is True, False or None, not {directed!r}")
+        node_file = patterns_of(nodes)[0] if isinstance(nodes, (str, os.PathLike)) else None
+        further = nodes_of(() if nodes is None or node_file else nodes)
+        if options.ids == "text":
+            further = further.cast(pa.large_string())
+        return cls(patterns_of(paths), options, directed, repeats, further, node_file)
+
+    def plan(self, client: Client) -> Plan:
+        """Looks at the files here. If they are not here, a worker may have them."""
+        arguments = self.options, self.directed, self.node_file, self.repeats
+        try:
+            return plan_of(self.patterns, *arguments)
+        except FileNotFoundError as error:
+            if client.control or not all(map(os.path.isabs, self.patterns)):
+                raise
+            try:
+                return view_for(client, "read").submit(plan_of, self.patterns, *arguments).result()
+            except FileNotFoundError:
+                raise FileNotFoundError(
+                    error.errno, f"{error.strerror}, here or on a worker", error.filename
+                ) from None
+
+
+@contextlib.contextmanager
+def stopping() -> Iterator[list[Future[Any]]]:
+    """A list of futures whose tasks are stopped if the block fails or is interrupted."""
+    futures: list[Future[Any]] = []
+    try:
+        yield futures
+    except BaseException:
+        for future in reversed(futures):
+            future.cancel(running=True)
+        raise
+
+
+class _Ending:
+    """The end of a task, as a future whose result is nothing."""
+
+    def __init__(self, future: Future[Any]) -> None:
+        self.done, self.exception = future.done, future.exception
+
+    def result(self, timeout: float | None = None) -> None:
+        if (error := self.exception(timeout)) is not None:
+            raise error
+
+
+def wait_for(future: Future[Any], bar: Bar) -> None:
+    """Wait for a task and raise its exception, but leave its value in the cluster."""
+    bar.result(cast("Future[None]", _Ending(future)))
+
+
+@dataclass
+class Loader:
+    """Puts the edges of files into the cluster, in parts of about `size` bytes of text or so many `rows`."""
+
+    client: Client
+    size: int
+    rows: int
+    #: Whether parts must not be larger. A file that cannot be cut is then read by this process.
+    is_bounded: bool
+    bar: Bar
+    _futures: list[Future[Any]] = field(default_factory=list)
+
+    def load(self, plan: Plan) -> list[list[Future[Edges]]]:
+        """The parts of each file, when all have been read. The first fault in the files is raised."""
+        with stopping() as self._futures:
+            begun = [self._begin(layout) for layout in plan.layouts]
+            return [self._finish(layout, tasks) for layout, tasks in zip(plan.layouts, begun, strict=True)]
+
+    def _submit(self, piece: Piece) -> Future[Edges]:
+        self._futures.append(view_for(self.client, "read").submit(read_piece, piece))
+        return self._futures[-1]
+
+    def _begin(self, layout: Layout) -> list[tuple[Piece, Future[Edges] | None]]:
+        file, pieces = layout.file, pieces_of(layout, self.size, self.rows)
+        is_too_large = (
+            len(pieces) == 1 and not file.is_parquet and (file.compression or file.size > self.size)
+        )
+        if file.content is not None or (self.is_bounded and is_too_large):
+            return [(Piece(layout), None)]
+        return [(piece, self._submit(piece)) for piece in pieces]
+
+    def _read_here(self, piece: Piece) -> list[Future[Edges]]:
+        parts = []
+        for edges in edges_in(piece, self.rows):
+            parts.append(self.client.put(edges))
+            # Waiting bounds what this process holds.
+            wait_for(parts[-1], self.bar)
+        return parts
+
+    def _parts(self, piece: Piece, future: Future[Edges] | None) -> list[Future[Edges]]:
+        if future is not None:
+            with contextlib.suppress(FileNotShared):
+                wait_for(future, self.bar)
+                return [future]
+        return self._read_here(piece)
+
+    def _finish(self, layout: Layout, tasks: list[tuple[Piece, Future[Edges] | None]]) -> list[Future[Edges]]:
+        parts: list[Future[Edges]] = []
+        for place, (piece, future) in enumerate(tasks):
+            try:
+                parts += self._parts(piece, future)
+            except CutInQuotes:
+                # This piece begins with a row, but the later ones may not.
+                for _, later in tasks[place + 1 :]:
+                    if later is not None:
+                        later.cancel(running=True)
+                rest = Piece(layout, piece.start)
+                return parts + self._parts(rest, None if self.is_bounded else self._submit(rest))
+            self.bar.done += 1
+        return parts
+
+
+def load_nodes(client: Client, plan: Plan, nodes: pa.Array) -> Future[Edges] | Edges:
+    """The further nodes, as a part without edges."""
+    if not plan.node_files and not any(layout.sides for layout in plan.layouts):
+        return numbered([], [nodes])
+    future = view_for(client, "read").submit(further_nodes, plan, nodes)
+    return client.put(further_nodes(plan, nodes)) if isinstance(future.exception(), FileNotShared) else future
+
+
+def located(client: Client, plan: Plan, error: RepeatedEdge) -> Exception:
+    """The error of an edge with different weights, with the lines that have them."""
+    found: list[tuple[Layout, int, float]] = []
+    for layout in plan.layouts:
+        arguments = Piece(layout), (error.source, error.target), not plan.is_symmetric
+        try:
+            places = view_for(client, "read").submit(places_of, *arguments).result()
+        except FileNotShared:
+            places = places_of(*arguments)
+        found += [(layout, line, weight) for line, weight in places]
+        for second, line, weight in found:
+            first, first_line, first_weight = found[0]
+            if weight != first_weight:
+                place = f"{'row' if first.file.is_parquet else 'line'} {first_line}"
+                return second.file.error(
+                    line,
+                    f"the edge from {error.source!r} to {error.target!r} has the weight {weight}, but "
+                    f"{first_weight} in {place if first is second else f'{first.file.name}, {place}'}. "
+                    'Say which counts, with repeats="sum", "min", "max", "first" or "last"',
+                )
+    return GraphFileError(plan.layouts[0].file.name, None, str(error))

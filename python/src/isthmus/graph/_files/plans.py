@@ -1,0 +1,149 @@
+"""Finds out how some files make one graph, before their edges are read."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+import pyarrow as pa
+
+from .._ids import column
+from .columns import known_ends, shown
+from .formats import layout_of, layout_of_nodes
+from .layout import Layout, Options
+from .numbering import Edges, numbered
+from .pieces import Piece, read_piece, side_ids
+from .sources import matches
+
+if TYPE_CHECKING:
+    from .._kernels.building import Repeats
+
+Path = str | os.PathLike[str]
+
+
+@dataclass(frozen=True)
+class Plan:
+    """All that is needed to read a graph."""
+
+    layouts: tuple[Layout, ...]
+    #: Files with further nodes.
+    node_files: tuple[Layout, ...]
+    directed: bool
+    #: Whether each edge of the files stands for both directions.
+    is_symmetric: bool
+    repeats: Repeats | None
+
+    def without_content(self) -> Plan:
+        """The plan for a task that reads nothing, and so need not be sent what a pipe has delivered."""
+        layouts = (replace(layout, file=replace(layout.file, content=None)) for layout in self.layouts)
+        return replace(self, layouts=tuple(layouts), node_files=())
+
+
+def patterns_of(paths: Path | Iterable[Path]) -> list[str]:
+    """The argument of `read` as a list."""
+    is_one = (
+        isinstance(paths, (str, bytes, os.PathLike)) or hasattr(paths, "read") or hasattr(paths, "columns")
+    )
+    given: list[Any] = [paths] if is_one or not isinstance(paths, Iterable) else list(paths)
+    for path in given:
+        if not isinstance(path, (str, bytes, os.PathLike)):
+            raise TypeError(f"{shown(path)} is not a path. For edges in memory, use isthmus.graph.from_edges")
+        if "://" in os.fsdecode(path) and not os.path.exists(path):
+            raise ValueError(f"{shown(path)} is not a path. Download the file, or mount its store")
+    if not given:
+        raise ValueError("there are no files to read")
+    return [os.path.expanduser(os.fsdecode(path)) for path in given]
+
+
+def _facts(layout: Layout) -> dict[str, str]:
+    return {
+        "weights": "has no weights" if layout.columns.weight is None else "has weights",
+        "sides": "is bipartite" if layout.is_bipartite else "is not bipartite",
+    }
+
+
+def _ends(layout: Layout) -> tuple[str, ...]:
+    return (
+        tuple(layout.names[at].casefold() for at in layout.columns[:2] if at is not None)
+        if layout.names
+        else ()
+    )
+
+
+def _check_alike(first: Layout, other: Layout) -> None:
+    for key, fact in _facts(other).items():
+        if fact != _facts(first)[key]:
+            advice = ". To leave them out, pass weight=False" if key == "weights" else ""
+            raise other.file.error(None, f"it {fact}, but {first.file.name} {_facts(first)[key]}{advice}")
+    if first.names and other.names:
+        is_alike = _ends(first) == _ends(other) or bool(known_ends(first.names) and known_ends(other.names))
+    else:
+        is_alike = first.columns == other.columns
+    if not is_alike:
+        raise other.file.error(
+            None, f"its columns are not those of {first.file.name}. Name them with source= and target="
+        )
+
+
+def plan_of(
+    patterns: Sequence[str],
+    options: Options,
+    directed: bool | None,
+    nodes: str | None,
+    repeats: Repeats | None,
+) -> Plan:
+    """The plan for these paths, folders and patterns. `nodes` is the path of a file of nodes."""
+    # A file that two patterns match counts once.
+    names = {os.path.realpath(name): name for pattern in patterns for name in matches(pattern)}
+    layouts = tuple(layout_of(name, options) for name in names.values())
+    filled = [layout for layout in layouts if layout.width]
+    for other in filled[1:]:
+        _check_alike(filled[0], other)
+    saying = [layout for layout in layouts if layout.directed is not None]
+    for other in saying:
+        if other.directed != saying[0].directed:
+            raise other.file.error(
+                None, f"it and {saying[0].file.name} are not both directed or both undirected"
+            )
+    is_undirected = bool(saying) and not saying[0].directed
+    if nodes is None:
+        # Graphalytics keeps the nodes beside the edges.
+        node_names = [name[:-1] + "v" for name in names.values() if name.endswith(".e")]
+        node_names = [name for name in node_names if os.path.exists(name)]
+    else:
+        node_names = matches(nodes)
+    directed = not is_undirected if directed is None else directed
+    node_files = tuple(layout_of_nodes(name, options) for name in node_names)
+    return Plan(layouts, node_files, directed, is_undirected or not directed, repeats)
+
+
+def further_nodes(plan: Plan, nodes: pa.Array) -> Edges:
+    """The nodes that exist without any edge: `nodes`, those of the files of nodes, and the declared ones."""
+    columns = [nodes, *(read_piece(Piece(layout)).ids for layout in plan.node_files)]
+    for layout in plan.layouts:
+        for side, count in enumerate((layout.sides or ())[: 1 + layout.is_bipartite]):
+            ids = column(np.arange(1, count + 1, dtype=np.int64))
+            columns.append(side_ids(ids, side) if layout.is_bipartite else ids)
+    return numbered([], columns)
+
+
+def check_count(layout: Layout, count: int) -> None:
+    """Compare the number of edges with what the file says about itself."""
+    said, count = layout.edge_count, count // 2 if layout.is_skew else count
+    # Some files of SNAP have both directions of an edge, and count it once. METIS has been checked.
+    if (
+        said is None
+        or count == said
+        or layout.format == "metis"
+        or (layout.format == "snap" and count > said)
+    ):
+        return
+    advice = "" if layout.format == "mtx" else '. To read it all the same, pass format="table"'
+    raise layout.file.error(
+        layout.count_line,
+        f"this says that there are {said} edges, but the file has {count}"
+        f"{': it may be cut off' if count < said else ''}{advice}",
+    )

@@ -1,0 +1,126 @@
+"""Reads a graph from files."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, Any
+
+import pyarrow as pa
+
+from .._clients import resolve
+from .._data import GraphData
+from .._kernels.library import RepeatedEdge
+from .._tasks.progress import Bar
+from .._tasks.stored import view_for
+from ..graph import Graph
+from . import limits
+from .assembly import assemble
+from .columns import Wanted
+from .errors import FileNotShared
+from .layout import Format, IdKind, Options
+from .loading import Loader, Request, load_nodes, located
+from .numbering import Edges
+from .pieces import Piece, pieces_of, read_piece
+from .plans import Path, Plan, check_count, further_nodes
+
+if TYPE_CHECKING:
+    from ...client import Client
+    from .._kernels.building import Repeats
+
+
+def of_parts(plan: Plan, files: Sequence[Sequence[Edges]], nodes: Edges) -> GraphData:
+    """The task that makes the graph from the parts of each file."""
+    for layout, parts in zip(plan.layouts, files, strict=True):
+        check_count(layout, sum(len(part.sources) for part in parts))
+    everything = [part for parts in files for part in parts] + ([nodes] if len(nodes.ids) else [])
+    return assemble(everything, plan.directed, plan.repeats, plan.is_symmetric)
+
+
+def of_small_file(plan: Plan, nodes: pa.Array) -> GraphData:
+    """One task for all steps, so that the edges need not pass through the store."""
+    return of_parts(plan, [[read_piece(Piece(plan.layouts[0]))]], further_nodes(plan, nodes))
+
+
+def _graph(client: Client, plan: Plan, nodes: pa.Array, progress: bool | None) -> Graph:
+    view, sizes = view_for(client, "read"), (limits.PIECE_BYTES, limits.PIECE_ROWS)
+    count = sum(len(pieces_of(layout, *sizes)) for layout in plan.layouts)
+    with contextlib.closing(Bar("read", "pieces", count, progress)) as bar:
+        if count == 1 and plan.layouts[0].file.content is None and not progress:
+            with contextlib.suppress(FileNotShared):
+                return Graph.from_future(client, view.submit(of_small_file, plan, nodes))
+        files: Any = Loader(client, *sizes, False, bar).load(plan)
+        further: Any = load_nodes(client, plan, nodes)
+        return Graph.from_future(client, view.submit(of_parts, plan.without_content(), files, further))
+
+
+def read(
+    paths: Path | Iterable[Path],
+    *,
+    source: str | int | None = None,
+    target: str | int | None = None,
+    weight: str | int | bool | None = None,
+    directed: bool | None = None,
+    nodes: Iterable[Any] | Path | None = None,
+    repeats: Repeats | None = None,
+    format: Format | None = None,  # noqa: A002 - as in other libraries
+    header: bool | None = None,
+    delimiter: str | None = None,
+    comments: str | None = None,
+    skip: int = 0,
+    quotes: bool = True,
+    decimal: str | None = None,
+    encoding: str | None = None,
+    ids: IdKind | None = None,
+    progress: bool | None = None,
+    client: Client | None = None,
+) -> Graph:
+    """The graph in CSV, TSV, Parquet, SNAP, KONECT, Matrix Market or METIS, which may be compressed.
+
+    Most files need no other argument. If one can be read in two ways, the error names the argument to give.
+
+    Args:
+        paths: a file, a folder, a pattern such as "part-*.csv", or a list of these.
+        source: the column of the sources, by name or by position from 0.
+        target: likewise.
+        weight: the column of the weights, or False for none. Default: what the format says, a column that
+            is called "weight", or the last of three unnamed columns if it has fractions.
+        directed: default: what the file says, or else True.
+        nodes: further ids, for nodes without edges; or the path of a file with one in each line.
+        repeats: the weight of an edge that is given several times: "sum", "min", "max", "first" or "last".
+            By default it is kept once, and different weights are an error.
+        format: "table", "parquet", "snap", "konect", "mtx" or "metis".
+        header: whether the table begins with the names of its columns.
+        delimiter: the character between fields; " " stands for any run of spaces and tabs.
+        comments: the text with which comment lines begin, or "" if there are none.
+        skip: the number of lines to leave out at the top.
+        quotes: False if `"` is an ordinary character.
+        decimal: "." or ",", in weights.
+        encoding: default: what a byte order mark says, or else UTF-8.
+        ids: "text" keeps all ids as texts; "integer" reads `007` and `7.0` as 7, and refuses other texts.
+            Default: integers, if all ids are spelled as such.
+        progress: True for a bar, False for none. By default, long work has one in terminals and notebooks.
+        client: default: the current client, or else an embedded cluster that lasts as long as the program.
+
+    Raises:
+        GraphFileError: with the file, the line and the cause.
+    """
+    options = Options(
+        Wanted(source, target, weight),
+        format,
+        header,
+        delimiter,
+        comments,
+        skip,
+        quotes,
+        decimal,
+        encoding,
+        ids,
+    )
+    request = Request.of(paths, options, directed, nodes, repeats)
+    client = resolve(client)
+    plan = request.plan(client)
+    try:
+        return _graph(client, plan, request.nodes, progress)
+    except RepeatedEdge as error:
+        raise located(client, plan, error) from None

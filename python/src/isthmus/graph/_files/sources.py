@@ -1,0 +1,209 @@
+"""Finds files, and reads them as blocks of whole lines of UTF-8, whatever their compression and encoding."""
+
+from __future__ import annotations
+
+import bz2
+import codecs
+import contextlib
+import errno
+import glob
+import gzip
+import io
+import lzma
+import os
+import stat
+import zlib
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import IO, Any, Final
+
+import numpy as np
+import pyarrow as pa
+
+from .errors import FileNotShared, GraphFileError
+from .limits import BLOCK_BYTES, LINE_BYTES_MAX
+
+_COMPRESSIONS: Final = {
+    b"\x1f\x8b": "gzip",
+    b"\xfd7zXZ\0": "xz",
+    b"\x28\xb5\x2f\xfd": "zstd",
+    **{b"BZh%d%b" % (level, rest): "bz2" for level in range(1, 10) for rest in (b"1AY&SY", b"\x17rE8P\x90")},
+}
+_MARKS: Final = {
+    codecs.BOM_UTF32_LE: "utf-32",
+    codecs.BOM_UTF32_BE: "utf-32",
+    codecs.BOM_UTF16_LE: "utf-16",
+    codecs.BOM_UTF16_BE: "utf-16",
+    codecs.BOM_UTF8: "utf-8",
+}
+#: Enough for the signature of a tar file, and nearly always for the end of a line.
+_HEAD_BYTES: Final = 1 << 16
+
+
+@dataclass(frozen=True)
+class File:
+    """A file as it was found."""
+
+    name: str
+    """The path as the user knows it."""
+    path: str
+    size: int
+    modified: int
+    content: bytes | None = None
+    """All of a pipe, which cannot be read twice."""
+    compression: str = ""
+    encoding: str = "utf-8"
+    is_parquet: bool = False
+    can_be_cut: bool = False
+
+    @property
+    def suffix(self) -> str:
+        """The extension in lower case, apart from that of a compression."""
+        suffixes = [one.lower() for one in Path(self.name).suffixes]
+        return next((one for one in reversed(suffixes) if one not in {".gz", ".bz2", ".xz", ".zst"}), "")
+
+    def error(self, line: int | None, cause: str) -> GraphFileError:
+        """An error at this line."""
+        return GraphFileError(self.name, line, cause, "row" if self.is_parquet else "line")
+
+
+def matches(pattern: str) -> list[str]:
+    """The files that a path, a folder or a pattern stands for, in the order of their names."""
+    if os.path.isdir(pattern):
+        # Spark and others leave markers and checksums beside their parts.
+        inside = [path for path in Path(pattern).rglob("*") if path.is_file()]
+        found = [str(one) for one in inside if not any(p[0] in "._" for p in one.relative_to(pattern).parts)]
+        cause = "the folder has no files"
+    elif os.path.exists(pattern):
+        return [pattern]
+    else:
+        found = [path for path in glob.glob(pattern, recursive=True) if not os.path.isdir(path)]
+        cause = "no file matches the pattern" if glob.escape(pattern) != pattern else "there is no such file"
+    if not found:
+        raise FileNotFoundError(errno.ENOENT, cause, pattern)
+    return sorted(found)
+
+
+def examine(name: str, encoding: str | None) -> File:
+    """Look at the beginning of a file. Its content tells what it is; names are often wrong."""
+    with open(name, "rb") as raw:
+        status = os.fstat(raw.fileno())
+        content = None if stat.S_ISREG(status.st_mode) else raw.read()
+        head = raw.read(_HEAD_BYTES) if content is None else content[:_HEAD_BYTES]
+    size = status.st_size if content is None else len(content)
+    compression = next((kind for magic, kind in _COMPRESSIONS.items() if head.startswith(magic)), "")
+    file = File(name, os.path.realpath(name), size, status.st_mtime_ns, content, compression)
+    if head.startswith(b"PAR1") and b"\0" in head:
+        return replace(file, is_parquet=True)
+    if compression:
+        with _unpacked(file) as stream:
+            head = stream.read(_HEAD_BYTES)
+    marked = next((kind for mark, kind in _MARKS.items() if head.startswith(mark)), None)
+    encoding = marked or codecs.lookup(encoding or "utf-8").name.removesuffix("-sig")
+    if head.startswith(b"PK\x03\x04") or (head[257:262] == b"ustar" and b"\0" in head):
+        raise file.error(None, "this is an archive or a workbook. Unpack it, or save the sheet as CSV")
+    if encoding == "utf-8" and b"\0" in head[: head.find(b"\n") + 1 or None]:
+        raise file.error(None, "this is neither text nor Parquet. If it is UTF-16, pass encoding=")
+    can_be_cut = not compression and encoding == "utf-8" and b"\n" in head
+    return replace(file, encoding=encoding, can_be_cut=can_be_cut)
+
+
+def open_raw(file: File) -> IO[bytes]:
+    """The bytes of the file. Raises `FileNotShared` if the path leads to none here, or to another one."""
+    if file.content is not None:
+        return io.BytesIO(file.content)
+    try:
+        status = os.stat(file.path)
+        if (status.st_size, status.st_mtime_ns) == (file.size, file.modified):
+            return open(file.path, "rb")
+        cause = "it has changed since the graph was requested, or is another file here"
+    except OSError as error:
+        cause = str(error.strerror).lower()
+    raise FileNotShared(
+        f"{file.path} cannot be read on {os.uname().nodename}: {cause}. "
+        "Leave the file unchanged, at a path that all workers share, and read the graph again"
+    )
+
+
+@contextlib.contextmanager
+def _unpacked(file: File) -> Iterator[Any]:
+    openers: dict[str, Any] = {
+        "": contextlib.nullcontext,
+        "gzip": gzip.open,
+        "bz2": bz2.open,
+        "xz": lzma.open,
+        "zstd": lambda raw: pa.CompressedInputStream(raw, "zstd"),
+    }
+    with open_raw(file) as raw, openers[file.compression](raw) as stream:
+        try:
+            yield stream
+        except (OSError, EOFError, zlib.error, lzma.LZMAError) as error:
+            if not file.compression:
+                raise
+            raise file.error(None, f"the {file.compression} data is damaged or cut off: {error}") from None
+
+
+def _line_start(stream: IO[bytes], offset: int) -> int:
+    """Where the first line begins that does not begin before `offset`."""
+    stream.seek(offset - 1)
+    return offset - 1 + len(stream.readline())
+
+
+def _chunks(file: File, start: int, end: int | None, size: int) -> Iterator[bytes]:
+    with _unpacked(file) as stream:
+        left = 1 << 62
+        if start or end is not None:
+            last = file.size if end is None else _line_start(stream, end)
+            left = last - stream.seek(_line_start(stream, start) if start else 0)
+        while chunk := stream.read(min(size, left)):
+            left -= len(chunk)
+            yield chunk
+
+
+def _as_utf8(file: File, chunks: Iterator[bytes]) -> Iterator[bytes]:
+    decoder, line = codecs.getincrementaldecoder(file.encoding)(), 1
+    try:
+        for chunk in chunks:
+            text = decoder.decode(chunk)
+            line += text.count("\n")
+            yield text.encode()
+        yield decoder.decode(b"", final=True).encode()
+    except UnicodeDecodeError as error:
+        line += error.object[: error.start].count(b"\n")
+        raise file.error(line, f"this is not {file.encoding}. Pass the right encoding=") from None
+
+
+def blocks(file: File, start: int = 0, end: int | None = None, size: int = BLOCK_BYTES) -> Iterator[bytes]:
+    """The lines that begin between two offsets, in blocks of about `size` bytes. Each line ends with LF."""
+    chunks = _chunks(file, start, end, size)
+    waiting: list[bytes | memoryview] = []
+    mark = b"" if start else codecs.BOM_UTF8
+
+    def taken() -> bytes:
+        block = b"".join(waiting).removeprefix(mark)
+        return block.replace(b"\r\n", b"\n").replace(b"\r", b"\n") if b"\r" in block else block
+
+    for chunk in chunks if file.encoding == "utf-8" else _as_utf8(file, chunks):
+        # An LF may follow a CR at the very end.
+        cut = chunk.rfind(b"\n") + 1 or chunk.rfind(b"\r", 0, -1) + 1
+        waiting.append(memoryview(chunk)[: cut or None])
+        if cut:
+            yield taken()
+            waiting[:], mark = [chunk[cut:]], b""
+        elif len(waiting) * size > LINE_BYTES_MAX:
+            raise file.error(
+                None, f"a line has more than {LINE_BYTES_MAX >> 20} MiB: this is no list of edges"
+            )
+    if last := taken():
+        yield last if last.endswith(b"\n") else last + b"\n"
+
+
+def line_count(block: bytes) -> int:
+    """The number of lines, faster than with `bytes.count`."""
+    return int(np.count_nonzero(np.frombuffer(block, np.uint8) == ord("\n")))
+
+
+def lines_of(block: bytes) -> list[str]:
+    """The lines without their ends. Bytes that are not UTF-8 are kept: they matter only in ids."""
+    return block.decode(errors="surrogateescape").split("\n")[:-1]

@@ -1,0 +1,167 @@
+"""Finds the layout of a table in text: CSV, TSV, or columns between blanks."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from .columns import Columns, Wanted, choose, known_ends, shown
+from .headers import Table, check_second_header, table_of
+from .layout import BLANKS, INTEGER, MISSING, NUMBER, RESPELLED, Layout, Options
+from .sample import ATTRIBUTES, Line, Row, commonest, delimiter_of, is_header, is_remark, split
+from .sources import File
+
+
+def _cells(rows: list[Row], column: int) -> list[str]:
+    return [row.cells[column] for row in rows if column < len(row.cells) and row.cells[column]]
+
+
+def _commented_header(remarks: list[Line], rows: list[Row], delimiter: str, options: Options) -> Row | None:
+    """NumPy and SNAP write the names of the columns as the last comment."""
+    above = [line for line in remarks if line.number < rows[0].number]
+    if not above or options.header is False or is_header(rows[0].cells, options.wanted):
+        return None
+    text = above[-1].text.lstrip(" \t#%" + (options.comments or ""))
+    for one in (delimiter, BLANKS):
+        for row in split([Line(above[-1].number, text)], one, options.quotes):
+            fits = row.filled == rows[0].filled and is_header(row.cells, options.wanted)
+            if fits and (options.wanted.names or any(map(NUMBER.fullmatch, rows[0].cells))):
+                return row
+    return None
+
+
+def _check_remarks(file: File, remarks: list[Line], body: list[Row]) -> None:
+    """Between blanks, `# ann` may be an edge from the node #, if ann is a node."""
+    ids = {cell for row in body for cell in row.cells[:2]}
+    for line in remarks:
+        words = line.text.split()
+        if len(words) == len(body[0].cells) and ids.intersection(words[:2]) and line.number < body[0].number:
+            raise file.error(line.number, unclear_comment(line.text))
+
+
+def unclear_comment(text: str) -> str:
+    """The cause for a line that may be a comment."""
+    mark = text.lstrip()[0]
+    return f'{shown(text)} may be a comment or an edge. Say which, with comments="{mark}" or comments=""'
+
+
+def _has_only_notes(table: Table, filled: int) -> bool:
+    """Whether the first two of three named columns share ids, and the third has other words."""
+    if not table.header or filled != 3 or not all(table.header.cells[:2]) or known_ends(table.header.cells):
+        return False
+    sources, targets, notes = (set(_cells(table.body, column)) for column in range(3))
+    return (
+        bool(sources & targets) and not notes & (sources | targets) and not any(map(NUMBER.fullmatch, notes))
+    )
+
+
+def _counter_advice(body: list[Row]) -> str:
+    """R and pandas write the number of each row in front of it."""
+    firsts = _cells(body, 0)
+    counts = any(firsts == list(map(str, range(start, start + len(body)))) for start in (0, 1))
+    return ". But if the first column only counts the rows, pass source=1 and target=2" if counts else ""
+
+
+def _columns(file: File, table: Table, filled: int, options: Options) -> Columns:
+    first = table.header or table.body[0]
+    wanted = options.wanted
+    if wanted.source is None and wanted.weight is None and _has_only_notes(table, filled):
+        wanted = Wanted(0, 1)
+    try:
+        columns = choose(wanted, table.header and table.header.cells[:filled], filled)
+    except ValueError as error:
+        raise file.error(first.number, str(error)) from None
+    if table.header or options.wanted.source is not None or filled < 3:
+        return columns
+    third = [cell for cell in _cells(table.body, 2) if NUMBER.fullmatch(cell)]
+    if not third and columns.weight not in (0, 1, 2):
+        raise file.error(
+            first.number,
+            f"the {filled} columns have no names, and the third has no numbers, so it may hold nodes. Say "
+            "which hold the edges, such as source=0 and target=2. Ids that contain the delimiter need quotes"
+            + _counter_advice(table.body),
+        )
+    if options.wanted.weight is not None:
+        return columns
+    if filled == 3 and (file.suffix == ".e" or not all(map(INTEGER.fullmatch, third))):
+        return columns._replace(weight=2)
+    raise file.error(
+        first.number,
+        f"the third column has no name, and {third[0]} may be a weight, a time or a label. "
+        "Pass weight=2 to use it as the weight, or weight=False" + _counter_advice(table.body),
+    )
+
+
+def _decimal(weights: list[str], delimiter: str) -> str:
+    """A comma, if it cannot be one between thousands."""
+    has_fraction = any(re.fullmatch(r"[+-]?(\d*,(\d\d?|\d{4,})|0,\d+)([eE].*)?", cell) for cell in weights)
+    return "," if has_fraction and delimiter != "," and not any("." in cell for cell in weights) else "."
+
+
+def _with_attributes(layout: Layout, lines: list[Line], options: Options) -> Layout:
+    """The layout of what `networkx.write_edgelist` writes."""
+    if options.wanted.source is not None or options.wanted.weight not in (None, False, "weight"):
+        raise layout.file.error(lines[0].number, "in an edge list of networkx, the columns cannot be chosen")
+    is_weighted = options.wanted.weight is not False and any("'weight': " in line.text for line in lines)
+    width = 3 if is_weighted else 2
+    return replace(
+        layout, columns=Columns(0, 1, 2 if is_weighted else None), width=width, filled=width,
+        skip=lines[0].number - 1, has_attributes=True, quotes=False,
+    )  # fmt: skip
+
+
+def _with_ids(layout: Layout, ids: list[str]) -> Layout:
+    """The layout with what the first ids show."""
+    if not ids:
+        return layout
+    # `numpy.savetxt` writes all ids as floats, so none can be confused with another spelling.
+    are_floats = all(re.match(RESPELLED, cell) and float(cell).is_integer() for cell in ids)
+    present = [cell for cell in ids if not re.match(MISSING, cell)]
+    names = [layout.names[end] for end in layout.columns[:2] if end is not None] if layout.names else []
+    return replace(
+        layout,
+        refuses_missing=bool(present) and all(map(INTEGER.fullmatch, present)),
+        refuses_header=bool(names) and set(names).isdisjoint(ids),
+        ids=layout.ids or ("integer" if are_floats else None),
+        has_integers=are_floats or all(map(INTEGER.fullmatch, ids)),
+        has_numbers=2 * sum(NUMBER.fullmatch(cell) is not None for cell in ids) > len(ids),
+    )
+
+
+def layout_of_table(file: File, lines: list[Line], options: Options) -> Layout:
+    """The layout of a file that begins with these lines."""
+    layout = Layout(file, "table", comments=options.comments, quotes=options.quotes, ids=options.ids)
+    # Excel reads the delimiter from such a line.
+    if lines and (said := re.fullmatch(r'"?sep=([,;|\t])"?[,;|\t]*', lines[0].text, re.IGNORECASE)):
+        options, lines = replace(options, delimiter=options.delimiter or said[1]), lines[1:]
+    remarks = [line for line in lines if is_remark(line.text, options.comments)]
+    lines = [line for line in lines if not is_remark(line.text, options.comments)]
+    if lines and all(ATTRIBUTES.search(line.text) for line in lines):
+        return _with_attributes(layout, lines, options)
+    delimiter, rows = delimiter_of(file, lines, options)
+    if not rows:
+        return layout
+    header = _commented_header(remarks, rows, delimiter, options)
+    table = Table(header, rows) if header else table_of(file, rows, replace(options, delimiter=delimiter))
+    header, body = table
+    if delimiter == BLANKS and options.comments is None and body and not header:
+        _check_remarks(file, remarks, body)
+    wide = [row for row in body if row.filled > 1] or body or rows[-1:]
+    width, filled = commonest(len(row.cells) for row in wide), commonest(row.filled for row in wide)
+    if header:
+        width, filled = width if filled <= header.filled <= width else len(header.cells), header.filled
+    columns = _columns(file, table, filled, options)
+    if options.ids is None:
+        check_second_header(file, table, (columns.source, columns.target))
+    plain = [
+        row
+        for row in body
+        if row.cells[0][:1] not in {"#", "%"} and (not header or row.cells != header.cells)
+    ]
+    weights = [] if columns.weight is None else _cells(body, columns.weight)
+    layout = replace(
+        layout, columns=columns, names=header and tuple(header.cells[:filled]), delimiter=delimiter,
+        skip=header.number if header else body[0].number - 1, width=width, filled=filled,
+        decimal=options.decimal or _decimal(weights, delimiter),
+    )  # fmt: skip
+    return _with_ids(layout, _cells(plain, columns.source) + _cells(plain, columns.target))

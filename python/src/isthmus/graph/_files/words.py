@@ -1,0 +1,175 @@
+"""Turns columns of text into ids and weights."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import unicodedata
+from decimal import Decimal
+from typing import Any, Final
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from numpy.typing import NDArray
+
+from .._data import Floats
+from .._ids import column
+from .columns import shown
+from .layout import MISSING, RESPELLED, Layout
+from .limits import EXACT_FLOAT_MAX
+from .numbering import values_of
+from .sample import PADDING
+from .typed import BadValue, finite, first_true
+
+#: Only this spelling is an integer, so that `007` and `7` stay two nodes.
+_PLAIN_INTEGER: Final = r"^(0|-?[1-9][0-9]*)$"
+#: Integers as they are shown to people: with groups of thousands, or with the digits of another script.
+_FORMATTED: Final = r"^-?([0-9]{1,3}([.,\x{a0}\x{202f} ][0-9]{3})+|[^\P{Nd}0-9]+)$"
+_FLOAT: Final = re.compile(r"[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?", re.ASCII)
+
+
+def texts_of(parts: list[bytes]) -> pa.Array:
+    """An array of texts that have not been checked for UTF-8."""
+    offsets = np.zeros(len(parts) + 1, np.int64)
+    np.cumsum(np.fromiter(map(len, parts), np.int64, len(parts)), out=offsets[1:])
+    buffers = [None, pa.py_buffer(offsets), pa.py_buffer(b"".join(parts))]
+    return pa.Array.from_buffers(pa.large_string(), len(parts), buffers)
+
+
+def _parts(texts: pa.Array) -> tuple[NDArray[np.int64], NDArray[np.uint8]]:
+    """Where each text begins and ends, and the bytes of all."""
+    _, offsets, data = texts.buffers()
+    bounds = np.frombuffer(offsets, np.int64, len(texts) + 1, texts.offset * 8)
+    return bounds, np.frombuffer(data or b"", np.uint8)[bounds[0] : bounds[-1]]
+
+
+def _natural_numbers(texts: pa.Array) -> pa.Array | None:
+    """The common case, without a regular expression: only digits, and no zeros in front."""
+    _, data = _parts(texts)
+    if not len(data) or data.max() > ord("9") or data.min() < ord("0"):
+        return None
+    try:
+        # Without a sign to look for, this is quicker than int64.
+        integers = texts.cast(pa.uint64())
+    except pa.ArrowInvalid:
+        return None
+    values, digits, power = values_of(integers), len(integers), 10
+    most = int(values.max())
+    while power <= most:
+        digits, power = digits + int(np.count_nonzero(values >= power)), power * 10
+    return None if digits != len(data) else integers if most >> 63 else integers.view(pa.int64())
+
+
+def _trimmed(texts: pa.Array, role: str) -> pa.Array:
+    _, data = _parts(texts)
+    least, most = (int(data.min()), int(data.max())) if len(data) else (0, 0)
+    if most > 127:
+        try:
+            texts.validate(full=True)
+        except pa.ArrowInvalid:
+            for row, value in enumerate(texts.view(pa.large_binary()).to_pylist()):
+                if value.decode(errors="replace").encode() != value:
+                    advice = 'Pass the encoding of the file, such as encoding="cp1252"'
+                    raise BadValue(row, f"the {role} {shown(value)[1:]} is not UTF-8. {advice}") from None
+    if least == 0 and (row_of_nul := first_true(pc.match_substring(texts, "\0"))) is not None:
+        raise BadValue(row_of_nul, f"the {role} {shown(texts[row_of_nul].as_py())} has a NUL byte")
+    if least <= ord(" ") or most > 127:
+        texts = pc.utf8_trim(texts, PADDING)
+    lengths = np.diff(_parts(texts)[0])
+    if not lengths.all():
+        raise BadValue(int(lengths.argmin()), f"the {role} is missing")
+    return texts
+
+
+def _in_64_bits(texts: pa.Array) -> pa.Array | None:
+    for kind in (pa.int64(), pa.uint64()):
+        with contextlib.suppress(pa.ArrowInvalid):
+            return texts.cast(kind)
+    return None
+
+
+def _all_match(texts: pa.Array, pattern: str) -> bool:
+    return all(pc.all(pc.match_substring_regex(part, pattern)).as_py() for part in (texts[:8], texts))
+
+
+def integers_in(texts: pa.Array, role: str) -> pa.Array:
+    """The integers that the texts mean, also if they are spelled `007`, `7.0` or `7e0`."""
+    if _all_match(texts, r"^-?[0-9]+$") and (integers := _in_64_bits(texts)) is not None:
+        return integers
+    exact = []
+    for row, text in enumerate(texts.to_pylist()):
+        value = (
+            Decimal(text) if _FLOAT.fullmatch(text) and len(text) < 64 and abs(float(text)) < 2e19 else None
+        )
+        if re.fullmatch(r"-?[1-9]\d{0,2}\.000", text):
+            raise BadValue(row, f"the point in the {role} {shown(text)} may stand between thousands")
+        if value is None or value != int(value) or not -(2**63) <= value < 2**64:
+            raise BadValue(row, f"the {role} {shown(text)} is not an integer of 64 bits")
+        if abs(value) > EXACT_FLOAT_MAX and not text.lstrip("+-").isdigit():
+            raise BadValue(row, f"the {role} {shown(text)} is a float that may have lost digits")
+        exact.append(int(value))
+    try:
+        return column(np.array(exact, np.int64 if max(exact, default=0) < 2**63 else np.uint64))
+    except OverflowError:
+        raise BadValue(exact.index(min(exact)), f"the {role}s do not fit into 64 bits") from None
+
+
+def _composed(texts: pa.Array) -> pa.Array:
+    """The texts in NFC: an accent may be a character of its own in one row, and not in another."""
+    if _parts(texts)[1].max() < 128:
+        return texts
+    words: list[str] = texts.to_pylist()
+    if unicodedata.is_normalized("NFC", "\n".join(words)):
+        return texts
+    return texts_of([unicodedata.normalize("NFC", word).encode() for word in words])
+
+
+def ids_in(texts: pa.Array, role: str, layout: Layout) -> pa.Array:
+    """Integers, if they would be written as these texts again; otherwise the texts."""
+    if layout.ids != "text" and (integers := _natural_numbers(texts)) is not None:
+        return integers
+    texts = _trimmed(texts, role)
+    if layout.ids is not None:
+        return texts if layout.ids == "text" else integers_in(texts, role)
+    if _all_match(texts, _PLAIN_INTEGER) and (integers := _in_64_bits(texts)) is not None:
+        return integers
+    if layout.refuses_missing and (row := first_true(pc.match_substring_regex(texts, MISSING))) is not None:
+        cause = f"the {role} {shown(texts[row].as_py())} stands among integers, and may be a missing value"
+        raise BadValue(row, f'{cause}. Remove the row, or pass ids="text" if it is an id')
+    if layout.has_numbers and (row := first_true(pc.match_substring_regex(texts, _FORMATTED))) is not None:
+        cause = f"the {role} {shown(texts[row].as_py())} may be a formatted number"
+        raise BadValue(row, f'{cause}. Write it as plain digits, or pass ids="text" if it is a text')
+    if layout.has_numbers and (row := first_true(pc.match_substring_regex(texts, RESPELLED))) is not None:
+        raise BadValue(
+            row,
+            f"the {role} {shown(texts[row].as_py())} may be an integer written as a float, or a text. "
+            'Say which, with ids="integer" or ids="text"',
+        )
+    return _composed(texts)
+
+
+def _not_a_number(texts: pa.Array, decimal: str) -> BadValue:
+    words: list[str] = texts.to_pylist()
+    swap: dict[int, Any] = str.maketrans(",.", ".,") if decimal == "," else {}
+    row = next((row for row, word in enumerate(words) if not _FLOAT.fullmatch(word.translate(swap))), 0)
+    cause = f"the weight {shown(words[row])} is not a number"
+    if decimal == ",":
+        cause += " with a decimal comma and nothing between the thousands"
+    elif re.fullmatch(r"[+-]?\d*,\d+", words[row]):
+        cause += '. If it has a decimal comma, pass decimal=","'
+    if re.fullmatch(r"[+-]?[1-9]\d{0,2}(,\d{3})+(\.\d*)?", words[row]):
+        cause += ". If commas stand between thousands, write the file without them"
+    return BadValue(row, cause)
+
+
+def weights_in(texts: pa.Array, decimal: str) -> Floats:
+    """The finite numbers that the texts mean."""
+    if decimal == ".":
+        with contextlib.suppress(pa.ArrowInvalid, UnicodeError):
+            return finite(values_of(texts.cast(pa.float64())))
+    texts = _trimmed(texts, "weight")
+    if decimal == "." or ord(".") not in _parts(texts)[1]:
+        with contextlib.suppress(pa.ArrowInvalid):
+            return finite(values_of(pc.replace_substring(texts, decimal, ".").cast(pa.float64())))
+    raise _not_a_number(texts, decimal)

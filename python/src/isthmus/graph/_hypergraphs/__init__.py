@@ -1,0 +1,1 @@
+"""Stores, reads, writes and analyses hypergraphs."""

@@ -1,0 +1,1 @@
+"""Conversion from and to networkx, and the backend."""

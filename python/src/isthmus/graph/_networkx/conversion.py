@@ -1,0 +1,76 @@
+"""`from_networkx`."""
+
+from __future__ import annotations
+
+import decimal
+import numbers
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+
+from ...client import Client
+from .. import _checks
+from .._clients import resolve
+from .._data import Floats
+from .._ids import column
+from .._kernels.building import Repeats
+from ..graph import Graph
+from .edges import Edges, store
+
+_NUMBERS = numbers.Real, decimal.Decimal, np.bool_
+
+
+def from_networkx(
+    graph: Any, *, weight: Any = "weight", repeats: Repeats | None = None, client: Client | None = None
+) -> Graph:
+    """A copy of a networkx graph in the cluster. Its nodes may be any hashable objects.
+
+    Args:
+        graph: a `Graph`, `DiGraph`, `MultiGraph` or `MultiDiGraph` of networkx.
+        weight: the attribute with the weights, or None. If some edges have it, the others have the weight 1.
+            No other attribute is kept.
+        repeats: what parallel edges with different weights become: "sum", "min", "max", "first" or "last".
+        client: the client whose cluster keeps the graph. Default: the current one.
+    """
+    if not all(hasattr(graph, name) for name in ("adjacency", "is_directed", "is_multigraph")):
+        raise TypeError(f"from_networkx needs a graph of networkx, not {type(graph).__name__}")
+    if callable(weight) or isinstance(weight, bool):
+        raise TypeError(f"weight is the name of an attribute of the edges or None, not {weight!r}")
+    if repeats is not None:
+        _checks.choice("repeats", repeats, "sum", "min", "max", "first", "last")
+    nodes, ids = _ordered(list(graph))
+    edges = Edges(graph, nodes, weight)
+    weights = _weights(edges)
+    return Graph(store(resolve(client), edges, weights, repeats, ids, nodes if ids is None else None))
+
+
+def _ordered(nodes: list[Any]) -> tuple[list[Any], pa.Array | None]:
+    """The nodes in the order of their numbers, and as an array if Arrow can hold them."""
+    kinds = set(map(type, nodes))
+    if all(kind is int or issubclass(kind, np.integer) for kind in kinds):
+        integers = sorted(map(int, nodes))
+        for kind in (np.int64, np.uint64):
+            if not integers or np.iinfo(kind).min <= integers[0] <= integers[-1] <= np.iinfo(kind).max:
+                return integers, column(np.array(integers, kind))
+    elif kinds <= {str, np.str_}:
+        texts = sorted(nodes)
+        try:
+            return texts, pa.array(texts, pa.large_string())
+        except UnicodeError:
+            return nodes, None
+    return nodes, None
+
+
+def _weights(edges: Edges) -> Floats | None:
+    given = edges.given
+    if given is None:
+        return None
+    if not all(issubclass(kind, _NUMBERS) for kind in set(map(type, given))):
+        place = next(place for place, value in enumerate(given) if not isinstance(value, _NUMBERS))
+        source, target = edges.nodes[edges.sources[place]], edges.nodes[edges.targets[place]]
+        raise ValueError(
+            f"the edge from {source!r} to {target!r} has the weight {given[place]!r}, which is not a number: "
+            "convert it, or ignore the weights with weight=None"
+        )
+    return np.fromiter(given, np.float64, len(given))

@@ -1,0 +1,1 @@
+"""Graphs with more edges than an object store holds in memory."""

@@ -1,0 +1,104 @@
+"""Reads a streamed graph from files."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import itertools
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any
+
+from .._clients import resolve
+from .._files.assembly import stored_ids, with_ids
+from .._files.columns import Wanted
+from .._files.layout import Options
+from .._files.loading import Loader, Request, load_nodes, located, stopping
+from .._files.numbering import Edges
+from .._files.plans import Path, Plan, check_count
+from .._ids import Ids
+from .._kernels.library import EdgeError, RepeatedEdge
+from .._tasks.progress import Bar
+from .._tasks.stored import view_for
+from . import limits, steps
+from .graph import StreamedGraph
+from .sorting import Sorter
+
+if TYPE_CHECKING:
+    from ...client import Client, TaskView
+    from ...future import Future
+    from .._kernels.building import Repeats
+
+
+def _census(view: TaskView, parts: list[Future[Edges]]) -> Future[steps.Census]:
+    """Joins the ids pairwise, so that each is handled only a logarithmic number of times."""
+    half = len(parts) // 2
+    future: Future[steps.Census] = (
+        view.submit(steps.joined, _census(view, parts[:half]), _census(view, parts[half:]))
+        if half
+        else view.submit(steps.census, parts[0])
+    )
+    return future
+
+
+def _sorted(client: Client, plan: Plan, request: Request, room: int, bar: Bar) -> tuple[Sorter, Any]:
+    """A sorter with all edges, and the ids. The parts of the files are freed when this returns."""
+    view, size = view_for(client, "scan"), min(room // limits.BLOCKS_PER_STORE, limits.BLOCK_BYTES_MAX)
+    # A line of text takes about as much room as its edge does in one direction.
+    text = size // 2 if plan.is_symmetric else size
+    files = Loader(client, text, max(text // limits.EDGE_BYTES, 1), True, bar).load(plan)
+    parts: list[Any] = [*itertools.chain(*files), load_nodes(client, plan, request.nodes)]
+    with stopping() as futures:
+        futures.append(census := _census(view, parts))
+        ids, counts = bar.result(census)
+    remaining = iter(counts)
+    for layout, file in zip(plan.layouts, files, strict=True):
+        check_count(layout, sum(itertools.islice(remaining, len(file))))
+    sorter = Sorter(view, len(ids), size, room, plan.repeats)
+    for part in parts[:-1]:
+        sorter.add(view.submit(steps.renumbered, part, census, plan.is_symmetric))
+    return sorter, ids
+
+
+def _scanned(client: Client, request: Request, progress: bool | None) -> StreamedGraph:
+    room = min(store.memory_max for store in client.memory() if store.memory_max)
+    plan, view = request.plan(client), view_for(client, "scan")
+    with contextlib.closing(Bar("read", "pieces", None, progress)) as bar:
+        sorter, ids = _sorted(client, plan, request, room, bar)
+    try:
+        with contextlib.closing(Bar("sort", "nodes", len(ids), progress)) as bar:
+            stripes = sorter.stripes(bar)
+            facts = [bar.result(future) for future in [view.submit(steps.facts, one) for one in stripes]]
+    except BaseException as error:
+        sorter.cancel()
+        if not isinstance(error, EdgeError):
+            raise
+        named = with_ids(error, ids)
+        raise located(client, plan, named) if isinstance(named, RepeatedEdge) else named from None
+    weighted = any(layout.columns.weight is not None for layout in plan.layouts)
+    return StreamedGraph(
+        client, Ids(len(ids), stored_ids(ids)), stripes, facts, directed=plan.directed, weighted=weighted
+    )
+
+
+def scan(
+    paths: Path | Iterable[Path],
+    *,
+    source: str | int | None = None,
+    target: str | int | None = None,
+    weight: str | int | bool | None = None,
+    directed: bool | None = None,
+    nodes: Iterable[Any] | Path | None = None,
+    repeats: Repeats | None = None,
+    progress: bool | None = None,
+    client: Client | None = None,
+    **options: Any,
+) -> StreamedGraph:
+    """Like `read`, with all of its arguments, for more edges than an object store holds in memory.
+
+    The edges are sorted into blocks, which the stores keep on their disks. The ids, and a few numbers for
+    each node, have to fit into the memory of a store and of this process.
+    """
+    if unknown := options.keys() - {field.name for field in dataclasses.fields(Options)[1:]}:
+        raise TypeError(f"scan() got an unexpected keyword argument {min(unknown)!r}")
+    request = Request.of(paths, Options(Wanted(source, target, weight), **options), directed, nodes, repeats)
+    return _scanned(resolve(client), request, progress)

@@ -1,0 +1,1 @@
+"""Divides the work on a graph into tasks, and runs them."""

@@ -1,0 +1,291 @@
+"""The public class of hypergraphs, and the functions that make one."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import os
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Literal, overload
+
+import pyarrow as pa
+from numpy.typing import NDArray
+
+from ..client import Client
+from . import _checks as checks
+from ._clients import resolve
+from ._files.assembly import check_repeats
+from ._files.errors import FileNotShared
+from ._files.layout import Options
+from ._files.sources import File, examine, open_raw
+from ._files.typed import BadValue
+from ._hypergraphs import data, files, hif, tables, work
+from ._hypergraphs.data import Direction, HypergraphData, Kind
+from ._hypergraphs.stored import StoredHypergraph
+from ._ids import column
+from ._kernels.building import Repeats
+from ._results import Result
+from ._tasks.stored import view_for
+from .graph import Graph
+
+
+class Hypergraph:
+    """An immutable hypergraph in the object store of a cluster, from `read_hif` or `from_incidences`.
+
+    An edge is a set of nodes. Two edges are s-adjacent if they share at least `s` nodes. With `of="nodes"`, a
+    method works on the nodes instead, which are s-adjacent if they share at least `s` edges. Directions and
+    weights count only where a method says so, and an incidence that is given several times counts once.
+    """
+
+    def __init__(self, stored: StoredHypergraph) -> None:
+        self._stored = stored
+
+    @property
+    def client(self) -> Client:
+        """The client whose cluster keeps the hypergraph. The hypergraph ends with it."""
+        return self._stored.client
+
+    @property
+    def node_count(self) -> int:
+        """The number of nodes, also of those in no edge."""
+        return self._stored.sizes.nodes
+
+    @property
+    def edge_count(self) -> int:
+        """The number of edges, also of the empty ones."""
+        return self._stored.sizes.edges
+
+    @property
+    def incidence_count(self) -> int:
+        """The sum of the sizes of the edges."""
+        return self._stored.sizes.incidences
+
+    @property
+    def network_type(self) -> str:
+        """As in HIF: "undirected", "directed" or "asc". The faces of an "asc" are not added to its edges."""
+        return self._stored.sizes.network_type
+
+    @property
+    def directed(self) -> bool:
+        """Whether edges lead from the nodes of their tail to those of their head."""
+        return self.network_type == "directed"
+
+    @property
+    def metadata(self) -> dict[str, Any]:
+        """A copy of the metadata of HIF."""
+        return dict(json.loads(self._stored.sizes.metadata or "{}"))
+
+    def __repr__(self) -> str:
+        sizes = (
+            f"{self.node_count:,} nodes, {self.edge_count:,} edges and {self.incidence_count:,} incidences"
+        )
+        return f"<Hypergraph of {sizes}{', directed' * self.directed}>"
+
+    def __reduce__(self) -> Any:
+        """Raise `TypeError`, because the hypergraph belongs to a client."""
+        raise TypeError(f"{self!r} cannot be pickled: use `to_incidences()` or `to_hif()`")
+
+    def _result(self, kind: Kind, name: str, values: NDArray[Any]) -> Result:
+        ids = self._stored.ids_of(kind)
+        return Result(pa.Table.from_arrays([ids.take(), column(values)], ["id", name]), ids.labels)
+
+    # Contents.
+
+    def nodes(self) -> list[Any]:
+        """The ids of the nodes in ascending order; integers come before texts."""
+        return self._stored.ids_of("nodes").as_list()
+
+    def edges(self) -> list[Any]:
+        """The ids of the edges, in the same kind of order."""
+        return self._stored.ids_of("edges").as_list()
+
+    def node_attributes(self) -> dict[Any, dict[str, Any]]:
+        """A dict of attributes for each node."""
+        return self._stored.call("attributes", hif.attributes, "nodes")
+
+    def edge_attributes(self) -> dict[Any, dict[str, Any]]:
+        """A dict of attributes for each edge."""
+        return self._stored.call("attributes", hif.attributes, "edges")
+
+    def _counts(self, kind: Kind, name: str, direction: Direction | None) -> Result:
+        if direction is not None:
+            checks.choice("direction", direction, "head", "tail")
+        return self._result(kind, name, self._stored.call(name + "s", work.counts, kind, direction))
+
+    def degrees(self, direction: Direction | None = None) -> Result:
+        """`degree`: the number of edges that have a node, or that have it in their "head" or "tail"."""
+        return self._counts("nodes", "degree", direction)
+
+    def sizes(self, direction: Direction | None = None) -> Result:
+        """`size`: the number of nodes in an edge, or in its "head" or "tail"."""
+        return self._counts("edges", "size", direction)
+
+    def to_incidences(self) -> pa.Table:
+        """A `pyarrow.Table` from which `from_incidences` makes the same hypergraph.
+
+        It has the columns `edge` and `node`, and where there are any, `weight`, `direction` and attributes.
+        Those from HIF are JSON in the column `attrs`. A row without an edge describes a node, and one without
+        a node an edge. If the ids of nodes are both integers and texts, they are all written as texts, and
+        the column `node_is_integer` tells them apart; likewise for edges.
+        """
+        return self._stored.call("to_incidences", tables.table_of)
+
+    @overload
+    def to_hif(self, path: None = None) -> dict[str, Any]: ...
+    @overload
+    def to_hif(self, path: str | os.PathLike[str]) -> None: ...
+    def to_hif(self, path: str | os.PathLike[str] | None = None) -> dict[str, Any] | None:
+        """Write HIF to a file, with gzip if its name ends with ".gz". Without one, return the document."""
+        content = self._stored.call("to_hif", hif.written)
+        if path is None:
+            return dict(json.loads(content))
+        file = Path(path)
+        file.write_bytes(gzip.compress(content, 6, mtime=0) if file.suffix == ".gz" else content)
+        return None
+
+    # Other hypergraphs, and graphs.
+
+    def dual(self) -> Hypergraph:
+        """Nodes become edges, and edges nodes. Each incidence keeps its arrow, so a head becomes a tail."""
+        return Hypergraph(StoredHypergraph(self.client, self._stored.submit("dual", data.dual)))
+
+    def line_graph(
+        self,
+        s: int = 1,
+        *,
+        of: Kind = "edges",
+        weights: Literal["absolute", "normalized"] | None = None,
+        progress: bool | None = None,
+    ) -> Graph:
+        """The undirected graph that has a node for each edge, and joins those that are s-adjacent.
+
+        With `weights="absolute"`, a weight is the number of shared nodes. With "normalized", that is divided
+        by the size of the smaller edge.
+        """
+        checks.choice("of", of, "edges", "nodes")
+        if weights is not None:
+            checks.choice("weights", weights, "absolute", "normalized")
+        return Graph(self._stored.line_graph(of, checks.integer("s", s, 1), weights, progress))
+
+    def incidence_graph(self, *, weighted: bool = False, repeats: Repeats | None = None) -> Graph:
+        """The bipartite graph that joins each edge to its nodes. Its ids are such as "edge:7" and "node:ann".
+
+        Where integers stand beside texts, the texts are quoted: "node:1" and "node:'1'". In a directed
+        hypergraph, arrows lead from a tail to its edge and on to the head; both ways without a direction.
+        If it is `weighted`, an incidence without a weight has 1, and `repeats` is as in `from_edges`.
+        """
+        check_repeats(repeats)
+        options = checks.flag("weighted", weighted), repeats
+        return Graph.from_future(
+            self.client, self._stored.submit("incidences", work.incidence_graph, *options)
+        )
+
+    # Walks along s-adjacent edges.
+
+    def components(self, s: int = 1, *, of: Kind = "edges") -> Result:
+        """`component`: that of each edge in the line graph, a number from 0, the largest.
+
+        An edge with fewer than `s` nodes is a component of its own. The line graph is not stored.
+        """
+        checks.choice("of", of, "edges", "nodes")
+        found = self._stored.call("components", work.components, of, checks.integer("s", s, 1))
+        return self._result(of, "component", found)
+
+    def betweenness(
+        self,
+        s: int = 1,
+        *,
+        of: Kind = "edges",
+        samples: int | None = None,
+        seed: int = 0,
+        normalized: bool = True,
+        progress: bool | None = None,
+    ) -> Result:
+        """`betweenness`: that of `Graph.betweenness` in the whole line graph."""
+        graph = self.line_graph(s, of=of, progress=progress)
+        return graph.betweenness(samples=samples, seed=seed, normalized=normalized, progress=progress)
+
+    def closeness(
+        self, s: int = 1, *, of: Kind = "edges", harmonic: bool = False, progress: bool | None = None
+    ) -> Result:
+        """`closeness`: that of `Graph.closeness` in the whole line graph."""
+        return self.line_graph(s, of=of, progress=progress).closeness(harmonic=harmonic, progress=progress)
+
+
+def _made(client: Client | None, function: Callable[..., HypergraphData], *arguments: Any) -> Hypergraph:
+    client = resolve(client)
+    return Hypergraph(StoredHypergraph(client, view_for(client, "hypergraph").submit(function, *arguments)))
+
+
+def _read(client: Client | None, reader: Callable[..., HypergraphData], file: File, *rest: Any) -> Hypergraph:
+    try:
+        return _made(client, reader, file, *rest)
+    except FileNotShared:
+        with open_raw(file) as raw:
+            return _made(client, reader, replace(file, content=raw.read()), *rest)
+
+
+def read_hif(
+    source: str | os.PathLike[str] | Mapping[str, Any], *, client: Client | None = None
+) -> Hypergraph:
+    """The hypergraph in a file of the Hypergraph Interchange Format, or in such a document as a dict.
+
+    The file may be compressed. A task reads it; if the workers do not have it, it is sent to them. Ids are
+    integers or texts, and 1 is not "1". `client` is as in `from_edges`.
+
+    Raises:
+        ValueError: it is not valid HIF. The message has the file, the line, the field and the cause.
+    """
+    if isinstance(source, Mapping):
+        return _made(client, hif.parse, hif.encoded(source), None)
+    return _read(client, files.read_hif, examine(os.fspath(source), None))
+
+
+def from_incidences(
+    incidences: Any,
+    *,
+    edge: str | int | None = None,
+    node: str | int | None = None,
+    weight: str | int | Literal[False] | None = None,
+    direction: str | int | Literal[False] | None = None,
+    attributes: Sequence[str] | None = None,
+    client: Client | None = None,
+    **options: Any,
+) -> Hypergraph:
+    """The hypergraph of a table with a row for each node of each edge.
+
+    A row without an edge describes a node, which need not be in any edge. One without a node describes an
+    edge, which may be empty.
+
+    Args:
+        incidences: a table of pandas, Polars or Arrow; a dict of columns; an iterable of `(edge, node)`; or
+            the path of a table in text or in Parquet.
+        edge: the column of the edges, by name or by position from 0. Default: the one that is called so.
+        node: likewise.
+        weight: likewise, or False for none.
+        direction: likewise, or False for none. It has "head" or "tail", and makes the hypergraph directed.
+        attributes: the further columns to keep. Default: all that have a name.
+        client: as in `from_edges`.
+        options: for a text file, those of `read`: `header`, `delimiter`, `comments`, `skip`, `quotes`,
+            `decimal`, `encoding` and `ids`.
+
+    Raises:
+        ValueError: a value is of the wrong kind, or the columns are not clear.
+    """
+    roles = tables.Roles(edge, node, weight, direction, attributes)
+    is_file = isinstance(incidences, (str, os.PathLike))
+    for name in options:
+        if not is_file or name not in files.TEXT_OPTIONS:
+            raise TypeError(
+                f"from_incidences has no argument {name!r}{'' if is_file else ' for a table in memory'}"
+            )
+    if is_file:
+        given = Options(**options)
+        return _read(client, files.read_table, examine(os.fspath(incidences), given.encoding), roles, given)
+    try:
+        records = tables.records_of(*tables.columns_of(incidences), roles)
+    except BadValue as error:
+        raise ValueError(str(error)) from None
+    return _made(client, data.assemble, *records)
