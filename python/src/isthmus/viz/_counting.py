@@ -1,0 +1,143 @@
+"""Divides the counting of a layer among tasks, or among threads if its data is in this process.
+
+Each counts several partitions into one grid, because moving a grid costs as much as counting a million
+points. Grids are added in a fixed order, so a task that runs again changes no sum.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import math
+import os
+import threading
+from collections import defaultdict, deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from . import _limits as limits
+from ._grids import Grid, cell_bytes, count
+from ._layers import Bounds, Layer
+
+if TYPE_CHECKING:
+    from ..client import Client, TaskView
+    from ..future import Future
+
+
+def view_of(client: Client | None, title: str) -> TaskView:
+    """Other engines have neither the kernels nor the shared memory."""
+    if client is None or not client.is_open:
+        raise RuntimeError(
+            "the client of this scene has ended, and the data with it: use the scene inside the "
+            "`with isthmus.Client():` in which it was made, or make it again"
+        )
+    return client.options(name=f"viz.{title}", backend="native")
+
+
+@contextlib.contextmanager
+def stopping() -> Iterator[deque[Future[Any]]]:
+    """Whatever ends the block early, such as Ctrl-C, also stops the tasks in the queue."""
+    futures: deque[Future[Any]] = deque()
+    try:
+        yield futures
+    except BaseException:
+        for future in reversed(futures):
+            future.cancel(running=True)
+        raise
+
+
+def _shares(layer: Layer, places: Sequence[int], slots: int, cells: int, room: float) -> list[list[int]]:
+    """Runs of partitions with about the same number of rows: one for each slot, if that is worth a grid."""
+    extents = [layer.extents[place] for place in places]
+    rows = sum(extent.size for extent in extents)
+    steps = rows * (limits.STEPS_PER_LINE if layer.kind == "lines" else 1)
+    needed = max(
+        rows / limits.TASK_ROWS_MAX,
+        len(places) / limits.TASK_PARTS_MAX,
+        sum(extent.stored_bytes for extent in extents) / room,
+    )
+    slots = max(min(slots, steps // max(limits.TASK_STEPS_MIN, cells)), 1)
+    wanted = max(math.ceil(needed / slots), 1) * slots
+    shares: dict[int, list[int]] = defaultdict(list)
+    ends = itertools.accumulate(extent.size for extent in extents)
+    for place, extent, end in zip(places, extents, ends, strict=True):
+        shares[(2 * end - extent.size) * wanted // (2 * rows)].append(place)
+    return list(shares.values())
+
+
+def _added(grids: Iterable[Grid], layer: Layer, *, owned: bool) -> Grid:
+    """The sum. Unless it is `owned`, the first grid is in the store, and is neither changed nor kept."""
+    remaining = iter(grids)
+    total = next(remaining)
+    if total.dtype == np.int32 and layer.size > np.iinfo(np.int32).max:
+        total, owned = total.astype(np.int64), True
+    with np.errstate(over="ignore", invalid="ignore"):
+        for grid in remaining:
+            total, owned = np.add(total, grid, out=total if owned else None), True
+    return total if owned else total.copy()
+
+
+def _in_threads(
+    layer: Layer, places: list[int], counter: Callable[..., Grid], cells: int, grid_bytes: int
+) -> Grid:
+    threads = min(len(os.sched_getaffinity(0)), max(limits.GRID_BYTES_MAX // max(grid_bytes, 1), 1))
+    shares = _shares(layer, places, threads, cells, math.inf)
+    if len(shares) == 1:
+        return counter(layer.parts[place] for place in places)
+    stopped = threading.Event()
+
+    def count_share(share: list[int]) -> Grid:
+        return counter(layer.parts[place] for place in share if not stopped.is_set())
+
+    with ThreadPoolExecutor(threads, "isthmus-viz") as pool:
+        try:
+            return _added(pool.map(count_share, shares), layer, owned=True)
+        finally:
+            stopped.set()
+
+
+def _by_worker(layer: Layer, places: list[int], cells: int, room: float) -> list[list[int]]:
+    """Stored partitions are only combined with those of the same worker, so that none has to move."""
+    cores = {extent.home: extent.cores for extent in layer.extents}
+    homes: dict[str | None, list[int]] = defaultdict(list)
+    for place in places:
+        homes[layer.extents[place].home if layer.extents[place].stored_bytes else None].append(place)
+    shares = (
+        _shares(layer, own, sum(cores.values()) if home is None else cores[home], cells, room)
+        for home, own in homes.items()
+    )
+    return [share for turn in itertools.zip_longest(*shares) for share in turn if share]
+
+
+def grid_of(
+    layer: Layer, client: Client | None, bounds: Bounds, width: int, height: int, *, separate: bool = False
+) -> Grid:
+    """The grid of the whole layer. See `_grids.count`."""
+    counter = partial(count, style=layer.style, bounds=bounds, width=width, height=height, separate=separate)
+    places = [at for at, extent in enumerate(layer.extents) if extent.size and extent.bounds.overlaps(bounds)]
+    cells = width * height
+    grid_bytes = cells * cell_bytes(layer.style, separate=separate)
+    if not places:
+        return counter([])
+    if layer.is_local:
+        return _in_threads(layer, places, counter, cells, grid_bytes)
+    view = view_of(client, "count")
+    assert client is not None
+    # The scheduler's own store has the session 0. Without a worker, the tasks wait for one.
+    stores = [float(store.memory_max) for store in client.memory() if int(store.session, 16)] or [math.inf]
+    shares = _by_worker(layer, places, cells, min(stores) * limits.TASK_STORE_SHARE)
+    ahead = int(min(max(sum(stores) * limits.GRIDS_STORE_SHARE / max(grid_bytes, 1), 1), len(shares)))
+    with stopping() as futures:
+
+        def grids() -> Iterator[Grid]:
+            for done in range(len(shares)):
+                for share in shares[done + len(futures) : done + ahead]:
+                    futures.append(view.submit(counter, [layer.parts[place] for place in share]))
+                yield futures[0].result()
+                futures.popleft()
+
+        return _added(grids(), layer, owned=False)

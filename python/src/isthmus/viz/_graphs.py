@@ -1,0 +1,215 @@
+"""The public function that makes a scene from a graph or a hypergraph."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from numpy.typing import NDArray
+
+from ..graph import _checks as checks
+from ..graph._results import Result
+from ..graph.graph import Graph
+from ..graph.hypergraph import Hypergraph
+from . import _colors
+from ._arrays import layer_of
+from ._edges import layer_of_edges
+from ._layers import Floats, Layer, Part, ScaleName, Style
+from ._node_values import Nodes, Of
+from ._styles import Look, style_of
+from ._tables import check_names, names_of
+from .scene import Scene
+
+#: The columns of results whose integers are names, not amounts.
+_GROUPS: Final = {"community", "component"}
+#: Of nodes without `color`, of those without a number, and of edges without a category.
+_PLAIN: Final = "#4c9be8"
+_MISSING: Final = "#8c8c8c"
+_EDGES: Final = "#7f8ca3"
+#: The opacity of a single edge, as a share of that of the densest bundle.
+_FAINTEST_EDGE: Final = 0.4
+#: So few edges form no bundles, and each is drawn in full. More become fainter.
+_CLEAR_EDGES_MAX: Final = 3000
+
+
+def _is_categorical(values: pa.Array, name: str | None, categorical: bool | None) -> bool:
+    """`name` is that of the column, if it comes from a result."""
+    is_number = pa.types.is_integer(values.type) or pa.types.is_floating(values.type)
+    if categorical is None:
+        return not is_number or (pa.types.is_integer(values.type) and (name is None or name in _GROUPS))
+    if not categorical and not is_number:
+        raise TypeError(f"with categorical=False, color must have numbers, not {values.type}")
+    return categorical
+
+
+def _coded(values: pa.Array) -> tuple[NDArray[np.int32], list[Any]]:
+    """The place of each value among the sorted categories. None is the last, if a value is missing."""
+    if pa.types.is_null(values.type):
+        return np.zeros(len(values), np.int32), [None]
+    if pa.types.is_dictionary(values.type):
+        values = values.dictionary_decode()
+    known = values.drop_null().unique().sort()
+    codes = pc.index_in(values, value_set=known).fill_null(len(known)).to_numpy()
+    return codes, known.to_pylist() + [None] * bool(values.null_count)
+
+
+def _plain(x: Floats, y: Floats, color: str, look: Look, **shown: Any) -> Layer:
+    look = replace(look, cmap=[color, color], colors=None, scale=None, span=None, legend=False)
+    return layer_of(x, y, look=look, **shown)
+
+
+def _by_number(x: Floats, y: Floats, values: pa.Array, name: str, look: Look, **shown: Any) -> list[Layer]:
+    numbers = values.cast(pa.float64(), safe=False).to_numpy(zero_copy_only=False)
+    # Centralities are so skewed that a linear scale gives nearly all nodes one colour.
+    scale = look.scale or ("equalized" if look.span is None else "linear")
+    own = replace(look, scale=scale, legend=name if look.legend is True else look.legend)
+    layers = [layer_of(x, y, value=numbers, look=own, **shown)]
+    if len(missing := np.flatnonzero(~np.isfinite(numbers))):
+        shown = {key: one.take(missing) for key, one in shown.items()}
+        layers.insert(0, _plain(x[missing], y[missing], _MISSING, look, **shown))
+    return layers
+
+
+def _edge_style(points: Style, look: Look, opacity: float, edges: int) -> Style:
+    plain = style_of("lines", "count", Look(cmap=[_EDGES, _EDGES], legend=False, background=look.background))
+    faintest = max((_CLEAR_EDGES_MAX / max(edges, _CLEAR_EDGES_MAX)) ** 0.5, _FAINTEST_EDGE)
+    style = replace(plain, opacity=opacity, faintest=faintest)
+    is_coloured = points.reduction == "category"
+    return replace(style, reduction="category", colors=points.colors) if is_coloured else style
+
+
+def _by_id(table: Any) -> dict[Any, Any]:
+    """The columns of a table, as mappings from its ids."""
+    names = names_of(table)
+    if hasattr(table, "set_index"):
+        return dict((table.set_index("id") if "id" in names else table).items())
+    check_names(["id"], names, "details")
+    columns = pa.table(table).to_pydict()
+    ids = columns.pop("id")
+    if len(set(ids)) < len(ids):
+        raise ValueError("details has an id more than once")
+    return {name: dict(zip(ids, values, strict=True)) for name, values in columns.items()}
+
+
+def _details(nodes: Nodes, details: Any) -> dict[str, pa.ChunkedArray]:
+    if isinstance(details, Result):
+        details = [details]
+    elif hasattr(details, "columns") or hasattr(details, "column_names"):
+        details = _by_id(details)
+    if isinstance(details, Mapping):
+        tables = [_single(str(name), nodes.columns(str(name), one), True) for name, one in details.items()]
+    elif isinstance(details, (list, tuple)) and all(isinstance(one, Result) for one in details):
+        tables = [nodes.columns("details", one) for one in details]
+    else:
+        raise TypeError("details is a list of results, a table, or a dict from names to what color= takes")
+    return {name: table[name] for table in tables for name in table.column_names}
+
+
+def _single(name: str, table: pa.Table, rename: bool = False) -> pa.Table:
+    if table.num_columns != 1:
+        raise ValueError(
+            f"{name} has the columns {', '.join(table.column_names)}: choose one, with to_dict(column)"
+        )
+    return table.rename_columns([name]) if rename else table
+
+
+def graph(
+    graph: Graph | Hypergraph,
+    positions: Any = None,
+    *,
+    color: Any = None,
+    categorical: bool | None = None,
+    details: Any = (),
+    of: Of | None = None,
+    seed: int = 0,
+    cmap: Any = None,
+    colors: Mapping[Any, Any] | Sequence[Any] | None = None,
+    scale: ScaleName | None = None,
+    span: tuple[float, float] | None = None,
+    opacity: float = 1.0,
+    edge_opacity: float = 0.6,
+    radius: float | None = None,
+    legend: bool | str = True,
+    background: Any = _colors.BACKGROUND,
+) -> Scene:
+    """A scene with a point for each node, above a line for each edge. Loops and arrows are not drawn.
+
+    A hypergraph is drawn as its `incidence_graph()`, in which its nodes and its edges are both points.
+
+    Args:
+        graph: a `Graph` or a `Hypergraph` of `isthmus.graph`.
+        positions: the result of `graph.layout()`, a table of `id`, `x` and `y`, a mapping from ids to
+            `(x, y)`, or an array in the order of `graph.nodes()`. Default: `graph.layout(seed=seed)`.
+        color: a value for each node: a result such as `graph.leiden()` or `graph.pagerank()`, a mapping
+            from ids, or a list in the order of `graph.nodes()`. Nodes without a value are grey.
+        categorical: whether those values are categories, whose edges get their colours too, or numbers on a
+            scale. Default: floats are numbers, and so are the integers of results such as `degrees()`.
+        details: further values that a click on a map shows: results, a dict from names to values, or a
+            table with the column `id`. A frame of pandas may have the ids as its index.
+        of: for a hypergraph: whether ids in `color` and `details` are those of its "nodes" or its "edges".
+            It is needed only if they could be either.
+        seed: of the layout, if there are no `positions`.
+        cmap: for numbers: the name of a colour map, or a list of colours.
+        colors: for categories: a dict from them to colours, or a list of colours, which is repeated.
+        scale: "linear", "log" or "equalized". Default: "equalized", but "linear" with `span`.
+        span: the numbers at the two ends of the scale.
+        opacity: of the nodes, from 0 to 1.
+        edge_opacity: of the edges. With 0, they are left out.
+        radius: of a node, in pixels. By default, sparse nodes are drawn larger.
+        legend: its title, or False for none.
+        background: a colour, or None for a transparent one.
+
+    Raises:
+        KeyError: a node has no position, or no id in `color` is that of a node.
+        ValueError: an option has an impossible value.
+    """
+    if not isinstance(graph, (Graph, Hypergraph)):
+        raise TypeError(
+            f"graph is a Graph or a Hypergraph of isthmus.graph, not {type(graph).__name__}: make one with "
+            "read, from_edges or from_networkx"
+        )
+    if of is not None:
+        checks.choice("of", of, "nodes", "edges")
+    categorical = None if categorical is None else checks.flag("categorical", categorical)
+    edge_opacity, seed = checks.number("edge_opacity", edge_opacity, 1), checks.seed(seed)
+    look = Look(cmap, colors, scale, span, opacity, radius, legend, background)
+    nodes = Nodes(graph, of)
+    # All that can be refused is read before the layout, which may take minutes.
+    given = {"kind": nodes.kinds()} if color is None and nodes.hypergraph is not None else {}
+    if color is not None:
+        table = _single("color", nodes.columns("color", color))
+        # A Series has a name for its values.
+        title = getattr(color, "name", None)
+        title = title if isinstance(title, str) and title != "id" else table.column_names[0]
+        given = {title: table.column(0).combine_chunks()}
+    rows = pa.table({"id": nodes.names, **given, **_details(nodes, details)})
+    name, values = next(iter(given.items()), ("", None))
+    codes, categories = None, list[Any]()
+    if values is None:
+        if cmap is not None or colors is not None:
+            raise ValueError("cmap and colors need color=, a value for each node, such as graph.leiden()")
+    elif _is_categorical(values, name if isinstance(color, Result) else None, categorical):
+        if cmap is not None:
+            raise ValueError("cmap is for numbers: pass categorical=False, or colors= for the categories")
+        codes, categories = _coded(values)
+        style_of("points", "category", look, name, categories)
+    elif colors is not None:
+        raise ValueError("colors is for categories: pass categorical=True, or cmap= for the numbers")
+
+    x, y = nodes.positions(nodes.graph.layout(seed=seed) if positions is None else positions)
+    shown = {"rows": rows, "ids": nodes.names}
+    if codes is not None:
+        layers = [layer_of(x, y, category=codes, categories=categories, column=name, look=look, **shown)]
+    elif values is not None:
+        layers = _by_number(x, y, values, name, look, **shown)
+    else:
+        layers = [_plain(x, y, _PLAIN, look, **shown)]
+    if edge_opacity:
+        style = _edge_style(layers[-1].style, look, edge_opacity, nodes.graph.edge_count)
+        layers.insert(0, layer_of_edges(nodes.graph, Part(x, y, category=codes), style, categories))
+    is_layout = positions is None or isinstance(positions, Result)
+    return Scene(layers, None, nodes.graph.client, background, same_units=is_layout or None)

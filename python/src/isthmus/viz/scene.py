@@ -1,0 +1,289 @@
+"""The public class of scenes."""
+
+from __future__ import annotations
+
+import operator
+import os
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import numpy as np
+from numpy.typing import NDArray
+from PIL import Image as Pillow
+
+from . import _colors, _grids, _legend, _shading
+from . import _limits as limits
+from ._counting import grid_of
+from ._layers import Bounds, Layer
+from ._styles import range_of
+from ._times import Times, first
+
+if TYPE_CHECKING:
+    from ..client import Client
+    from ._tiles.pyramid import Pyramid
+    from ._tiles.server import Map
+
+#: The share of the data's width and height that is left free on each side of a picture.
+_PADDING: Final = 0.025
+#: Ranges that differ by more than this factor are taken to have different units.
+_SAME_UNITS_RATIO: Final = 3
+_WIDTH: Final = 1200
+_NOTEBOOK_WIDTH: Final = 800
+
+
+def _side(name: str, given: Any) -> int:
+    try:
+        pixels = operator.index(given)
+    except TypeError:
+        raise TypeError(f"{name} is a whole number of pixels, not {given!r}") from None
+    if not 1 <= pixels <= limits.SIDE_MAX:
+        raise ValueError(f"{name} must be from 1 to {limits.SIDE_MAX:,} pixels, not {pixels:,}")
+    return pixels
+
+
+def _check_size(layers: Sequence[Layer], width: int, height: int, *, separate: bool) -> None:
+    if width * height > limits.PIXELS_MAX:
+        raise ValueError(
+            f"{width:,} x {height:,} pixels are more than the limit of {limits.PIXELS_MAX:,}. Choose a "
+            "smaller size, or use serve() or export() for a map to zoom into"
+        )
+    for layer in layers:
+        needed = width * height * _grids.cell_bytes(layer.style, separate=separate)
+        if needed > limits.GRID_BYTES_MAX:
+            raise ValueError(
+                f"a grid of {width:,} x {height:,} cells would take {needed / 2**30:,.1f} GiB, and the limit "
+                f"is {limits.GRID_BYTES_MAX >> 30} GiB. Choose a smaller size"
+                + (f", or fewer than these {len(layer.categories):,} categories" if layer.categories else "")
+            )
+
+
+def within(bounds: Bounds, x_range: Any, y_range: Any, times: Times = (None, None)) -> Bounds:
+    """`bounds`, with those of the ranges that are given."""
+    bounds = bounds.widened()
+    x = bounds[:2] if x_range is None else range_of("x_range", x_range, times[0], bounds[:2])
+    y = bounds[2:] if y_range is None else range_of("y_range", y_range, times[1], bounds[2:])
+    return Bounds(x[0], x[1], y[0], y[1]).widened()
+
+
+class Scene:
+    """Layers of points and lines, from `points`, `lines` or `graph`. `below + above` has those of both.
+
+    A scene keeps its data where it is, and counts it anew for each picture.
+    """
+
+    def __init__(
+        self,
+        layers: Sequence[Layer],
+        bounds: Bounds | None = None,
+        client: Client | None = None,
+        background: Any = _colors.BACKGROUND,
+        *,
+        same_units: bool | None = None,
+    ) -> None:
+        #: In the order in which they are drawn.
+        self.layers = tuple(layers)
+        #: The client whose cluster has the data. None if that is all in this process.
+        self.client = client
+        #: As RGBA bytes.
+        self.background = _colors.color_of(background, "background")
+        self._given = bounds, background, same_units
+        self._times = first(one.times[0] for one in layers), first(one.times[1] for one in layers)
+        self._pyramids: dict[bool, Pyramid] = {}
+        #: What `aggregate` covers: `(x0, x1, y0, y1)` of the data, unless it was given.
+        self.bounds = (bounds or Bounds.around(layer.bounds for layer in self.layers)).widened()
+        #: What a picture shows: the data with a border, unless the bounds were given.
+        self.frame = self.bounds if bounds else self.bounds.padded(_PADDING, _PADDING)
+
+    def __repr__(self) -> str:
+        sizes = (f"{one.size:,} {one.kind[:-1] if one.size == 1 else one.kind}" for one in self.layers)
+        return f"<Scene of {' and '.join(sizes)}>"
+
+    def __reduce__(self) -> Any:
+        """Raise `TypeError`, because the data may belong to a client."""
+        raise TypeError(f"{self!r} cannot be pickled. Pass its image() or aggregate() instead")
+
+    def __add__(self, above: Scene) -> Scene:
+        """The layers of `above` over these, on this background."""
+        if not isinstance(above, Scene):
+            return NotImplemented
+        if self.client is not None and above.client is not None and self.client is not above.client:
+            raise ValueError("the scenes belong to different clients: make both with the same one")
+        bounds, background, same_units = self._given
+        return Scene(
+            self.layers + above.layers,
+            bounds or above._given[0],
+            self.client or above.client,
+            background,
+            same_units=same_units or above._given[2],
+        )
+
+    def ratio(self, frame: Bounds | None = None) -> float:
+        """The height of a picture of `frame` as a share of its width. The default is the whole scene."""
+        return self._true_ratio(frame or self.frame) or 2 / 3
+
+    def _true_ratio(self, frame: Bounds) -> float | None:
+        """The ratio with which a circle is round, or None if x and y have different units."""
+        ratio = (frame.y1 / 2 - frame.y0 / 2) / (frame.x1 / 2 - frame.x0 / 2)
+        allowed = min(max(ratio, 1 / _SAME_UNITS_RATIO), _SAME_UNITS_RATIO)
+        same_units = self._given[2]
+        return allowed if same_units or (same_units is None and ratio == allowed) else None
+
+    def _view(self, width: Any, height: Any, x_range: Any, y_range: Any) -> tuple[Bounds, int, int]:
+        frame = within(self.frame, x_range, y_range, self._times)
+        if width is None:
+            width = _WIDTH if height is None else max(round(_side("height", height) / self.ratio(frame)), 1)
+        width = _side("width", width)
+        height = _side("height", max(round(width * self.ratio(frame)), 1) if height is None else height)
+        if self._true_ratio(frame) and x_range is None and y_range is None and not self._given[0]:
+            # The picture shows more on two sides, so that the data is not stretched.
+            spare = height / width * (frame.x1 / 2 - frame.x0 / 2) / (frame.y1 / 2 - frame.y0 / 2)
+            if 0 < spare < np.inf:
+                frame = frame.padded(max(1 / spare - 1, 0) / 2, max(spare - 1, 0) / 2)
+        return frame, width, height
+
+    def aggregate(
+        self,
+        width: int,
+        height: int,
+        *,
+        x_range: tuple[Any, Any] | None = None,
+        y_range: tuple[Any, Any] | None = None,
+        layer: int = -1,
+    ) -> NDArray[Any]:
+        """The numbers behind a picture, with the shape (height, width). Row 0 has the lowest y.
+
+        Counts are integers. Sums and means are floats, and NaN in empty cells. With `by`, a third axis has
+        the count of each of `categories`.
+
+        Args:
+            width: the number of cells along x.
+            height: the number of cells along y.
+            x_range: the lowest and the highest x, which both count. Default: those of `bounds`.
+            y_range: likewise.
+            layer: which one, if there are several. Default: the top one.
+        """
+        width, height = _side("width", width), _side("height", height)
+        if not -len(self.layers) <= operator.index(layer) < len(self.layers):
+            raise IndexError(f"there is no layer {layer} in {self!r}")
+        chosen, bounds = self.layers[layer], within(self.bounds, x_range, y_range, self._times)
+        _check_size([chosen], width, height, separate=True)
+        grid = grid_of(chosen, self.client, bounds, width, height, separate=True)
+        if chosen.style.reduction == "category":
+            return grid
+        if chosen.style.reduction == "count":
+            return grid[:, :, 0]
+        counts, sums = grid[:, :, 0], grid[:, :, 1]
+        divisor = counts if chosen.style.reduction == "mean" else 1
+        found: NDArray[Any] = np.divide(sums, divisor, out=np.full(sums.shape, np.nan), where=counts > 0)
+        return found
+
+    @property
+    def categories(self) -> list[Any]:
+        """The values of the column `by` of the top layer, in the order of the last axis of `aggregate`."""
+        return list(self.layers[-1].categories)
+
+    def image(
+        self,
+        width: int | None = None,
+        height: int | None = None,
+        *,
+        x_range: tuple[Any, Any] | None = None,
+        y_range: tuple[Any, Any] | None = None,
+        legend: bool = True,
+    ) -> Pillow.Image:
+        """The picture, as an RGBA image of Pillow.
+
+        Args:
+            width: in pixels. Default: 1,200, or what suits the height.
+            height: in pixels. Default: what suits the width.
+            x_range: the x at the left and the right edge. Default: all of the data.
+            y_range: the y at the bottom and the top.
+            legend: with False, it is left out. So it is if the picture is too small for it.
+        """
+        frame, width, height = self._view(width, height, x_range, y_range)
+        _check_size(self.layers, width, height, separate=False)
+        images, legends = [], []
+        for layer in self.layers:
+            grid = grid_of(layer, self.client, frame, width, height)
+            scale = _shading.fit([grid], layer.style)
+            images.append(_shading.shade(grid, scale, layer.style))
+            legends.append(_shading.legend(scale, layer.style))
+        picture = Pillow.fromarray(_shading.compose(images, self.background))
+        shown = [one for one in legends if one and legend]
+        return _legend.with_legends(picture, shown, self.background) if shown else picture
+
+    def save(
+        self,
+        path: str | os.PathLike[str],
+        width: int | None = None,
+        height: int | None = None,
+        *,
+        x_range: tuple[Any, Any] | None = None,
+        y_range: tuple[Any, Any] | None = None,
+        legend: bool = True,
+    ) -> None:
+        """Write `image` to a file. Its ending chooses the format: .png, .webp, .jpg, .tiff or .pdf."""
+        path = Path(path).expanduser()
+        if path.suffix.lower() not in {".png", ".webp", ".jpg", ".jpeg", ".tif", ".tiff", ".pdf"}:
+            raise ValueError(f"the name {path.name!r} must end with .png, .webp, .jpg, .tiff or .pdf")
+        if not path.parent.is_dir():
+            raise FileNotFoundError(f"there is no folder {str(path.parent)!r} for the picture")
+        picture = self.image(width, height, x_range=x_range, y_range=y_range, legend=legend)
+        if self.background[3] == 255 or path.suffix.lower() in {".jpg", ".jpeg", ".pdf"}:
+            picture = Pillow.alpha_composite(Pillow.new("RGBA", picture.size, "white"), picture).convert(
+                "RGB"
+            )
+        picture.save(path, compress_level=3, quality=95)
+
+    def _repr_png_(self) -> bytes:
+        """The picture that a notebook shows."""
+        tall = self.ratio() > 1
+        return _shading.png(
+            np.asarray(self.image(*((None, _NOTEBOOK_WIDTH) if tall else (_NOTEBOOK_WIDTH,))))
+        )
+
+    def _pyramid(self, rows: bool) -> Pyramid:
+        """The scene sorted in space. All its maps and exports share that."""
+        from ._tiles import pyramid, world
+
+        if rows not in self._pyramids:
+            ratio = None if self._true_ratio(self.frame) else self.ratio()
+            square = world.World.around(self.frame, ratio, self._times)
+            self._pyramids[rows] = pyramid.Pyramid(self.layers, square, self.client, self.background, rows)
+        return self._pyramids[rows]
+
+    def serve(self, *, port: int = 0, title: str = "Map", rows: bool = True) -> Map:
+        """Sort the data in space, and serve a page on which it can be panned and zoomed.
+
+        This returns when the page is ready. A notebook shows the result; a script calls its `wait`.
+
+        Args:
+            port: on 127.0.0.1. Default: any free one. A map that was given the same port is closed.
+            title: the heading of the page.
+            rows: with False, points have no ids, and a click shows only x and y. That saves memory.
+        """
+        from ._tiles import server
+
+        return server.Map(lambda: self._pyramid(bool(rows)), str(title), port)
+
+    def export(
+        self,
+        folder: str | os.PathLike[str],
+        *,
+        levels: int | None = None,
+        title: str = "Map",
+        rows: bool = True,
+    ) -> Path:
+        """Write tiles and a page that need no cluster and no server. Returns the path of the page.
+
+        Args:
+            folder: a new or empty one, or that of an earlier export, which is replaced.
+            levels: how many levels to zoom through, from 1 to 9. Default: 6, which ends at 8,192 pixels.
+            title: the heading of the page.
+            rows: with False, the files have no ids and no rows, but only pictures.
+        """
+        from ._tiles import exporting
+
+        path, count = exporting.checked(folder, levels)
+        return exporting.export(self._pyramid(bool(rows)), path, count, str(title), rows)
