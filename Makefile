@@ -1,7 +1,7 @@
 # The commands for working with this repository. `make` without arguments lists them.
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-tests demo build quick check test test-long docs fuzz simulate soak mutants bench \
-	wheel proto clean
+	setup-bench wheel proto clean
 # Swift uses all cores by itself, and tests with real clocks should not compete with a build.
 .NOTPARALLEL:
 
@@ -27,8 +27,10 @@ quick: ## run the tests of the cores in a debug build (TESTS=WireTests FILTER=re
 check: setup-tests ## check formatting, lint and types
 	@dev/check.sh
 
-test: check docs ## check, then run every kind of test
-	@dev/build-products.sh --programs
+# Installing and checking use one core, so the build runs beside them. `env` lets Ctrl-C reach it.
+test: setup ## check, then run every kind of test
+	@env --default-signal=INT dev/build-products.sh --programs & \
+		$(MAKE) --no-print-directory check docs; checked=$$?; wait $$! && exit $$checked
 	@dev/test.sh
 
 test-long: fuzz soak mutants simulate ## run the four long campaigns below, and Dask's tests in full (three hours)
@@ -50,9 +52,11 @@ docs: ## build the manual as a site in .build/site
 	@dev/setup.sh --docs
 	@.venv/bin/mkdocs build --strict --site-dir .build/site
 
-bench: setup-tests ## compare the performance with ProcessPoolExecutor, Ray, Dask and Celery
-	@dev/build-products.sh isthmus isthmus-executor isthmus-simulator TestFunctions
-	@dev/bench.sh
+setup-bench: setup-tests ## also build and install what the benchmarks need, in .venv-bench
+	@dev/bench.sh --install
+
+bench: setup-bench ## measure beside the peers, and write docs/performance.md (25 minutes; PARTS="cache ml")
+	@dev/bench.sh $(PARTS)
 
 wheel: setup-tests build ## build a wheel for other machines in dist/, which includes the libraries that it needs
 	@dev/wheel.sh

@@ -1,7 +1,7 @@
-"""`python -m benchmarks`: run all measurements with every engine, and print a table with ratios.
+"""`python -m benchmarks`: run all measurements with every engine, and print the ratios.
 
 Each engine runs in a separate process. The engines take turns in each round, so that changes in the speed of
-the machine affect all of them. The table shows the medians of all rounds.
+the machine affect all of them. The figures are the medians of all rounds.
 """
 
 from __future__ import annotations
@@ -15,12 +15,13 @@ from pathlib import Path
 
 from . import accounting, backends, chunks, engines, measurements, report
 from .children import result_of
+from .rows import report_failure
 
 #: These measurements run as separate programs. The memory of the first one is measured from outside.
-CHUNKS, BACKENDS, REGRET = "chunks", "backends", "regret"
-
-#: The rounds behind the tables of the performance page. A run that leaves the page alone leaves them too.
-RECORD = Path("benchmarks/results.json")
+CHUNKS, BACKENDS = "chunks", "backends"
+#: The time to the first result, and the memory of the idle cluster.
+START = "start"
+IN_ONE_PROCESS = {START, *measurements.ALL}
 
 #: `own` represents typical user code: a function of the main module that uses a helper and a constant.
 STEP = 1
@@ -39,50 +40,43 @@ def own(value: int) -> int:
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks", description=__doc__)
     parser.add_argument("--engines", default=",".join(engines.NAMES))
-    everything = ",".join([*measurements.ALL, CHUNKS, BACKENDS, REGRET])
+    everything = ",".join([START, *measurements.ALL, CHUNKS, BACKENDS])
     parser.add_argument("--only", default=everything, help="measurements, by name")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--slots", type=int, default=os.cpu_count() or 2)
-    parser.add_argument("--json", type=Path, help=f"keep all rounds in this file; with --report: {RECORD}")
-    parser.add_argument("--report", type=Path, help="write the tables between their marks on this page")
+    parser.add_argument("--json", type=Path, help="keep all rounds in this file")
     parser.add_argument("--child", help=argparse.SUPPRESS)
     options = parser.parse_args()
     wanted = options.only.split(",")
+    if unknown := set(wanted) - set(everything.split(",")):
+        parser.error(f"unknown: {', '.join(sorted(unknown))}; the measurements are {everything}")
     if options.child:
         print("RESULT " + json.dumps(measure(options.child, options.slots, wanted)))
         return
-    machine = report.machine()
     names = options.engines.split(",")
     results: dict[str, list[dict[str, float]]] = {name: [] for name in names}
     for turn in range(options.rounds):
         for name in names:
             print(f"round {turn + 1}/{options.rounds}: {name}", file=sys.stderr)
-            figures = in_a_process(name, options) if measurements.ALL.keys() & wanted else {}
+            figures = in_a_process(name, options) if IN_ONE_PROCESS & set(wanted) else {}
             if CHUNKS in wanted and name in chunks.ENGINES:
                 figures |= over_chunks(name, options.slots)
             if BACKENDS in wanted and name in backends.ADDRESSES and turn == 0:
                 # Once is enough, because the two clients take turns in the program itself.
                 figures |= as_a_backend(name, options.slots)
-            if REGRET in wanted and name == "isthmus" and turn == 0:
-                figures |= result_of(["benchmarks.regret"])
             results[name].append(figures)
-    medians = {name: report.combine(runs) for name, runs in results.items()}
-    run = report.Run(medians, machine, options.slots, options.rounds)
-    document = {"machine": run.machine, "slots": options.slots, "medians": medians, "rounds": results}
-    print(report.table(run), report.backends(run), sep="\n\n")
-    if record := options.json or (RECORD if options.report else None):
-        record.write_text(json.dumps(document, indent=1) + "\n")
-        print(f"\nwritten to {record}")
-    if options.report:
-        report.write(options.report, run)
-        print(f"and to {options.report}")
+    for row in report.rows({name: report.combine(runs) for name, runs in results.items()}):
+        row.report()
+    if options.json:
+        options.json.write_text(json.dumps(results, indent=1) + "\n")
 
 
 def measure(name: str, slots: int, wanted: list[str]) -> dict[str, float]:
-    engine, figures = measurements.start(lambda: engines.load(name, slots))
+    engine, at_start = measurements.start(lambda: engines.load(name, slots))
+    figures: dict[str, float] = {}
     try:
         for measurement in wanted:
-            figures |= measurements.ALL[measurement](engine)
+            figures |= at_start if measurement == START else measurements.ALL[measurement](engine)
     finally:
         engine.stop()
     return figures
@@ -90,7 +84,7 @@ def measure(name: str, slots: int, wanted: list[str]) -> dict[str, float]:
 
 def in_a_process(name: str, options: argparse.Namespace) -> dict[str, float]:
     command = ["benchmarks", "--child", name, "--slots", str(options.slots)]
-    command += ["--only", ",".join(key for key in options.only.split(",") if key in measurements.ALL)]
+    command += ["--only", ",".join(key for key in options.only.split(",") if key in IN_ONE_PROCESS)]
     return result_of(command)
 
 
@@ -107,7 +101,7 @@ def over_chunks(name: str, slots: int) -> dict[str, float]:
         try:
             output, most = accounting.watched(command, timeout=300)
         except subprocess.CalledProcessError as error:
-            print(f"{name}: {error}", file=sys.stderr)
+            report_failure(f"{name}: {error}")
             continue
         figures[f"{key}_s"] = float(output.split("RESULT ")[1].split()[0])
         figures[f"{key}_mb"] = most / 1e6

@@ -23,7 +23,7 @@ Run = Callable[[Callable[..., Any], Iterable[Any]], list[Any]]
 TASK_SECONDS = 0.01
 #: Tasks of `TASK_SECONDS` per slot and turn. The median of all turns counts.
 TASKS_PER_SLOT = 100
-TURNS = 5
+TURNS = 3
 SMALL_CALLS = 100_000
 #: An engine's own client gets fewer small calls, because it needs minutes for all of them.
 OWN_SMALL_CALLS = 1_000

@@ -16,15 +16,18 @@ import numpy as np
 
 from isthmus import Client
 
+from .rows import Row
 from .through import GIB
 from .transfers.clusters import prepare_tcp, serving
 
 #: How long small tasks are measured on the idle link, in seconds.
 IDLE_SECONDS = 2
+#: The goal for the p99 of a small task, in milliseconds.
+P99_MAX = 10
 
 
 def measure(client: Client, title: str, transfer: Future[Any]) -> None:
-    """Print the round trips of small tasks until the future has its value."""
+    """Report the round trips of small tasks until the future has its value."""
     arrived: list[Future[Any]] = []
     transfer.add_done_callback(arrived.append)
     times = [time.perf_counter()]
@@ -32,8 +35,11 @@ def measure(client: Client, title: str, transfer: Future[Any]) -> None:
         client.submit(abs, -1).result()
         times.append(time.perf_counter())
     transfer.result()
-    milliseconds = "".join(f"{one:>10.2f}" for one in np.percentile(np.diff(times) * 1e3, [50, 99, 100]))
-    print(f"{title:<10}{times[-1] - times[0]:>10.1f}{len(times) - 1:>10,}{milliseconds}", flush=True)
+    median, p99, most = np.percentile(np.diff(times) * 1e3, [50, 99, 100])
+    Row(f"{title}: a small task, p50", median, "ms").report()
+    Row(f"{title}: p99", p99, "ms", limit=P99_MAX).report()
+    Row(f"{title}: the slowest", most, "ms").report()
+    Row(f"{title}: duration", times[-1] - times[0], "s").report()
 
 
 def main() -> None:
@@ -45,11 +51,10 @@ def main() -> None:
         options = ["--directory", folder, "--listen", address, "--keys", keys, "--slots", "2"]
         options += ["--python", sys.executable, "--object-memory", f"{2 * size}B"]
         with serving("up", *options), Client(address, keys=f"{keys}/client.key") as client:
-            print(f"{'':<10}{'seconds':>10}{'tasks':>10}{'p50 ms':>10}{'p99 ms':>10}{'most ms':>10}")
-            measure(client, "idle", client.submit(time.sleep, IDLE_SECONDS))
+            measure(client, "idle link", client.submit(time.sleep, IDLE_SECONDS))
             value = client.put(np.zeros(size, np.uint8))
-            measure(client, "upload", client.submit(len, value))
-            measure(client, "download", value)
+            measure(client, f"upload of {size / GIB:g} GiB", client.submit(len, value))
+            measure(client, f"download of {size / GIB:g} GiB", value)
             assert len(value.result()) == size
 
 

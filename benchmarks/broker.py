@@ -10,7 +10,6 @@ from __future__ import annotations
 import argparse
 import contextlib
 import itertools
-import json
 import multiprocessing
 import os
 import statistics
@@ -25,13 +24,21 @@ from typing import Any
 
 import isthmus
 
+from .rows import Row
 from .soak.cluster import COMMAND, REDIS, Processes, wait_for
 
 BODY = bytes(range(100))
 BATCH = 1_000
 #: The backlog while memory is measured.
 BACKLOG = 10_000
-SECTIONS = ("single", "batches", "durable", "lock", "memory")
+#: The title, the unit, the peer and the goal of each section that has a peer.
+CONTESTS = {
+    "single": ("messages, one at a time on both sides", "messages/s", "Redis Streams", 5),
+    "batches": (f"messages, in batches of {BATCH:,} on both sides", "messages/s", "Redis Streams", 1),
+    "durable": ("messages, one at a time, with a journal", "messages/s", "Celery", 10),
+    "lock": ("`with` an uncontended lock", "blocks/s", "`distributed.Lock`", 10),
+}
+SECTIONS = (*CONTESTS, "memory")
 
 #: One side of a transfer: it connects, calls its last argument when it is ready, and handles the messages.
 Side = Callable[[str, int, Callable[[], object]], None]
@@ -177,11 +184,12 @@ def lock_rate(lock: Any, count: int) -> float:
     return count / (time.perf_counter() - began)
 
 
-def in_turns(turns: int, **peers: Callable[[], float]) -> dict[str, float]:
-    """The median of each peer, and how many times faster the first is than the second."""
-    samples = [[measure() for measure in peers.values()] for _ in range(turns)]
+def in_turns(section: str, turns: int, *sides: Callable[[], float]) -> Row:
+    """The medians of Isthmus and its peer."""
+    samples = [[measure() for measure in sides] for _ in range(turns)]
     ours, theirs = map(statistics.median, zip(*samples, strict=True))
-    return dict(zip(peers, (round(ours), round(theirs)), strict=True)) | {"ratio": round(ours / theirs, 1)}
+    what, unit, peer, goal = CONTESTS[section]
+    return Row(what, ours, unit, peer, theirs, goal=goal)
 
 
 def _resident_mebibytes(pid: int) -> float:
@@ -189,8 +197,8 @@ def _resident_mebibytes(pid: int) -> float:
     return round(pages * os.sysconf("SC_PAGE_SIZE") / 2**20, 1)
 
 
-def memory(address: str, scheduler: int, count: int) -> dict[str, list[float]]:
-    """The resident MiB of the three processes after each fifth of the messages, at a bounded backlog."""
+def memory(address: str, scheduler: int, count: int) -> list[Row]:
+    """The memory of the three processes after each fifth of the messages, at a bounded backlog."""
     found: dict[str, list[float]] = {"scheduler": [], "producer": [], "consumer": []}
     with isthmus.Client(address) as client:
         jobs = client.queue("jobs", max_messages=BACKLOG)
@@ -202,7 +210,12 @@ def memory(address: str, scheduler: int, count: int) -> dict[str, list[float]]:
                     found[name].append(_resident_mebibytes(pid))
                 client.counter("measured").add()
         jobs.delete()
-    return found
+    spread = max(max(sizes) - min(sizes) for name, sizes in found.items() if name != "scheduler")
+    return [
+        Row(f"the scheduler after {count // 5:,} messages", found["scheduler"][0], "MiB"),
+        Row(f"the scheduler after {count:,} messages", found["scheduler"][-1], "MiB"),
+        Row("the largest change of a client in between", spread, "MiB"),
+    ]
 
 
 def put_and_pause(address: str, count: int, ready: Callable[[], object]) -> None:
@@ -240,7 +253,7 @@ def _start(processes: Processes, name: str, *, is_durable: bool) -> tuple[str, s
     return f"ipc://{folder}/scheduler.ipc", socket
 
 
-def _locks(address: str, turns: int, count: int, peer_count: int) -> dict[str, float]:
+def _locks(address: str, turns: int, count: int, peer_count: int) -> Row:
     import distributed
 
     # The scheduler of Dask gets a process of its own, like ours.
@@ -251,13 +264,14 @@ def _locks(address: str, turns: int, count: int, peer_count: int) -> dict[str, f
         assert scheduler.stdout is not None
         with isthmus.Client(address) as client, distributed.Client(scheduler.stdout.readline().strip()):
             return in_turns(
+                "lock",
                 turns,
-                isthmus=partial(lock_rate, client.lock("ledger"), count),
-                distributed=partial(lock_rate, distributed.Lock("ledger"), peer_count),
+                partial(lock_rate, client.lock("ledger"), count),
+                partial(lock_rate, distributed.Lock("ledger"), peer_count),
             )
 
 
-def measure(section: str, processes: Processes, turns: int, scale: float) -> dict[str, Any]:
+def measure(section: str, processes: Processes, turns: int, scale: float) -> list[Row]:
     """The figures of a section."""
 
     def scaled(count: int) -> int:
@@ -270,16 +284,16 @@ def measure(section: str, processes: Processes, turns: int, scale: float) -> dic
     if section == "memory":
         return memory(address, processes.running[section].pid, scaled(1_000_000))
     if section == "lock":
-        return _locks(address, turns, scaled(10_000), scaled(1_000))
+        return [_locks(address, turns, scaled(10_000), scaled(1_000))]
+    ours = transfers(put_each, ack_each, address, 100_000)
     if section == "batches":
         ours = transfers(put_batches, ack_batches, address, 500_000)
-        return in_turns(
-            turns, isthmus=ours, redis=transfers(add_batches, partial(read_group, BATCH), socket, 100_000)
-        )
-    ours = transfers(put_each, ack_each, address, 100_000)
-    if section == "durable":
-        return in_turns(turns, isthmus=ours, celery=transfers(celery_put, celery_ack, socket, 1_000))
-    return in_turns(turns, isthmus=ours, redis=transfers(add_each, partial(read_group, 1), socket, 10_000))
+        theirs = transfers(add_batches, partial(read_group, BATCH), socket, 100_000)
+    elif section == "durable":
+        theirs = transfers(celery_put, celery_ack, socket, 1_000)
+    else:
+        theirs = transfers(add_each, partial(read_group, 1), socket, 10_000)
+    return [in_turns(section, turns, ours, theirs)]
 
 
 def main() -> None:
@@ -296,9 +310,8 @@ def main() -> None:
         with tempfile.TemporaryDirectory(prefix="isthmus-", dir=options.disk) as folder:
             processes = Processes(Path(folder))
             with processes:
-                print(
-                    section, json.dumps(measure(section, processes, options.turns, options.scale)), flush=True
-                )
+                for row in measure(section, processes, options.turns, options.scale):
+                    row.report()
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ import sys
 import uuid
 
 from . import accounting
+from .rows import report_failure
 
 
 def result_of(module: list[str]) -> dict[str, float]:
@@ -20,7 +21,7 @@ def result_of(module: list[str]) -> dict[str, float]:
     )
     lines = [line for line in done.stdout.splitlines() if line.startswith("RESULT ")]
     if done.returncode != 0 or not lines:
-        print(f"{' '.join(module)} ended with {done.returncode}", file=sys.stderr)
+        report_failure(f"{' '.join(module)} ended with {done.returncode}")
     if not lines:
         return {}
     figures: dict[str, float] = json.loads(lines[-1].removeprefix("RESULT "))

@@ -37,7 +37,8 @@ def main() -> None:
         )
         client = Client(cluster)
         stop = [client.close, cluster.close]
-    client.submit(abs, -1).result()
+    # The workers import what the program needs.
+    (da.random.random(CHUNKS, chunks=10) + 1).sum().compute(**options)
     numbers = da.random.random((CHUNKS * ELEMENTS,), chunks=ELEMENTS)
     started = time.perf_counter()
     total = (numbers + 1).sum().compute(**options)

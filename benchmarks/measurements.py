@@ -17,8 +17,12 @@ from .work import add_one, echo, nothing, report_speed, spin
 Figures = dict[str, float]
 
 #: The intended duration of a throughput sample. The number of tasks depends on the speed of the engine.
-SAMPLE_SECONDS = 1.5
+SAMPLE_SECONDS = 1.0
 ARRAY_BYTES = 10_000_000
+#: Ray is several times slower until it has touched each page of its store, which takes 26 round trips.
+#: Engines that would need long for so many get fewer.
+ARRAY_WARM_UPS, ARRAY_WARM_UP_SECONDS = 60, 2.5
+ARRAY_SAMPLES = 20
 #: The task durations for measuring efficiency, from long to short, as in Task Bench.
 GRANULARITIES = [0.1, 0.05, 0.02, 0.01, 0.005, 0.002, 0.001, 5e-4, 2e-4, 1e-4, 5e-5, 2e-5, 1e-5]
 METG_SECONDS = 0.5
@@ -26,16 +30,24 @@ METG_TASKS_MIN = 16
 
 
 def rate(run: Callable[[int], Any], smallest: int, largest: int) -> tuple[float, float]:
-    """Tasks per second and CPU microseconds per task, in a run that takes about `SAMPLE_SECONDS`."""
-    started = time.perf_counter()
-    run(smallest)
-    estimate = smallest / (time.perf_counter() - started)
-    count = max(smallest, min(largest, int(estimate * SAMPLE_SECONDS)))
-    cpu = accounting.cpu_seconds()
-    started = time.perf_counter()
-    run(count)
-    seconds = time.perf_counter() - started
-    return count / seconds, 1e6 * (accounting.cpu_seconds() - cpu) / count
+    """Tasks per second and CPU microseconds per task, in a run that takes about `SAMPLE_SECONDS`.
+
+    The first run only warms up. It may be so slow that the second is too short, and then a third follows.
+    """
+
+    def sample(count: int) -> tuple[float, float]:
+        cpu, started = accounting.cpu_seconds(), time.perf_counter()
+        run(count)
+        return time.perf_counter() - started, accounting.cpu_seconds() - cpu
+
+    count = smallest
+    seconds, cpu = sample(count)
+    for _ in range(2):
+        count = max(smallest, min(largest, int(count / seconds * SAMPLE_SECONDS)))
+        seconds, cpu = sample(count)
+        if seconds > SAMPLE_SECONDS / 2 or count == largest:
+            break
+    return count / seconds, 1e6 * cpu / count
 
 
 def submit_and_gather(engine: Engine) -> Figures:
@@ -56,10 +68,10 @@ def own_function(engine: Engine) -> Figures:
         return rate(lambda n: engine.submit_and_gather(function, range(n)), 500, 200_000)[0]
 
     turns = [(per_second(own), per_second(nothing)) for _ in range(3)]
+    trips = [round_trip(engine, function)["round_trip_p50_us"] for function in (own, nothing)]
     return {
-        "own_submit_per_s": statistics.median(mine for mine, _ in turns),
         "own_submit_ratio": statistics.median(mine / importable for mine, importable in turns),
-        "own_round_trip_p50_us": round_trip(engine, own)["round_trip_p50_us"],
+        "own_round_trip_ratio": trips[0] / trips[1],
     }
 
 
@@ -84,7 +96,7 @@ def swift_mapping(engine: Engine) -> Figures:
         for _ in range(4)
     ]
     swift, python = map(statistics.median, zip(*turns[1:], strict=True))
-    return {"swift_map_per_s": swift, "python_map_per_s": python}
+    return {"swift_map_ratio": swift / python}
 
 
 def chain(engine: Engine) -> Figures:
@@ -111,13 +123,18 @@ def array(engine: Engine) -> Figures:
     import numpy as np
 
     data = np.arange(ARRAY_BYTES // 8, dtype=np.float64)
-    samples = []
-    for _ in range(12):
-        started = time.perf_counter()
-        back = engine.call(echo, data)
-        samples.append(time.perf_counter() - started)
-        assert back[-1] == data[-1]
-    return {"array_10mb_ms": 1e3 * statistics.median(samples[2:])}
+
+    def times(count: int, seconds: float) -> list[float]:
+        samples: list[float] = []
+        while len(samples) < count and sum(samples) < seconds:
+            started = time.perf_counter()
+            back = engine.call(echo, data)
+            samples.append(time.perf_counter() - started)
+            assert back[-1] == data[-1]
+        return samples
+
+    times(ARRAY_WARM_UPS, ARRAY_WARM_UP_SECONDS)
+    return {"array_10mb_ms": 1e3 * statistics.median(times(ARRAY_SAMPLES, SAMPLE_SECONDS))}
 
 
 def efficiency(engine: Engine, seconds_per_task: float, speed: float) -> float:

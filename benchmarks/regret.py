@@ -12,7 +12,6 @@ the classes, because such a workload would not show whether the choice is good.
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import statistics
 import sys
@@ -23,6 +22,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from .rows import Row
 from .work import HELD, nothing, use, wait
 
 NATIVE_SLOTS = 2
@@ -204,7 +204,8 @@ def main() -> None:
                 times = cluster.compare(tasks)
                 results[tasks.title + when] = times
                 show(tasks.title + when, times)
-    print("RESULT " + json.dumps({"regret_percent": 100 * max(map(regret, results.values()))}))
+    worst = max(map(regret, results.values()))
+    Row("the worst regret of a class", 100 * worst, "%", limit=100 * REGRET_MAX).report()
     if found := problems(results):
         sys.exit("\n".join(found))
 

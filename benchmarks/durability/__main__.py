@@ -10,8 +10,6 @@ import tempfile
 import time
 from pathlib import Path
 
-from ..measurements import Figures
-from ..report import machine, replace
 from . import report
 from .measurements import SECTIONS
 
@@ -21,29 +19,23 @@ def main() -> None:
     parser.add_argument("--only", default=",".join(SECTIONS), help="some of: %(default)s")
     parser.add_argument("--scale", type=float, default=1, help="a factor for the numbers of tasks and kills")
     parser.add_argument("--disk", default="/var/tmp", help="a folder on the disk to use; default %(default)s")
-    parser.add_argument("--report", type=Path, help="write the tables between the two marks of this page")
     options = parser.parse_args()
     wanted = options.only.split(",")
     if unknown := set(wanted) - SECTIONS.keys():
         parser.error(f"unknown: {', '.join(sorted(unknown))}")
     # The client warns after each kill of a leader.
     logging.getLogger("isthmus").setLevel(logging.ERROR)
-    facts = machine()
-    figures: Figures = {}
     for name in wanted:
         folder, started = Path(tempfile.mkdtemp(prefix="isthmus-", dir=options.disk)), time.perf_counter()
         try:
-            figures |= SECTIONS[name](folder, options.scale)
+            figures = SECTIONS[name](folder, options.scale)
         except Exception:
-            print(f"{report.table(figures, options.scale, facts)}\n\n{name} failed; its logs are in {folder}")
+            print(f"{name} failed; its logs are in {folder}")
             raise
         shutil.rmtree(folder)
         print(f"{name} took {time.perf_counter() - started:.0f} s", file=sys.stderr)
-    text = report.table(figures, options.scale, facts)
-    print(text)
-    if options.report:
-        replace(options.report, "durability", text)
-        print(f"\nwritten to {options.report}")
+        for row in report.SECTIONS[name](figures):
+            row.report()
 
 
 if __name__ == "__main__":

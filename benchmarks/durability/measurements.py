@@ -24,7 +24,7 @@ from ..work import nothing
 
 SLOTS = os.cpu_count() or 2
 STORES = ["none", "journal", "redis"]
-TURNS = 5
+TURNS = 3
 #: The tasks of one sample, for Isthmus and for Celery. Each takes about a second.
 SAMPLE_TASKS = {"submit": (50_000, 300), "map": (1_000_000, 10_000)}
 #: Few enough that no snapshot replaces their entries.

@@ -8,6 +8,12 @@ from .base import Engine
 
 #: The columns of the table in order. `isthmus` comes first, because the ratios refer to it.
 NAMES = ("isthmus", "processpool", "ray", "dask", "celery")
+TITLES = {"processpool": "ProcessPoolExecutor", "dask_tls": "Dask with TLS"}
+
+
+def title_of(name: str) -> str:
+    """The name of an engine in a table."""
+    return TITLES.get(name, name.capitalize())
 
 
 def load(name: str, slots: int) -> Engine:

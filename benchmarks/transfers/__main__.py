@@ -1,4 +1,4 @@
-"""`python -m benchmarks.transfers`: measure large values with every engine, and print a table with ratios.
+"""`python -m benchmarks.transfers`: measure large values with every engine, and print the ratios.
 
 Each cluster runs under a separate process. The engines take turns for each layout of workers.
 """
@@ -10,12 +10,10 @@ import json
 import os
 import sys
 import time
-from pathlib import Path
 
 from .. import work
 from ..children import result_of
 from ..measurements import Figures
-from ..report import machine, replace
 from . import measurements, programs, report
 from .clusters import ENGINES, LOCAL, NEAR, TCP, UNIX, Layout
 
@@ -45,7 +43,6 @@ def main() -> None:
     parser.add_argument("--engines", default=",".join(ENGINES))
     parser.add_argument("--only", default=",".join(MEASUREMENTS), help="some of: %(default)s")
     parser.add_argument("--scale", type=float, default=1, help="a factor for the sizes of all values")
-    parser.add_argument("--report", type=Path, help="write the table between the two marks of this page")
     parser.add_argument("--child", nargs=3, help=argparse.SUPPRESS)
     options = parser.parse_args()
     wanted, engines = options.only.split(","), options.engines.split(",")
@@ -55,12 +52,8 @@ def main() -> None:
         engine, kind, workers = options.child
         measure(engine, Layout(kind, int(workers)), wanted, options.scale)
         return
-    facts = machine()
-    text = report.table(run(engines, wanted, options.scale), options.scale, facts)
-    print(text)
-    if options.report:
-        replace(options.report, "transfers", text)
-        print(f"\nwritten to {options.report}")
+    for row in report.rows(run(engines, wanted, options.scale)):
+        row.report()
 
 
 def run(engines: list[str], wanted: list[str], scale: float) -> dict[str, Figures]:
@@ -69,6 +62,8 @@ def run(engines: list[str], wanted: list[str], scale: float) -> dict[str, Figure
     for layout, planned in PLAN:
         for engine in engines:
             names = [name for name in planned if name in wanted and (engine, name) != ("ray", "programs")]
+            if engine == "dask_tls" and layout.kind != TCP:
+                continue
             if not names or any(engine == key[0] and layout.kind in kinds for key, kinds in SAME.items()):
                 continue
             started = time.perf_counter()

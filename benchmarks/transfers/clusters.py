@@ -148,11 +148,13 @@ def ray(layout: Layout) -> Iterator[Cluster]:
 
 
 @contextlib.contextmanager
-def dask(layout: Layout) -> Iterator[Cluster]:
+def dask(layout: Layout, *, encrypts: bool = False) -> Iterator[Cluster]:
     """A process for each worker, without a memory limit. Dask always uses TCP between processes."""
     from distributed import Client, LocalCluster
 
     options = {"threads_per_worker": 1, "memory_limit": 0, "dashboard_address": None, "silence_logs": 50}
+    if encrypts:
+        options["security"] = True
     with LocalCluster(n_workers=layout.workers, **options) as processes, Client(processes) as client:
 
         def on(function: Callable[..., Any], worker: int | None) -> Callable[..., Any]:
@@ -165,5 +167,15 @@ def dask(layout: Layout) -> Iterator[Cluster]:
         yield Cluster(layout.workers, on, client.gather, put, client)
 
 
+def dask_tls(layout: Layout) -> contextlib.AbstractContextManager[Cluster]:
+    """The same with TLS and temporary certificates."""
+    return dask(layout, encrypts=True)
+
+
 #: The columns of the table in order. `isthmus` comes first, because the ratios refer to it.
-ENGINES = {"isthmus": isthmus, "ray": ray, "dask": dask}
+ENGINES: dict[str, Callable[[Layout], contextlib.AbstractContextManager[Cluster]]] = {
+    "isthmus": isthmus,
+    "ray": ray,
+    "dask": dask,
+    "dask_tls": dask_tls,
+}

@@ -1,12 +1,12 @@
-"""The figures of a run as a Markdown table with ratios."""
+"""The figures of a run as rows."""
 
 from __future__ import annotations
 
-import math
-from typing import Any
+from collections.abc import Iterator
 
+from ..engines import title_of
 from ..measurements import Figures
-from ..report import BRACKETS, circumstances, heading, number, row, times, title_of
+from ..rows import Row
 
 #: Key, title and unit. Smaller figures are better.
 ROWS = [
@@ -32,18 +32,18 @@ ROWS = [
     ("unix svd_s", "Dask: `da.linalg.svd` of 128 MB", "s"),
 ]
 
+#: The least ratio that Isthmus aims at, by key and peer.
+GOALS = {(f"tcp {name}_s", peer): 1 for name in ("broadcast", "shuffle") for peer in ("ray", "dask_tls")}
+GOALS |= {(f"unix {name}_s", "ray"): 1 for name in ("broadcast", "shuffle")}
+GOALS |= {(f"unix {name}_s", "dask"): 1 for name in ("rechunk", "groupby", "merge", "frame_shuffle", "svd")}
 
-def table(results: dict[str, Figures], scale: float, machine: dict[str, Any]) -> str:
-    """The figures of all engines side by side, with the circumstances of the run."""
-    scaled = "" if scale == 1 else f" **All sizes were multiplied by {scale:g}.**"
-    lines = [f"{circumstances(machine)} {BRACKETS}{scaled}", "", *heading("", *map(title_of, results))]
+
+def rows(results: dict[str, Figures]) -> Iterator[Row]:
+    """Each figure of Isthmus beside that of each peer that has one."""
     for key, title, unit in ROWS:
-        if not any(key in figures for figures in results.values()):
-            continue
-        ours, cells = results.get("isthmus", {}).get(key, math.nan), []
-        for name, figures in results.items():
-            ratio = figures.get(key, math.nan) / ours
-            mark = f" ({times(ratio)})" if unit and name != "isthmus" and not math.isnan(ratio) else ""
-            cells.append(f"{number(figures[key])} {unit}".strip() + mark if key in figures else "-")
-        lines.append(row(title, *cells))
-    return "\n".join(lines)
+        ours = results.get("isthmus", {}).get(key)
+        peers = [name for name, figures in results.items() if name != "isthmus" and key in figures]
+        for name in peers:
+            yield Row(title, ours, unit, title_of(name), results[name][key], goal=GOALS.get((key, name)))
+        if ours is not None and not peers:
+            yield Row(title, ours, unit)

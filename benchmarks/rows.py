@@ -1,0 +1,76 @@
+"""A figure of Isthmus beside that of a peer, which is what every benchmark reports."""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+import sys
+from dataclasses import asdict, dataclass
+
+#: This variable names the file in which `benchmarks.suite` collects the rows of a program.
+COLLECTED = "ISTHMUS_BENCHMARK_ROWS"
+
+
+@dataclass
+class Row:
+    """One measurement. Rows with the same `what` and different peers share a line of a table."""
+
+    what: str
+    ours: float | None
+    unit: str = ""
+    """Of both figures. More is better if it ends with `/s`, and less otherwise."""
+    peer: str = ""
+    theirs: float | None = None
+    ratio: float | None = None
+    """How many times better Isthmus is. By default it follows from the figures, if they have a unit."""
+    goal: float | None = None
+    """The least ratio that Isthmus aims at. The chart shows the rows that have one."""
+    limit: float | None = None
+    """The most that `ours` should be."""
+
+    def __post_init__(self) -> None:
+        self.ours, self.theirs, self.ratio = map(_plain, (self.ours, self.theirs, self.ratio))
+        if self.ratio is None and self.unit and self.ours and self.theirs:
+            is_rate = self.unit.endswith("/s")
+            self.ratio = self.ours / self.theirs if is_rate else self.theirs / self.ours
+
+    def report(self) -> None:
+        """Print the row, and hand it to the suite if that has started this program."""
+        line = f"{self.what}: {number(self.ours)} {self.unit}".rstrip()
+        line += f"; {self.peer} {number(self.theirs)}" if self.peer else ""
+        line += f" ({times(self.ratio)})" if self.ratio else ""
+        line += f"; goal {self.goal:g}x" if self.goal else ""
+        line += f"; goal at most {self.limit:g}" if self.limit is not None else ""
+        print(line, flush=True)
+        _collect(asdict(self))
+
+
+def report_failure(message: str) -> None:
+    """Say that a measurement has failed while the program goes on. The suite then fails its part."""
+    print(message, file=sys.stderr)
+    _collect(message)
+
+
+def _collect(value: object) -> None:
+    if path := os.environ.get(COLLECTED):
+        with open(path, "a", encoding="utf-8") as file:
+            file.write(json.dumps(value) + "\n")
+
+
+def _plain(value: float | None) -> float | None:
+    """JSON has neither NaN nor NumPy's numbers."""
+    return None if value is None or not math.isfinite(value) else float(value)
+
+
+def number(value: float | None) -> str:
+    """A figure with three significant digits, or all of its whole part."""
+    if value is None:
+        return "-"
+    return f"{value:,.0f}" if abs(value) >= 100 else f"{value:.3g}"
+
+
+def times(ratio: float) -> str:
+    """A ratio with two significant digits, which is all that the noise allows, and without an exponent."""
+    rounded = float(f"{ratio:.2g}")
+    return f"{rounded:,.{0 if rounded >= 10 else 1 if rounded >= 1 else 2}f}x"

@@ -1,0 +1,132 @@
+"""The parts of the suite. Each has a table on the performance page, between marks with its name."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+#: A part is stopped after so many times its usual duration, and a minute more. That allows for a busy
+#: machine, while a part that hangs leaves time for the others.
+PATIENCE, PATIENCE_SECONDS = 3, 60
+#: The longest of the long forms takes about a quarter of an hour.
+LONG_SECONDS_MAX = 3_600
+
+
+@dataclass(frozen=True)
+class Part:
+    """Programs whose rows make one table. A command is what follows `python -m`."""
+
+    name: str
+    title: str
+    seconds: int
+    """About how long the commands take on two cores."""
+    commands: list[str]
+    long: list[str] | None = None
+    """The commands of `--long`, if they have more rounds or larger sizes."""
+    is_usual: bool = True
+    """Whether it runs without being named, and without `--long`."""
+
+    def chosen(self, *, is_long: bool) -> tuple[list[str], int]:
+        """The commands of one form, and the seconds after which they are stopped."""
+        if is_long and self.long:
+            return self.long, LONG_SECONDS_MAX
+        return self.commands, PATIENCE * self.seconds + PATIENCE_SECONDS
+
+
+_KINDS = "benchmarks --only graphs,own,swift,metg,chunks"
+
+#: The most important parts come first, so that a run that is cut short has them.
+PARTS = [
+    Part("tasks", "Small tasks", 170, ["benchmarks --only start,submit,map,chain,roundtrip,array"]),
+    Part("transfers", "Large values", 330, ["benchmarks.transfers"]),
+    Part(
+        "behind",
+        "Small tasks behind a large value",
+        20,
+        ["benchmarks.behind --value 2"],
+        ["benchmarks.behind"],
+    ),
+    Part("viz_raster", "Pictures", 60, ["benchmarks.viz_raster"]),
+    Part("viz_tiles", "Maps", 25, ["benchmarks.viz_tiles"]),
+    Part("viz_layout", "Layout of graphs", 30, ["benchmarks.viz_layout"]),
+    Part("actors", "Actors and streams", 35, ["benchmarks.actors"]),
+    Part("cache", "The cache", 40, ["benchmarks.cache"]),
+    Part(
+        "cached_tasks",
+        "Cached tasks",
+        12,
+        ["benchmarks.cached_tasks --rounds 3"],
+        ["benchmarks.cached_tasks"],
+    ),
+    Part(
+        "broker",
+        "Queues and locks",
+        60,
+        [
+            "benchmarks.broker --only single,batches,durable,lock --scale 0.3",
+            "benchmarks.broker --only memory",
+        ],
+        ["benchmarks.broker"],
+    ),
+    Part(
+        "graph_kernels",
+        "Algorithms on graphs",
+        65,
+        [
+            "benchmarks.graph_kernels --edges 1000000",
+            "benchmarks.graph_kernels --edges 10000000 --samples 8 --turns 1 "
+            "--only pagerank betweenness components triangles",
+            "benchmarks.graph_communities --edges 1000000 --graphs lfr --only leiden",
+        ],
+        ["benchmarks.graph_kernels", "benchmarks.graph_communities"],
+    ),
+    Part(
+        "graph_files",
+        "From a file to a graph",
+        35,
+        [
+            "benchmarks.graph_files --edges 1000000 --turns 3",
+            "benchmarks.graph_files --edges 10000000 --turns 1 --plain",
+        ],
+        ["benchmarks.graph_files"],
+    ),
+    Part(
+        "ml",
+        "Machine learning",
+        65,
+        [
+            "benchmarks.ml_joblib --turns 3",
+            "benchmarks.ml_trials --turns 3",
+            "benchmarks.ml_batches --turns 2",
+            "benchmarks.ml_gangs --turns 1",
+        ],
+        ["benchmarks.ml_joblib", "benchmarks.ml_trials", "benchmarks.ml_batches", "benchmarks.ml_gangs"],
+    ),
+    Part(
+        "graph_libraries",
+        "networkx and hypergraphs",
+        35,
+        [
+            "benchmarks.graph_networkx --turns 1",
+            "benchmarks.graph_hypergraphs --incidences 100000 --turns 1",
+        ],
+        ["benchmarks.graph_networkx", "benchmarks.graph_hypergraphs"],
+    ),
+    Part(
+        "monitoring",
+        "Monitoring",
+        30,
+        ["benchmarks.monitoring throughput start --rounds 4 --seconds 0.8"],
+        ["benchmarks.monitoring throughput start"],
+    ),
+    Part("recording", "Metrics", 10, ["benchmarks.recording"]),
+    Part("scaling", "Scaling", 25, ["benchmarks.scaling --rounds 2"], ["benchmarks.scaling"]),
+    Part("durability", "Durable state", 60, ["benchmarks.durability --only speed,size,recovery"]),
+    Part("kinds", "Other kinds of tasks", 150, [f"{_KINDS} --rounds 1"], [_KINDS]),
+    Part("backends", "Other engines as backends", 75, ["benchmarks --only backends --rounds 1"]),
+    Part("failover", "Failover", 70, ["benchmarks.durability --only failover"]),
+    # Its figures change only with the protocol, so a run that is cut short loses least by it.
+    Part("gossip", "Gossip", 150, ["benchmarks.gossip"]),
+    Part("regret", "The choice of a backend", 300, ["benchmarks.regret"], is_usual=False),
+    Part("history", "The monitor's memory", 120, ["benchmarks.monitoring memory"], is_usual=False),
+    Part("pretrained", "A pretrained model", 120, ["benchmarks.ml_batches --pretrained"], is_usual=False),
+]
