@@ -5,14 +5,19 @@ cd "$(dirname "$0")/.."
 
 swift_sources() { git ls-files --cached --others --exclude-standard '*.swift' | grep -v '/Generated/'; }
 python_sources=(python bridge Tests examples benchmarks dev)
+pages=(Sources/Dashboard/Page python/src/isthmus/viz/_tiles/page)
+check_page() { DENO_NO_UPDATE_CHECK=1 .venv/bin/deno "$@" "${pages[@]}"; }
 
 if [ "${1:-}" = --fix ]; then
     swift_sources | xargs swift format format --in-place --parallel
     .venv/bin/ruff format "${python_sources[@]}"
     .venv/bin/ruff check --fix "${python_sources[@]}"
+    check_page fmt --line-width 110
 fi
 swift_sources | xargs swift format lint --strict --parallel
 .venv/bin/ruff format --check "${python_sources[@]}"
 .venv/bin/ruff check "${python_sources[@]}"
+check_page fmt --line-width 110 --check
+check_page lint
 shellcheck --severity=warning --exclude=SC1007,SC2054 dev/*.sh .ci/run
 .venv/bin/mypy

@@ -42,13 +42,15 @@ shared='Tests/Cluster/test_[a-d]*.py'
     # shellcheck disable=SC2086  # It is a pattern.
     check "${pytest[@]}" $shared "$@"
 } >"$logs/engines" 2>&1 &
-check "${pytest[@]}" Tests --ignore-glob "$shared" "$@"
+check "${pytest[@]}" Tests --ignore-glob "$shared" "$@" 2>&1 | tee "$logs/cluster"
 
 echo "Waiting for the other tests; their output is in $logs."
 wait
 cat "$logs/simulated" "$logs/clients" "$logs/engines"
 if [ -e "$logs/failures" ]; then
     cat "$logs/failures"
+    # The end of a long log is what gets read.
+    grep -ahE '^(FAILED|ERROR) |^✘ Test .* recorded an issue' "$logs"/* | cut -c1-400
     exit 1
 fi
 echo "All tests passed."

@@ -45,7 +45,7 @@ def address(cluster: Cluster, keys: Path) -> str:
 def unknown_key(cluster: Cluster, keys: Path, role: str) -> Path:
     """A key file with the scheduler's real key, but with a client key that the scheduler does not know."""
     other = make_keys(cluster, "stranger")
-    good = dict(line.split() for line in (keys / f"{role}.key").read_text().splitlines())
+    good = dict(line.split(maxsplit=1) for line in (keys / f"{role}.key").read_text().splitlines())
     lines = (other / f"{role}.key").read_text().splitlines()
     kept = [line for line in lines if not line.startswith("scheduler ")]
     path = other / f"{role}.key"

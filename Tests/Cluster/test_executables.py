@@ -11,6 +11,7 @@ import pytest
 from cluster_kit import BINARY, eventually
 
 EXECUTABLES = ["isthmus", "isthmus-executor", "isthmus-simulator"]
+KERNELS = "libisthmus-kernels.so"
 
 
 def readelf(option, name):
@@ -33,7 +34,12 @@ def test_extension_modules_do_not_get_the_cxx_runtime_of_the_executor():
     assert not [name for name in defined if re.match(r"_Z|__cxa|_Unwind|hypotf|arc4random|_dl_", name)]
 
 
-@pytest.mark.parametrize("name", EXECUTABLES)
+def test_the_graph_kernels_keep_their_runtimes_to_themselves():
+    assert set(re.findall(r"\(NEEDED\).*\[(lib[^.]*)\.", readelf("--dynamic", KERNELS))) <= {"libc", "libm"}
+    assert not re.search(r" (_Z|__cxa_throw|_Unwind|swift_)", readelf("--dyn-syms", KERNELS))
+
+
+@pytest.mark.parametrize("name", [*EXECUTABLES, KERNELS])
 def test_an_executable_starts_with_the_glibc_of_rhel_9(name):
     assert max(map(int, re.findall(r"GLIBC_2\.(\d+)", readelf("--version-info", name)))) <= 34
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 import re
 import signal
+import socket
+import struct
 import subprocess
 import sys
 from pathlib import Path
@@ -135,3 +137,17 @@ def test_streams_do_not_keep_a_scheduler_from_stopping(cluster):
         scheduler.terminate()
         assert {code_of(read) for read in streams} == {Code.UNAVAILABLE}
         assert scheduler.wait(SECONDS) == 0
+
+
+def test_no_request_needs_a_window_update(cluster):
+    """One that waited behind responses until its request had ended would end all calls of the connection."""
+    cluster.scheduler()
+    with socket.socket(socket.AF_UNIX) as peer:
+        peer.settimeout(60)
+        peer.connect(str(cluster.directory / "control.sock"))
+        peer.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0]))
+        head = peer.recv(9, socket.MSG_WAITALL)
+        with peer.makefile("rb") as rest:
+            settings = dict(struct.iter_unpack(">HI", rest.read(int.from_bytes(head[:3], "big"))))
+    initial_window_size, largest_request = 4, 16 << 20
+    assert settings[initial_window_size] / 2 > largest_request

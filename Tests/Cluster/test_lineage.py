@@ -7,6 +7,7 @@ import random
 import signal
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -280,3 +281,14 @@ def test_a_graph_survives_holders_that_die_at_any_time(cluster: Cluster, client:
         mark.result(60)
         cluster.kill(str(victim))
     assert all(np.array_equal(value.result(60), right) for value, right in zip(layer, expected, strict=True))
+
+
+def test_persisted_parts_are_computed_again(cluster: Cluster, client: isthmus.Client) -> None:
+    import dask.array as da
+
+    shared = np.arange(250_000)
+    parts = da.zeros(1_000_000, dtype=int, chunks=250_000).map_blocks(partial(np.add, shared), dtype=int)
+    kept = client.persist(parts)
+    assert client.compute(kept.sum()).result(60) == 4 * shared.sum()
+    replace(cluster)
+    assert client.compute(kept.max()).result(60) == shared.max()

@@ -30,19 +30,33 @@ class Network:
     address: str
     #: The arguments of all its processes.
     common: tuple[str, ...]
+    #: Those of its scheduler alone.
+    own: tuple[str, ...] = ()
 
     @classmethod
     def start(
-        cls, cluster: Cluster, host: str = "127.0.0.1", *, shares: bool = False, lease: str | None = None
+        cls,
+        cluster: Cluster,
+        host: str = "127.0.0.1",
+        *,
+        shares: bool = False,
+        lease: str | None = None,
+        own: tuple[str, ...] = (),
     ) -> Network:
         """Unless it `shares`, its stores copy values as if each were on a machine of its own."""
         common = () if shares else ("--no-transfer-sharing",)
         assert cluster.start("keys", "keys", "--directory", str(cluster.directory / "keys")).wait(30) == 0
         cluster.expected_dead.add("keys")
         address = f"tcp://{host}:{free_port()}"
-        own = () if lease is None else ("--worker-lease", lease)
-        cluster.scheduler("--listen", address, "--keys", str(cluster.directory / "keys"), *own, *common)
-        return cls(cluster, address, common)
+        own += () if lease is None else ("--worker-lease", lease)
+        own += ("--listen", address, "--keys", str(cluster.directory / "keys"))
+        cluster.scheduler(*own, *common)
+        return cls(cluster, address, common, own)
+
+    def restart(self) -> None:
+        """Kill the scheduler, and start it again."""
+        self.cluster.kill("scheduler")
+        self.cluster.scheduler(*self.own, *self.common)
 
     def workers(self, *names: str, arguments: tuple[str, ...] = (), host: str = "") -> None:
         for name in names:

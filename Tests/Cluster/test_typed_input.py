@@ -156,4 +156,5 @@ def test_quiet_backends_say_only_why_they_give_up(cluster):
     cluster.start("up", *arguments, "--backend", "futures?slots=1")
     ready_line(cluster, "up")
     assert cluster.client().options(backend="futures", fallback=False).submit(pow, 2, 10).result(60) == 1024
-    assert len(cluster.log("up").splitlines()) == 1
+    # The scheduler itself warns if the backend is slow to start.
+    assert len([line for line in cluster.log("up").splitlines() if "a backend is away" not in line]) == 1

@@ -15,6 +15,7 @@ import cluster_tasks as tasks
 import pytest
 from cluster_kit import BINARY, DEADLINE_SECONDS, RELEASE, Cluster, eventually
 from state_kit import lines, up
+from write_actors import ACTORS
 from write_journal import JOURNALS
 from write_services import PREFIXES, SERVICES
 
@@ -93,6 +94,14 @@ def test_the_journal_of_each_release_is_read(cluster: Cluster, release: str) -> 
     first, second, cancelled = client.attach("waiting")
     assert [first.result(DEADLINE_SECONDS), second.result(DEADLINE_SECONDS)] == [2, 3]
     eventually(cancelled.cancelled, "the cancelled task stays so")
+
+
+@pytest.mark.parametrize("version", sorted(path.name for path in ACTORS.iterdir()))
+def test_an_actor_of_each_version_restarts_from_its_checkpoint(cluster, version):
+    shutil.copytree(ACTORS / version, cluster.directory / "state").chmod(0o700)
+    up(cluster, "--swift", str(RELEASE / "TestFunctions"))
+    counter = cluster.client().get_actor("counter").options(idempotent=True)
+    assert counter.get().result(DEADLINE_SECONDS) == 7
 
 
 @pytest.mark.parametrize("version", sorted(path.name for path in SERVICES.iterdir()))

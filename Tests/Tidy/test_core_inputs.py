@@ -18,8 +18,12 @@ CORES = {
     "Scheduler": "SchedulerCore",
     "WorkerStateMachine": "WorkerCore",
     "Session": "SessionCore",
+    "Gossip": "GossipCore",
     "Store": "ObjectCore",
     "Directory": "ObjectCore",
+    "Scaler": "ScalingCore",
+    "CacheNode": "CacheCore",
+    "CacheMaster": "CacheCore",
 }
 #: Inputs whose caller needs an answer at once. An overloaded name is listed once for each method.
 WITH_RESULT = {

@@ -13,6 +13,8 @@ ROOT = Path(__file__).resolve().parents[2]
 REFERENCE = ROOT / "docs/reference/options.md"
 (SWIFT_OPTIONS,) = (ROOT / "Sources/Isthmus").rglob("TaskOptions.swift")
 RESOURCE = "resource.NAME"
+#: These are in docs/internals/shared-executors.md, and no user gives them as options.
+OF_ACTORS = {"actor", "actor_about", "actor_call", "restarts"}
 
 
 def declared() -> set[str]:
@@ -56,18 +58,24 @@ def test_the_python_client_writes_all_options() -> None:
         fallback=False,
         backend_options={"queue": "slow"},
         quiet=True,
+        cache=False,
     )
+    # It does not go with an engine.
+    shared = TaskOptions(mode="thread", concurrency=2)
     unset = [
-        name for name in get_type_hints(Options) if getattr(options, name) == getattr(TaskOptions(), name)
+        name
+        for name in get_type_hints(Options)
+        if getattr(options, name) == getattr(shared, name) == getattr(TaskOptions(), name)
     ]
     assert not unset, "set every option above"
-    assert {re.sub(r"^resource\..*", RESOURCE, name) for name in options.fields()} == declared()
+    written = {**options.fields(), **shared.fields()}
+    assert {re.sub(r"^resource\..*", RESOURCE, name) for name in written} == declared()
 
 
 def test_the_swift_client_writes_all_options() -> None:
     text = SWIFT_OPTIONS.read_text()
     written = set(re.findall(r'(?:Field|add)\("(\w+)"', text)) - {"cpu", "memory", "gpu"}
-    assert {*written, RESOURCE} == declared()
+    assert {*written, RESOURCE} == declared() | OF_ACTORS
 
 
 def test_all_options_are_documented_for_python() -> None:

@@ -15,9 +15,15 @@ COLUMNS_MAX = 110
 LINES_PER_FUNCTION_MAX = 70
 
 #: These targets contain the state machines, without IO. They may only import TaskModel.
-CORES = {"SessionCore", "SchedulerCore", "WorkerCore", "ObjectCore"}
+CORES = {"SessionCore", "SchedulerCore", "WorkerCore", "ObjectCore", "ScalingCore", "GossipCore", "CacheCore"}
 #: C modules, and the only Swift target that may import each of them.
-C_WRAPPERS = {"CZeroMQ": "ZeroMQ", "CPosix": "Posix", "CPython": "PythonHost", "CProcessState": "PythonHost"}
+C_WRAPPERS = {
+    "CZeroMQ": "ZeroMQ",
+    "CPosix": "Posix",
+    "CPython": "PythonHost",
+    "CProcessState": "PythonHost",
+    "CDashboardPage": "Dashboard",
+}
 
 BANNED_IN_CORES = {
     r"\bimport (Foundation|NIO\w*|ZeroMQ|Dispatch|Logging|Metrics|Synchronization)\b": "a core does no IO",
@@ -147,6 +153,15 @@ def test_cores_import_only_task_model() -> None:
         assert imports_of(core) & targets() <= {"TaskModel"}, core
 
 
+def test_the_graph_kernels_are_safe_and_need_no_other_module() -> None:
+    assert imports_of("GraphKernels") == set()
+    assert imports_of("KernelLibrary") <= {"GraphKernels", "Synchronization"}
+    for path in SWIFT:
+        if swift_target(path) in {"GraphKernels", "KernelLibrary", "IsthmusGraph"}:
+            is_unsafe = re.search(r"\bunsafe\b", code_without_comments(path.read_text()))
+            assert not is_unsafe or relative(path) == "Sources/KernelLibrary/Call.swift", relative(path)
+
+
 def test_each_c_module_has_one_wrapper() -> None:
     for module, wrapper in C_WRAPPERS.items():
         users = {target for target in targets() if module in imports_of(target)}
@@ -155,8 +170,8 @@ def test_each_c_module_has_one_wrapper() -> None:
 
 def test_the_executor_links_only_its_own_modules() -> None:
     allowed = {"TaskModel", "Wire", "Posix", "CPosix", "CPython", "CProcessState"}
-    allowed |= {"ExecutorRuntime", "PythonHost"}
-    for target in ("ExecutorRuntime", "PythonHost", "ExecutorCommand"):
+    allowed |= {"ExecutorRuntime", "PythonHost", "CommandHost"}
+    for target in ("ExecutorRuntime", "PythonHost", "CommandHost", "ExecutorCommand"):
         assert imports_of(target) & targets() <= allowed, target
 
 

@@ -35,16 +35,22 @@ def python_names() -> set[str]:
     for node in nodes:
         if isinstance(node, ast.ClassDef) and node.name in exported:
             names |= _members(node.name, node)
-            for base in node.bases:
-                if ast.unparse(base) in hidden:
-                    names |= _members(node.name, hidden[ast.unparse(base)])
+            for base in _hidden_bases(node, hidden):
+                names |= _members(node.name, base)
         elif isinstance(node, ast.FunctionDef) and node.name in exported:
             names |= {f"{node.name}({parameter})" for parameter in _parameters(node)}
         if isinstance(node, ast.ClassDef) and node.name == "TaskOptions":
             fields = [item.target for item in node.body if isinstance(item, ast.AnnAssign)]
             names |= {f"options({ast.unparse(field)})" for field in fields}
-    # This option is not public, see TaskOptions.
-    return _without_repeats(names) - {"options(quiet)"}
+    # These options are not public, see TaskOptions.
+    return _without_repeats(names) - {"options(quiet)", "options(role)"}
+
+
+def _hidden_bases(node: ast.ClassDef, hidden: dict[str, ast.ClassDef]) -> list[ast.ClassDef]:
+    """Its private bases, and through them the classes into which the methods of a view are split."""
+    direct = [hidden[name] for name in map(ast.unparse, node.bases) if name in hidden]
+    further = [base for one in direct for base in _hidden_bases(one, hidden)]
+    return direct + [base for base in further if base.name.endswith(("View", "Methods"))]
 
 
 def _without_repeats(names: set[str]) -> set[str]:

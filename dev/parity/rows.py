@@ -21,6 +21,7 @@ class Row(NamedTuple):
 _TYPED = "In Swift, the caller specifies the type of a value"
 _CONCURRENT = "From Python's `concurrent.futures`; Swift has `await`, task groups and streams"
 _DASK = "Dask is a Python library; Swift graphs consist of `TaskNode` objects"
+_INTEGRATION = "An integration of Python libraries"
 
 ROWS: dict[str, list[Row]] = {
     "Making a client": [
@@ -33,6 +34,7 @@ ROWS: dict[str, list[Row]] = {
         ),
         Row("joining a cluster", "Client.address", "Client.address; Client(connecting)"),
         Row("slots", "Client(slots); Client(max_workers)", "Client.makeEmbedded(slots)"),
+        Row("local workers on demand", "Client(autoscale)", "Client.makeEmbedded(autoscale)"),
         Row("key file", "Client(keys)", "Client(keys)"),
         Row("interpreter of the tasks", "Client(python)", "Client.makeEmbedded(python)"),
         Row(
@@ -52,6 +54,19 @@ ROWS: dict[str, list[Row]] = {
             "Client(initializer); Client(initargs)",
             "Client(initializer); Client.makeEmbedded(initializer); TaskInitializer*",
         ),
+        Row(
+            "code and environment for the workers",
+            "Client(py_modules); Client(working_dir); Client(env)",
+            "Client(pythonModules); Client(workingDirectory); Client(environment); "
+            "Client.makeEmbedded(pythonModules); Client.makeEmbedded(workingDirectory); "
+            "Client.makeEmbedded(environment)",
+        ),
+        Row(
+            "new executors",
+            "Client.restart_executors; Client(max_tasks_per_child)",
+            "Client.restartExecutors; Client(maxTasksPerChild); Client.makeEmbedded(maxTasksPerChild)",
+        ),
+        Row("warning of old code", "StaleCodeWarning", "", "A Swift program reloads no modules"),
         Row("name in listings", "Client.name", "Client.name; Client.makeEmbedded(name)"),
         Row(
             "what tasks survive",
@@ -69,6 +84,11 @@ ROWS: dict[str, list[Row]] = {
             "discarding the results of a batch",
             "Client.detached(discard_results)",
             "Client.detached(discardResults)",
+        ),
+        Row(
+            "dashboard",
+            "Client(dashboard); Client.dashboard_url",
+            "Client.makeEmbedded(dashboard); Client.dashboardURL",
         ),
         Row("control socket", "Client.control", "Client.control"),
         Row(
@@ -91,7 +111,7 @@ ROWS: dict[str, list[Row]] = {
             "the current client",
             "get_client; current",
             "Client.current; Client.run; TaskContext.client",
-            "Python: that of the innermost `with`; in a task, a client of its cluster",
+            "Python: that of the innermost `with`, or the only open one; in a task, a client of its cluster",
         ),
     ],
     "Submitting": [
@@ -131,6 +151,8 @@ ROWS: dict[str, list[Row]] = {
             "Python passes the callable itself",
         ),
         Row("a registered Swift function", "swift; SwiftFunction*", "TaskFunction.swift"),
+        Row("a program", "command*; Command; Command.*", "TaskFunction.command*"),
+        Row("the value of a program", "CommandResult*", "CommandResult*"),
         Row("options of a function", "task*; TaskFunction*", "", "Swift has no decorators; use a view"),
         Row("a task as part of an argument", "", "RemoteTask.argument; TaskArgument", _TYPED),
     ],
@@ -138,6 +160,13 @@ ROWS: dict[str, list[Row]] = {
         Row("a call that is submitted later", "Node", "TaskNode; TaskNode(keywords); TaskNode.argument"),
         Row("options of a node", "", "TaskNode(options)", "Python: the options of `@task`"),
         Row("submitting a graph", "Client.compute; TaskView.compute", "Client.compute; TaskView.compute"),
+        Row(
+            "keeping a collection of Dask in the cluster",
+            "Client.persist; Client.persist(optimize_graph); TaskView.persist; "
+            "TaskView.persist(optimize_graph)",
+            "",
+            _DASK,
+        ),
         Row(
             "submitting with the current client", "Node.compute", "", "Swift: `Client.current?.compute(node)`"
         ),
@@ -147,6 +176,16 @@ ROWS: dict[str, list[Row]] = {
             "TaskView.get(callbacks); TaskView.dask_get; dask_get",
             "",
             _DASK,
+        ),
+    ],
+    "Machine learning": [
+        Row("joblib, Optuna, batch inference and pipelines", "ml", "", _INTEGRATION),
+        Row(
+            "gangs",
+            "Client.gang; Client.gang(size); Client.gang(restarts); Client.gang(start_timeout); "
+            "TaskView.gang; TaskView.gang(size); TaskView.gang(restarts); TaskView.gang(start_timeout)",
+            "",
+            _INTEGRATION,
         ),
     ],
     "Values and outcomes": [
@@ -198,9 +237,12 @@ ROWS: dict[str, list[Row]] = {
             "",
             _CONCURRENT,
         ),
+        Row("the values of several tasks", "Client.gather*", "", "Swift has `await` and task groups"),
         Row("stores of large values", "Client.memory; StoreMemory*", "Client.memory; StoreMemory*"),
         Row("values of any type", "", "DynamicValue*; NoValue", _TYPED),
         Row("arrays", "", "NDArray*", "Python uses NumPy"),
+        Row("data frames", "", "DataFrame*", "Python uses pandas, Polars or Arrow"),
+        Row("dates", "", "CalendarDate*", "Python has `datetime.date`"),
     ],
     "Options": [
         Row("timeout", "options(timeout)", "TaskOptions; TaskOptions.timeout"),
@@ -219,6 +261,12 @@ ROWS: dict[str, list[Row]] = {
         ),
         Row("tasks that must not run twice", "options(idempotent)", "TaskOptions.isIdempotent"),
         Row("copies of a large value", "options(replicas)", "TaskOptions.replicas"),
+        Row(
+            "cached results",
+            "options(cache)",
+            "",
+            "Compiled code cannot be hashed, so a Swift function calls `getOrCompute` of a cache",
+        ),
         Row("priority", "options(priority)", "TaskOptions.priority"),
         Row("resources", "options(resources)", "TaskOptions.resources; TaskOptions.Resources*"),
         Row(
@@ -230,6 +278,53 @@ ROWS: dict[str, list[Row]] = {
         Row("name in listings", "options(name)", "TaskOptions.name"),
         Row("codec of the value", "options(result)", "TaskOptions.result; TaskOptions.ResultCodec*"),
         Row("mode", "options(mode)", "TaskOptions.mode; TaskOptions.Mode*"),
+        Row("many in one executor", "options(concurrency)", "TaskOptions.concurrency"),
+    ],
+    "Actors": [
+        Row(
+            "making one",
+            "Client.actor; Client.actor(*; TaskView.actor; TaskView.actor(*",
+            "Client.actor; Client.actor(*; ActorOptions*",
+        ),
+        Row(
+            "calling and ending it",
+            "Actor; Actor.*; ActorMethod; ActorMethod.options",
+            "RemoteActor; RemoteActor.call*; RemoteActor.close; RemoteActor.hash*; RemoteActor.id; "
+            "RemoteActor.kill; RemoteActor.status; RemoteActor.type; RemoteActor.using",
+        ),
+        Row(
+            "its class",
+            "",
+            "ActorRegistration; ActorRegistration.method; ActorRegistration.checkpoint*",
+            "In Python, any class does",
+        ),
+        Row(
+            "pools, and many calls",
+            "Client.actor_pool*; TaskView.actor_pool*; ActorPool*; ActorMethod.map*",
+            "Client.actorPool*; ActorPool*",
+        ),
+        Row(
+            "finding and listing them",
+            "Client.get_actor; TaskView.get_actor; Client.actors; TaskView.actors; ActorStatus*",
+            "Client.findActor; Client.actors; ActorStatus*",
+        ),
+        Row(
+            "their errors",
+            "ActorEnded; ActorExists; UnknownActor",
+            "",
+            "Swift: cases of `IsthmusError`, and nil from `findActor`",
+        ),
+    ],
+    "Streams": [
+        Row("starting a stream", "Client.stream; TaskView.stream", "Client.stream*; TaskView.stream*"),
+        Row("reading and stopping it", "Stream*", "RemoteStream*"),
+        Row(
+            "yielding items",
+            "",
+            "TaskRegistry.registerStream; ActorRegistration.stream",
+            "In Python, any generator does",
+        ),
+        Row("a stream of an actor", "ActorMethod.stream", "RemoteActor.stream*"),
     ],
     "Queues and topics": [
         Row("a queue", "Client.queue; Queue; Queue(*_max)", "Client.queue; MessageQueue; MessageQueue.name"),
@@ -291,6 +386,29 @@ ROWS: dict[str, list[Row]] = {
         ),
         Row("listing schedules", "Client.schedules; ScheduleStatus*", "Client.schedules; ScheduleStatus*"),
     ],
+    "The cache": [
+        Row(
+            "a cache",
+            "Client.cache; Client.cache(*); Cache; Cache.name; Cache.consistency; Cache.destroy",
+            "Client.cache; Client.cache(*); ClusterCache; ClusterCache.name; ClusterCache.destroy; "
+            "CacheConsistency*; CacheReplicas*",
+        ),
+        Row(
+            "reading",
+            "Cache.get; Cache.get(*); Cache.get_async*; Cache.get_many*; Cache.keys*",
+            "ClusterCache.get; ClusterCache.contains; ClusterCache.count; ClusterCache.keys*",
+        ),
+        Row(
+            "writing",
+            "Cache.put*; Cache.delete*; Cache.clear*",
+            "ClusterCache.put*; ClusterCache.delete; ClusterCache.clear",
+        ),
+        Row(
+            "changing in one step",
+            "Cache.compare_and_set*; Cache.increment*; Cache.get_or_compute*",
+            "ClusterCache.compareAndSet*; ClusterCache.increment*; ClusterCache.getOrCompute*",
+        ),
+    ],
     "Inside a task": [
         Row("GPUs", "get_devices", "TaskContext.currentDevices; TaskContext.devices"),
         Row(
@@ -300,6 +418,14 @@ ROWS: dict[str, list[Row]] = {
         ),
         Row("registering functions", "", "TaskRegistry*", "Python functions need no registration"),
     ],
+    "Metrics": [
+        Row(
+            "counters, gauges, histograms and timers",
+            "metrics",
+            "ClusterMetrics*",
+            "Swift uses the instruments of swift-metrics, which take no buckets",
+        ),
+    ],
     "Ending": [
         Row(
             "after all tasks have ended",
@@ -307,7 +433,7 @@ ROWS: dict[str, list[Row]] = {
             "Client.shutdown*",
         ),
         Row("without waiting", "Client.shutdown(wait)", "", "Swift: call it in a separate `Task`"),
-        Row("immediately", "", "Client.close", "Python: Ctrl-C inside `with`"),
+        Row("immediately", "Client.close", "Client.close"),
     ],
     "Errors": [
         Row("all errors", "IsthmusError", "IsthmusError"),
@@ -318,6 +444,7 @@ ROWS: dict[str, list[Row]] = {
             "Python raises the original exception if possible",
         ),
         Row("error of a Swift function", "", "IsthmusError.swift; SwiftFailure*", "Python: `RemoteError`"),
+        Row("a program has failed", "CommandFailed*", "IsthmusError.commandFailure; CommandFailed*"),
         Row("failed task, attempt and worker", "", "TaskFailure*", "Python: `Future.outcome`"),
         Row("timeout", "TaskTimeout", "IsthmusError.timedOut"),
         Row("deadline exceeded", "DeadlineExceeded", "IsthmusError.deadlineExceeded"),
@@ -364,7 +491,7 @@ ROWS: dict[str, list[Row]] = {
         Row("session refused", "SessionRefused*; VersionMismatch", "IsthmusError.sessionRefused"),
         Row(
             "a service has refused a request",
-            "ServiceError*; QueueFull*; MessageTooLarge*; NotHeld*",
+            "ServiceError*; QueueFull*; MessageTooLarge*; NotHeld*; CacheUnavailable*",
             "ServiceError*",
             "In Swift, `code` tells them apart",
         ),

@@ -104,7 +104,7 @@ def test_no_lock_survives_a_fork(stand_ins: StandIns, tmp_path: Path) -> None:
             from isthmus._ledger import outcome_lock
             from isthmus_bridge import classes
             from isthmus import Client, ForkedClientError
-            from isthmus.client import _leaving
+            from isthmus._process_events import leaving
             class Box: pass
             client = Client({stand_ins.start()!r})
             done, pending = client.submit(pow, 2, 3), client.submit(tasks.wait_for_file, {gate!r}, 16)
@@ -113,7 +113,7 @@ def test_no_lock_survives_a_fork(stand_ins: StandIns, tmp_path: Path) -> None:
             results = client.map(tasks.wait_for_file, [{gate!r}] * 100, range(100))
             [feed] = engine.feeds
             locks = [ledger.lead_lock, ledger.link_lock, ledger.functions_lock, ledger.outbox_lock]
-            locks += [outcome_lock, classes._making, _leaving]
+            locks += [outcome_lock, classes._making, leaving]
             locks += [cloudpickle.cloudpickle._DYNAMIC_CLASS_TRACKER_LOCK]
             locks += [done._condition, pending._condition, feed._lock]
             held, forked = threading.Event(), threading.Event()

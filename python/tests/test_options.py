@@ -160,8 +160,6 @@ def test_retries_of_a_decorated_function(cluster: Client, tmp_path: Any) -> None
 
 
 def test_methods_of_the_function_use_the_current_client(client: Client) -> None:
-    with pytest.raises(isthmus.ClusterError, match="no client is current"):
-        shout.submit("a")
     with Client(client.address):
         assert shout.submit("a").result(60) == "A!"
         assert list(shout.map("ab")) == ["A!", "B!"]

@@ -23,6 +23,7 @@ from client_support import ROOT
 import isthmus
 
 NAMES = ["isthmus", "isthmus-executor", "isthmus-simulator"]
+KERNELS = "libisthmus-kernels.so"
 INFO = f"isthmus-{isthmus.__version__}.dist-info"
 PIP = [sys.executable, "-m", "pip", "--disable-pip-version-check"]
 OFFLINE = ["--no-deps", "--no-index", "--no-build-isolation", "--no-cache-dir"]
@@ -36,7 +37,10 @@ NEEDS_GLIBC_2_35 = """
 #include <sys/epoll.h>
 int main(void) { return epoll_pwait2(0, 0, 0, 0, 0); }
 """
-BUILD_SCRIPT = 'mkdir -p .build/release && for name; do cp /bin/true ".build/release/$name"; done\n'
+BUILD_SCRIPT = f"""
+mkdir -p .build/release
+for name; do cp /bin/true ".build/release/${{name/isthmus-kernels/{KERNELS}}}"; done
+"""
 
 
 def run(*command: object, **variables: object) -> subprocess.CompletedProcess[str]:
@@ -69,6 +73,8 @@ def compiled(folder: Path, source: str) -> Path:
     subprocess.run(command, input=source, text=True, check=True)
     for name in NAMES[1:]:
         shutil.copy(folder / "isthmus", folder / name)
+    command = ["clang", "-x", "c", "-", "-shared", "-o", folder / KERNELS]
+    subprocess.run(command, input="int kernel;", text=True, check=True)
     return folder / "isthmus"
 
 
@@ -129,11 +135,16 @@ def test_each_source_gives_a_whole_wheel(repository: Path, tmp_path: Path, way: 
             succeed(*git, *arguments)
         source = f"git+file://{repository}" + "#subdirectory=python" * (way != "git")
     files = wheel_of(source, tmp_path)
-    assert [name for name in files if name.startswith("isthmus/bin/")] == [f"isthmus/bin/{n}" for n in NAMES]
+    shipped = {name for name in files if name.startswith("isthmus/bin/")}
+    assert shipped == {f"isthmus/bin/{name}" for name in (*NAMES, KERNELS)}
     assert {"isthmus/client.py", "isthmus_bridge/executor.py", f"{INFO}/licenses/LICENSE"} <= set(files)
     assert f"isthmus-{isthmus.__version__}.data/scripts/isthmus" in files
+    page = {path.name for path in (ROOT / "python/src/isthmus/viz/_tiles/page").iterdir()}
+    assert {f"isthmus/viz/_tiles/page/{name}" for name in page | {"index.html"}} <= set(files)
+    assert b"isthmus-graph = isthmus.graph._command.main:main" in files[f"{INFO}/entry_points.txt"]
     metadata = message_from_bytes(files[f"{INFO}/METADATA"])
-    assert metadata.get_all("Provides-Extra") == ["celery", "dask", "progress", "ray", "redis"]
+    extras = ["celery", "dask", "graph", "joblib", "optuna", "progress", "ray", "redis", "viz"]
+    assert metadata.get_all("Provides-Extra") == extras
 
 
 def test_the_sdist_has_all_that_swift_needs(tmp_path: Path) -> None:
@@ -174,6 +185,8 @@ def test_a_failed_build_shows_its_messages(repository: Path) -> None:
 
 def test_named_executables_need_no_swift(repository: Path, without_swift: Path, tmp_path: Path) -> None:
     variables = {"PATH": without_swift, "ISTHMUS_BINARY": compiled(tmp_path, USES_ZEROMQ)}
+    # Only graphs need the kernels.
+    (tmp_path / KERNELS).unlink()
     files = wheel_of(repository, tmp_path, **variables)
     assert files["isthmus/bin/isthmus"] == (tmp_path / "isthmus").read_bytes()
     (tmp_path / "isthmus-executor").unlink()
@@ -220,6 +233,7 @@ def test_a_wheel_for_other_machines_is_complete(tmp_path: Path) -> None:
     binary = tmp_path / "wheel" / "isthmus" / "bin" / "isthmus"
     binary.chmod(0o755)
     assert succeed(binary) == "encrypted\n"
+    assert binary.with_name(KERNELS).is_file()
     loaded = succeed("ldd", binary)
     for line in loaded.splitlines():
         own = "libzmq" in line or "libsodium" in line

@@ -47,7 +47,7 @@ def test_prints_of_tasks_arrive_with_names_and_in_order() -> None:
     )
     lines = done.stdout.splitlines()
     expected = [f"[talk] {words} {n}" for n in range(20) for words in ("line one of", "no end")]
-    expected += ["[tea] is ready", "[print] plain", "[print] from", "[print] map", "[large] result"]
+    expected += ["[tea] is ready", "[print] plain", "[map(print)] from", "[map(print)] map", "[large] result"]
     assert lines == expected
     assert done.stderr.splitlines() == [f"[talk] trouble {n}" for n in range(20)]
 
