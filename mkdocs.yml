@@ -31,20 +31,42 @@ nav:
   - Guides:
       - guides/python-client.md
       - guides/notebooks.md
+      - guides/code.md
       - guides/swift-client.md
       - guides/swift-functions.md
+      - guides/commands.md
       - guides/retries.md
       - guides/resources.md
       - guides/graphs.md
+      - guides/concurrency.md
+      - guides/actors.md
+      - guides/swift-actors.md
+      - guides/graph-analytics.md
+      - guides/graph-files.md
+      - guides/networkx.md
+      - guides/hypergraphs.md
+      - guides/swift-graphs.md
+      - guides/rendering.md
+      - guides/maps.md
+      - guides/drawing-graphs.md
+      - guides/streams.md
       - guides/nested-tasks.md
       - guides/large-values.md
+      - guides/cache.md
+      - guides/cached-tasks.md
       - guides/grpc.md
       - guides/dask.md
+      - guides/scikit-learn.md
+      - guides/optuna.md
+      - guides/batch-inference.md
+      - guides/gangs.md
+      - guides/pipelines.md
       - guides/background-jobs.md
       - guides/queues.md
       - guides/broker-transports.md
       - guides/coordination.md
       - guides/schedules.md
+      - guides/metrics.md
       - guides/backends.md
       - guides/own-backend.md
   - Deploy:
@@ -52,7 +74,13 @@ nav:
       - deploy/security.md
       - deploy/durable-state.md
       - deploy/engines.md
+      - deploy/scaling.md
+      - deploy/membership.md
+      - deploy/files.md
       - deploy/monitoring.md
+      - deploy/dashboard.md
+      - deploy/alerts.md
+      - deploy/workers.md
   - Concepts:
       - concepts/overview.md
       - concepts/task-lifecycle.md
@@ -66,12 +94,16 @@ nav:
       - reference/errors.md
       - reference/limits.md
       - reference/metrics.md
+      - reference/views.md
+      - reference/scaling.md
       - reference/python-client.md
       - reference/swift-client.md
       - reference/object-stores.md
       - reference/backends.md
       - reference/batches.md
       - reference/broker.md
+      - reference/cache.md
+      - reference/graph-files.md
       - reference/grpc.md
       - reference/parity.md
   - Internals:
@@ -79,7 +111,11 @@ nav:
       - internals/architecture.md
       - internals/wire-protocol.md
       - internals/services.md
+      - internals/shared-executors.md
+      - internals/cache.md
       - internals/redis-broker.md
+      - internals/gossip.md
+      - internals/user-metrics.md
       - internals/state-formats.md
       - internals/hosting-python.md
       - internals/testing.md
