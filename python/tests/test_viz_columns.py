@@ -80,6 +80,6 @@ def test_the_index_is_a_column(cluster):
         assert counted(viz.points(given, "when", client=cluster), x_range=("2024-02-01", None)) == 24
 
 
-def test_a_folder_of_missing_values_is_the_missing_category(tmp_path):
+def test_a_folder_of_missing_values_is_the_missing_category(cluster, tmp_path):
     HOURS.assign(kind=["bus", None] * 24).to_parquet(tmp_path, partition_cols=["kind"])
-    assert viz.points(tmp_path, "when", by="kind").categories == ["bus", None]
+    assert viz.points(tmp_path, "when", by="kind", client=cluster).categories == ["bus", None]
