@@ -28,6 +28,7 @@ NUMBERS = [(1, 2), (2, 30), (30, 1)]
 WORDS = [("ann", "bob"), ("bob", "cy"), ("cy", "ann")]
 WEIGHTED = [(1, 2, 0.5), (2, 30, -2.0), (30, 1, 1200.25)]
 CLEAN = "source,target,weight\n1,2,0.5\n2,30,-2\n30,1,1200.25\n"
+MIXED = "Source,Target,Type\n2,1,Undirected\n2,3,Directed\n"
 MATRIX = "%%MatrixMarket matrix coordinate "
 
 
@@ -121,6 +122,11 @@ def test_a_form_gives_the_graph_of_the_clean_file(graph_of, form):
         ("a,b,note\n1,2,x\n2,30,y\n30,1,\n", {}, NUMBERS),
         ("1 2 {}\n2 30 {}\n30 1 {}\n", {}, NUMBERS),
         ("3 3\n1 2\n2 30\n30 1\n", {"skip": 1}, NUMBERS),
+        ("3 3\n1 2\n2 3\n3 1\n", {"header": False}, [(1, 2), (2, 3), (3, 1), (3, 3)]),
+        ("3 3\n1 2\n2 3\n", {}, [(1, 2), (2, 3), (3, 3)]),
+        ("1e+05,1.5e+07\n", {}, [(100_000, 15_000_000)]),
+        (f"{1234567890123:.18e} {1:.18e}\n", {}, [(1234567890123, 1)]),
+        (MIXED, {"directed": True}, [(2, 1), (2, 3)]),
         ("9,1,2\n9,2,30\n9,30,1\n", {"source": 1, "target": 2}, NUMBERS),
         (CLEAN, {"weight": False}, NUMBERS),
         ("1 2 3\n", {"weight": 2}, [(1, 2, 3.0)]),
@@ -160,6 +166,12 @@ FAULTS = [
     ("ann,bob,n/a\ncy,dee,1\n", 1, "header=True or header=False"),
     ("id,a,b\n0,1,2\n1,2,3\n", 1, "'id', 'a', 'b'. Name them with source= and target="),
     ("1 2 1700000000\n", 1, "weight=2 to use it as the weight, or weight=False"),
+    ("1 2 1700000000.25\n2 3 1700000060\n", 1, "weight=2 to use it as the weight, or weight=False"),
+    ("# a ring\n3 3\n1 2\n2 3\n3 1\n", 2, "pass skip=2; if it is an edge, header=False"),
+    ("151 150\n" + "".join(f"{node} {node + 1}\n" for node in range(150)), 1, "150 edges follow"),
+    ("from,to\n1.23457E+12,1.2346E+12\n", 2, "may have lost digits"),
+    ("1.23457e+06 7.65432e+06\n", 1, "may have lost digits"),
+    (MIXED, 3, "both directed and undirected edges"),
     ("caller,callee,start,end\nann,bob,09:00,09:05\n", 1, "Name them with source= and target="),
     ("from,to,origin,destination\n2020,2021,a,b\n", 1, "Name them with source= and target="),
     ("A pp B\nB pp C\nC pd A\n", 1, "such as source=0 and target=2"),
@@ -251,6 +263,8 @@ def test_a_fault_names_the_file_the_line_and_the_cause(graph_of, tmp_path, name,
          True, ["left:1", "right:1", "right:2"], [("left:1", "right:1")]),
         ("m.mtx", MATRIX + "real general\n0 0 0\n", True, [], []),
         ("g.graph", "% c\n5 2\n2 \n1 4\n\n% c\n2\n\n\n", False, [1, 2, 3, 4, 5], [(1, 2), (2, 4)]),
+        ("g.csv", "Source,Target,Type,Label,Weight\n2,1,Undirected,,1.5\n", False, [1, 2], [(1, 2, 1.5)]),
+        ("g.csv", "Source,Target,Type\n2,1,Directed\n", True, [1, 2], [(2, 1)]),
         ("g.metis", "3 1 011 2\n7 7 2 9\n7 7 1 9\n7 7\n", False, [1, 2, 3], [(1, 2, 9.0)]),
     ],
 )  # fmt: skip

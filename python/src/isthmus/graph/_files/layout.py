@@ -96,6 +96,10 @@ class Layout:
     """Whether rows end with a dict, as networkx writes them."""
     directed: bool | None = None
     """What the file says."""
+    mixed_line: int | None = None
+    """Where it says of an edge the opposite of what it says of the first one."""
+    possible_count: int | None = None
+    """The second field of the first row, if that row may give the numbers of nodes and edges."""
     edge_count: int | None = None
     """What the file says."""
     count_line: int | None = None

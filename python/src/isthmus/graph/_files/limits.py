@@ -22,5 +22,12 @@ TABLE_ENTRIES_PER_ID: Final = 8
 LOOKUP_RUN: Final = 1 << 16
 #: A float cannot tell larger integers from their neighbours.
 EXACT_FLOAT_MAX: Final = 2**53 - 1
+#: Spreadsheets write numbers from this size on with an exponent. Like `%g`, they keep so many digits.
+SPREADSHEET_EXPONENT_MIN: Final = 10**11
+ROUNDED_DIGITS: Final = 6
+#: The Unix times of the years 1990 to 2040, in seconds.
+UNIX_TIMES: Final = range(631_152_000, 2_240_611_200)
+#: With fewer edges, the first one has their number as its target too often by chance.
+COUNTED_EDGES_MIN: Final = 3
 #: A value in an error message is cut after so many characters.
 SHOWN_CHARACTERS: Final = 60

@@ -102,6 +102,13 @@ def plan_of(
     filled = [layout for layout in layouts if layout.width]
     for other in filled[1:]:
         _check_alike(filled[0], other)
+    for layout in layouts:
+        if layout.mixed_line and directed is None:
+            raise layout.file.error(
+                layout.mixed_line,
+                "the column Type has both directed and undirected edges, but a graph has one kind. Pass "
+                "directed=False, or directed=True to let each edge lead only from its source to its target",
+            )
     saying = [layout for layout in layouts if layout.directed is not None]
     for other in saying:
         if other.directed != saying[0].directed:
@@ -132,6 +139,12 @@ def further_nodes(plan: Plan, nodes: pa.Array) -> Edges:
 
 def check_count(layout: Layout, count: int) -> None:
     """Compare the number of edges with what the file says about itself."""
+    if layout.format == "table" and layout.possible_count == count - 1:
+        raise layout.file.error(
+            layout.skip + 1,
+            f"{count - 1} edges follow, so this line may give the numbers of nodes and edges. "
+            f"If it does, pass skip={layout.skip + 1}; if it is an edge, header=False",
+        )
     said, count = layout.edge_count, count // 2 if layout.is_skew else count
     # Some files of SNAP have both directions of an edge, and count it once. METIS has been checked.
     if (

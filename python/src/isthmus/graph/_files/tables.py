@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from .columns import Columns, Wanted, choose, known_ends, shown
+from .columns import Columns, Wanted, choose, known_ends, positions, shown
 from .headers import Table, check_second_header, table_of
 from .layout import BLANKS, INTEGER, MISSING, NUMBER, RESPELLED, Layout, Options
+from .limits import COUNTED_EDGES_MIN, UNIX_TIMES
 from .sample import ATTRIBUTES, Line, Row, commonest, delimiter_of, is_header, is_remark, split
 from .sources import File
 
@@ -62,6 +63,13 @@ def _counter_advice(body: list[Row]) -> str:
     return ". But if the first column only counts the rows, pass source=1 and target=2" if counts else ""
 
 
+def _look_like_weights(numbers: list[str]) -> bool:
+    """Whether some have fractions, and not all are times."""
+    seconds = (re.fullmatch(r"(\d{9,10})([.,]\d*)?", cell) for cell in numbers)
+    are_times = all(found and int(found[1]) in UNIX_TIMES for found in seconds)
+    return not are_times and not all(map(INTEGER.fullmatch, numbers))
+
+
 def _columns(file: File, table: Table, filled: int, options: Options) -> Columns:
     first = table.header or table.body[0]
     wanted = options.wanted
@@ -83,7 +91,7 @@ def _columns(file: File, table: Table, filled: int, options: Options) -> Columns
         )
     if options.wanted.weight is not None:
         return columns
-    if filled == 3 and (file.suffix == ".e" or not all(map(INTEGER.fullmatch, third))):
+    if filled == 3 and (file.suffix == ".e" or _look_like_weights(third)):
         return columns._replace(weight=2)
     raise file.error(
         first.number,
@@ -128,6 +136,28 @@ def _with_ids(layout: Layout, ids: list[str]) -> Layout:
     )
 
 
+def _with_direction(layout: Layout, body: list[Row]) -> Layout:
+    """Gephi says in a column `Type` whether each edge is directed."""
+    for column in positions("Type", layout.names or ()):
+        said = [(row.number, cell.casefold()) for row in body for cell in _cells([row], column)]
+        if said and all(kind in {"directed", "undirected"} for _, kind in said):
+            first = said[0][1]
+            mixed_line = next((line for line, kind in said if kind != first), None)
+            return replace(
+                layout, directed=None if mixed_line else first == "directed", mixed_line=mixed_line
+            )
+    return layout
+
+
+def _possible_count(body: list[Row]) -> int | None:
+    """The number of edges, if the first row may say that and the number of nodes."""
+    cells = [cell for row in body for cell in row.cells if cell]
+    if len(cells) < 2 or body[0].filled != 2 or not all(re.fullmatch(r"[0-9]{1,18}", cell) for cell in cells):
+        return None
+    nodes, edges, *ids = map(int, cells)
+    return edges if edges >= COUNTED_EDGES_MIN and max(ids, default=0) <= nodes else None
+
+
 def layout_of_table(file: File, lines: list[Line], options: Options) -> Layout:
     """The layout of a file that begins with these lines."""
     layout = Layout(file, "table", comments=options.comments, quotes=options.quotes, ids=options.ids)
@@ -164,4 +194,8 @@ def layout_of_table(file: File, lines: list[Line], options: Options) -> Layout:
         skip=header.number if header else body[0].number - 1, width=width, filled=filled,
         decimal=options.decimal or _decimal(weights, delimiter),
     )  # fmt: skip
+    if header:
+        layout = _with_direction(layout, plain)
+    elif options.header is None:
+        layout = replace(layout, possible_count=_possible_count(body))
     return _with_ids(layout, _cells(plain, columns.source) + _cells(plain, columns.target))

@@ -17,7 +17,7 @@ from .._data import Floats
 from .._ids import column
 from .columns import shown
 from .layout import MISSING, RESPELLED, Layout
-from .limits import EXACT_FLOAT_MAX
+from .limits import EXACT_FLOAT_MAX, ROUNDED_DIGITS, SPREADSHEET_EXPONENT_MIN
 from .numbering import values_of
 from .sample import PADDING
 from .typed import BadValue, finite, first_true
@@ -93,6 +93,13 @@ def _all_match(texts: pa.Array, pattern: str) -> bool:
     return all(pc.all(pc.match_substring_regex(part, pattern)).as_py() for part in (texts[:8], texts))
 
 
+def _may_be_rounded(value: Decimal) -> bool:
+    """True for `1.23457E+12`, but not for the `1e+05` that R writes because it is shorter."""
+    digits = len(value.as_tuple().digits)
+    lacks_digits = digits <= value.adjusted()
+    return lacks_digits and (digits >= ROUNDED_DIGITS or abs(value) >= SPREADSHEET_EXPONENT_MIN)
+
+
 def integers_in(texts: pa.Array, role: str) -> pa.Array:
     """The integers that the texts mean, also if they are spelled `007`, `7.0` or `7e0`."""
     if _all_match(texts, r"^-?[0-9]+$") and (integers := _in_64_bits(texts)) is not None:
@@ -106,8 +113,9 @@ def integers_in(texts: pa.Array, role: str) -> pa.Array:
             raise BadValue(row, f"the point in the {role} {shown(text)} may stand between thousands")
         if value is None or value != int(value) or not -(2**63) <= value < 2**64:
             raise BadValue(row, f"the {role} {shown(text)} is not an integer of 64 bits")
-        if abs(value) > EXACT_FLOAT_MAX and not text.lstrip("+-").isdigit():
-            raise BadValue(row, f"the {role} {shown(text)} is a float that may have lost digits")
+        if not text.lstrip("+-").isdigit() and (abs(value) > EXACT_FLOAT_MAX or _may_be_rounded(value)):
+            cause = f"the {role} {shown(text)} is a float that may have lost digits"
+            raise BadValue(row, f"{cause}. Write the ids with all their digits; in a spreadsheet, as texts")
         exact.append(int(value))
     try:
         return column(np.array(exact, np.int64 if max(exact, default=0) < 2**63 else np.uint64))
