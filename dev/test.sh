@@ -20,6 +20,9 @@ swift_tests=(env NO_COLOR=1 .build/release/isthmusPackageTests.xctest --testing-
 # pytest runs separately for each folder, because each folder adds its own helper modules to the import path.
 pytest=(env --default-signal=INT .venv/bin/python -m pytest -q -p no:cacheprovider)
 
+# Where PYTHONDONTWRITEBYTECODE is set, each of thousands of processes would compile the package again.
+.venv/bin/python -m compileall -q python/src bridge/src
+
 # Ctrl-C does not reach all commands in the background.
 trap 'trap - INT; kill 0' INT
 {
