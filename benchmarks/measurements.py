@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import statistics
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from . import accounting
 from .engines.base import Engine
 from .graphs import graphs
-from .work import add_one, echo, nothing, report_speed, spin
+from .work import add_one, echo, nothing, report_speeds, spin
 
 Figures = dict[str, float]
 
@@ -25,8 +26,8 @@ ARRAY_WARM_UPS, ARRAY_WARM_UP_SECONDS = 60, 2.5
 ARRAY_SAMPLES = 20
 #: The task durations for measuring efficiency, from long to short, as in Task Bench.
 GRANULARITIES = [0.1, 0.05, 0.02, 0.01, 0.005, 0.002, 0.001, 5e-4, 2e-4, 1e-4, 5e-5, 2e-5, 1e-5]
-METG_SECONDS = 0.5
-METG_TASKS_MIN = 16
+METG_SECONDS, BARE_SECONDS, METG_TURNS = 0.4, 0.1, 3
+METG_TASKS_MIN, METG_TASKS_MAX = 16, 100_000
 
 
 def rate(run: Callable[[int], Any], smallest: int, largest: int) -> tuple[float, float]:
@@ -137,29 +138,37 @@ def array(engine: Engine) -> Figures:
     return {"array_10mb_ms": 1e3 * statistics.median(times(ARRAY_SAMPLES, SAMPLE_SECONDS))}
 
 
-def efficiency(engine: Engine, seconds_per_task: float, speed: float) -> float:
-    """The useful work, divided by the work that all slots could have done in the same time."""
-    count = max(METG_TASKS_MIN, int(METG_SECONDS * engine.slots / seconds_per_task))
+def speed_of_tasks(engine: Engine, seconds_per_task: float, speed: float) -> float:
+    """Iterations per second and slot, in tasks that take so long at this `speed`."""
+    count = min(max(METG_TASKS_MIN, int(METG_SECONDS * engine.slots / seconds_per_task)), METG_TASKS_MAX)
     iterations = max(1, int(seconds_per_task * speed))
     started = time.perf_counter()
-    engine.submit_and_gather(spin, [iterations] * min(count, 100_000))
-    wall = time.perf_counter() - started
-    return min(count, 100_000) * iterations / speed / (wall * engine.slots)
+    engine.submit_and_gather(spin, [iterations] * count)
+    return count * iterations / ((time.perf_counter() - started) * engine.slots)
+
+
+def efficiency(engine: Engine, seconds_per_task: float, bare_speed: Callable[[], float]) -> float:
+    """The work of tasks, as a share of what bare processes do directly before and after them."""
+    shares, before = [], bare_speed()
+    for _ in range(METG_TURNS):
+        speed, after = speed_of_tasks(engine, seconds_per_task, before), bare_speed()
+        shares.append(2 * speed / (before + after))
+        before = after
+    return statistics.median(shares)
 
 
 def granularity(engine: Engine) -> Figures:
     """METG(50 %) and METG(95 %) as defined by Task Bench (Slaughter et al., SC'20), without dependencies.
 
-    The peak is the speed of the same loop with a bare process on each slot, measured directly before. The
-    better of two samples counts, both for the peak and for each granularity, because noise can only make a
-    run slower.
+    The peak is the speed of the same loop with a bare process on each slot. It is measured in turns with the
+    tasks, because the speed of the machine changes by more than the overhead of a good engine.
     """
-    speed = max(bare_speed(engine.slots) for _ in range(2))
     curve: list[tuple[float, float]] = []
-    for seconds in GRANULARITIES:
-        curve.append((seconds, max(efficiency(engine, seconds, speed) for _ in range(2))))
-        if curve[-1][1] < 0.25:
-            break
+    with bare_processes(engine.slots) as bare_speed:
+        for seconds in GRANULARITIES:
+            curve.append((seconds, efficiency(engine, seconds, bare_speed)))
+            if curve[-1][1] < 0.25:
+                break
     ten = [value for seconds, value in curve if seconds == 0.01]
     return {
         "metg50_us": 1e6 * smallest(curve, 0.50),
@@ -168,18 +177,26 @@ def granularity(engine: Engine) -> Figures:
     }
 
 
-def bare_speed(slots: int) -> float:
-    """Iterations per second of a process while one runs on every slot, without an engine."""
+@contextlib.contextmanager
+def bare_processes(slots: int) -> Iterator[Callable[[], float]]:
+    """Yields a function that measures the iterations per second of a process while one runs on every slot."""
     import multiprocessing
 
     context = multiprocessing.get_context("spawn")
-    together, speeds = context.Barrier(slots), context.SimpleQueue()
-    processes = [context.Process(target=report_speed, args=(together, speeds)) for _ in range(slots)]
-    for process in processes:
-        process.start()
-    for process in processes:
-        process.join()
-    return statistics.mean(float(speeds.get()) for _ in processes)
+    together, speeds = context.Barrier(slots + 1), context.SimpleQueue()
+    arguments = together, speeds, BARE_SECONDS
+    processes = [context.Process(target=report_speeds, args=arguments) for _ in range(slots)]
+
+    def measure() -> float:
+        together.wait()
+        return statistics.mean(float(speeds.get()) for _ in processes)
+
+    with contextlib.ExitStack() as stack:
+        for process in processes:
+            process.start()
+            stack.callback(process.join)
+            stack.callback(process.kill)
+        yield measure
 
 
 def smallest(curve: list[tuple[float, float]], wanted: float) -> float:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import time
 from pathlib import Path
@@ -31,8 +32,9 @@ def add_up(*values: int) -> int:
 def spin(iterations: int) -> int:
     """A fixed amount of computation, not of time, so that waiting for a core does not count as work."""
     total = 0
-    for number in range(iterations):
-        total += number & 7
+    # Small integers need no allocation, whose cost depends on what else is on the heap of the process.
+    for _ in itertools.repeat(None, iterations):
+        total = (total + 3) & 7
     return total
 
 
@@ -95,18 +97,19 @@ def is_numbered(array: Any, number: int, count: int) -> bool:
     return len(array) == count and bool((array == numbered(number, count)).all())
 
 
-def report_speed(together: Any, speeds: Any, seconds: float = 1.0) -> None:
-    """Measure how fast a bare process runs `spin` while the others also do.
+def report_speeds(together: Any, speeds: Any, seconds: float) -> None:
+    """Measure how fast a bare process runs `spin` while the others also do, until it is killed.
 
-    `together` is a barrier for all processes, and `speeds` a queue for the iterations per second. These are
+    `together` is a barrier before each sample, and `speeds` a queue for the iterations per second. These are
     an average, because noise of the machine also affects the peak.
     """
     block = 20_000
     spin(50 * block)
-    together.wait()
-    done = 0
-    started = time.perf_counter()
-    while (elapsed := time.perf_counter() - started) < seconds:
-        spin(block)
-        done += block
-    speeds.put(done / elapsed)
+    while True:
+        together.wait()
+        done = 0
+        started = time.perf_counter()
+        while (elapsed := time.perf_counter() - started) < seconds:
+            spin(block)
+            done += block
+        speeds.put(done / elapsed)
