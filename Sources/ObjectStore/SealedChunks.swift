@@ -29,12 +29,18 @@ extension LocalStore {
         }
     }
 
+    /// Nil unless that port is open.
+    package var sealedAddress: String? { sealedPort?.endpoint?.address }
+
+    /// Whether the user has named a port that is not open.
+    package var lacksNamedSealedPort: Bool { sealedAddress == nil && (settings.sealing?.port ?? 0) != 0 }
+
     /// For an owner that calls no `turn` at present. A stranger's connection keeps `pollDescriptor` readable.
     package func dropSealedRequests() { _ = sealedPort?.receiveParts() }
 
     /// Gives the upload a key. Nil if this store has no port for sealed chunks.
     func offerSealed(_ upload: Upload) -> SealedOffer? {
-        guard let cipher = settings.sealing?.cipher, let address = sealedPort?.endpoint?.address,
+        guard let cipher = settings.sealing?.cipher, let address = sealedAddress,
             case .tcp(_, let number) = try? Address(address)
         else { return nil }
         let key = cipher.newKey()
@@ -98,7 +104,9 @@ extension LocalStore {
     func giveUpSealed(_ download: Download, because why: String) {
         guard let endpoint = download.sealed?.endpoint else { return }
         unreachable[endpoint] = now + Limits.directRetryDelay
-        warn("the chunk port \(endpoint.address) cannot be used (\(why)); its objects take a slower way")
+        warn(
+            "the chunk port \(endpoint.address) cannot be used (\(why)); its objects take a slower way "
+                + "for \(Limits.directRetryDelay.nanoseconds / 1_000_000_000) s")
         sealedPort?.disconnect(endpoint)
         for other in downloads where other.sealed?.endpoint == endpoint {
             other.sealed = nil

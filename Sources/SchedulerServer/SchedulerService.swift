@@ -155,6 +155,11 @@ package final class SchedulerService: Service {
             try store.listenForSealedReads(host: host)
             break
         }
+        if let address = store.sealedAddress {
+            logger.info("serving chunks", metadata: ["address": "\(address)"])
+        } else if store.lacksNamedSealedPort {
+            logger.warning("the scheduler opens no --chunk-port without --listen tcp://HOST:PORT")
+        }
         return store
     }
 

@@ -231,6 +231,19 @@ def test_workers_with_and_without_a_chunk_port_exchange_values_directly(cluster)
         assert wait_for(client, user, received_bytes=16 * MEBIBYTE).relayed_bytes == 0
 
 
+def test_the_logs_name_the_chunk_ports(cluster, port):
+    Network.start(cluster, own=("--chunk-port", str(port))).workers("user")
+    assert f"127.0.0.1:{port}" in cluster.log("scheduler")
+    assert "serving chunks" in cluster.log("user")
+
+
+def test_a_named_port_without_a_host_causes_a_warning(cluster, port):
+    cluster.scheduler("--chunk-port", str(port))
+    cluster.worker("--chunk-port", str(port))
+    assert "no --chunk-port without --listen" in cluster.log("scheduler")
+    assert "no --chunk-port without --transfer-listen" in cluster.log("worker")
+
+
 def test_a_port_that_is_taken_is_reported(cluster, port):
     network = Network.start(cluster, own=("--chunk-port", str(port)))
     key = str(cluster.directory / "keys" / "worker.key")

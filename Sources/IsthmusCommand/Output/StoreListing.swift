@@ -71,8 +71,8 @@ extension Pretty {
         if !receivers.isEmpty {
             let text =
                 "\(bytes(total(\.relayedBytes))) passed through the scheduler, because "
-                + "\(receivers.joined(separator: ", ")) could not connect to other workers; "
-                + "their logs name the addresses, unless the others have no port (--transfer-listen)"
+                + "\(receivers.joined(separator: ", ")) could not connect to other workers: "
+                + "these have no port (--transfer-listen, also for `up`), or the logs name a closed one"
             lines.append(("relayed", text))
         }
         for store in stores where !store.trouble.isEmpty {

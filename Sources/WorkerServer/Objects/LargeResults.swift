@@ -80,9 +80,18 @@ extension WorkerLoop {
         }
     }
 
-    /// Opens the port at which other workers fetch objects. By default, only a worker that reaches its
-    /// scheduler over tcp has one, on the same interface.
+    /// Opens the ports at which other workers fetch objects. By default, only a worker that reaches its
+    /// scheduler over tcp has them, on the same interface.
     func listenForTransfers() throws(WorkerError) {
+        try openTransferPorts()
+        if let address = store.sealedAddress {
+            logger.info("serving chunks", metadata: ["address": "\(address)"])
+        } else if store.lacksNamedSealedPort {
+            logger.warning("the worker opens no --chunk-port without --transfer-listen tcp://HOST:PORT")
+        }
+    }
+
+    private func openTransferPorts() throws(WorkerError) {
         switch configuration.transfers {
         case .relayed: return
         case .at(let host, let port):
