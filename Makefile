@@ -34,7 +34,7 @@ test: setup ## check, then run every kind of test
 	@dev/test.sh
 
 test-long: fuzz soak mutants simulate ## run the four long campaigns below, and Dask's tests in full (three hours)
-	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 python/tests/test_dask.py
+	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 python/tests/dask/test_dask.py
 
 fuzz: setup-tests ## fuzz each decoder for one minute
 	@dev/fuzz.sh

@@ -39,7 +39,7 @@ trap 'trap - INT; kill 0' INT
     check "${swift_tests[@]}" --skip SimulationTests
 } >"$logs/clients" 2>&1 &
 # The tests that make network namespaces must stay in one sequence.
-shared='Tests/Cluster/test_[a-d]*.py'
+shared='Tests/Cluster/*/test_[a-d]*.py'
 {
     check "${pytest[@]}" bridge/tests/backends "$@"
     # shellcheck disable=SC2086  # It is a pattern.

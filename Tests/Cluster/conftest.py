@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cluster_kit import Cluster, eventually
-from state_kit import lines
+from kit.cluster import Cluster, eventually
+from kit.state import lines
 from test_security import free_port
 
 

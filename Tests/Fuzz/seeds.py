@@ -49,7 +49,7 @@ def inputs() -> Iterator[tuple[str, bytes]]:
     headers = (struct.pack("<8s7Q", b"ISTHMUSJ", 1, 0, 128, 1, serial, 147, 0) for serial in (0, 1))
     yield "journal", b"".join(headers) + struct.pack("<QQ3s", 3, 0, b"abc")
     yield "resp", b"+OK\r\n-ERR no\r\n*3\r\n:-7\r\n$2\r\nab\r\n*1\r\n$-1\r\n"
-    body = json.loads((HERE.parent / "Cluster" / "gossip-1.json").read_text())["pull_body"]
+    body = json.loads((HERE.parent / "Cluster" / "stored" / "gossip-1.json").read_text())["pull_body"]
     yield "gossip", struct.pack("<2sBI3Q", b"IG", 1, 0, 1, 2, 3) + bytes.fromhex(body)
     for decoder in DECODERS:
         corpus = HERE / "Corpus" / f"{decoder}.txt"

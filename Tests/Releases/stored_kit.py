@@ -8,8 +8,8 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster_kit import eventually
-from state_kit import lines
+from kit.cluster import eventually
+from kit.state import lines
 from test_security import free_port
 
 STORED = Path(__file__).with_name("stored")

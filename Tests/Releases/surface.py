@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Any
 
 import python_surface
-from cluster_kit import BINARY, DEADLINE_SECONDS, ROOT, Cluster, eventually
 from google.protobuf import descriptor_pb2
+from kit.cluster import BINARY, DEADLINE_SECONDS, ROOT, Cluster, eventually
 
 import isthmus
 

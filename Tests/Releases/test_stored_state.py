@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from cluster_kit import DEADLINE_SECONDS, Cluster
+from kit.cluster import DEADLINE_SECONDS, Cluster
 from stored_kit import BATCHES, FINISHED, PENDING, PYTHON, STORED, redis_server
 from test_security import free_port
 

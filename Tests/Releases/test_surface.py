@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import python_surface
 import surface
-from cluster_kit import ROOT
+from kit.cluster import ROOT
 
 SURFACES = Path(__file__).with_name("surfaces")
 

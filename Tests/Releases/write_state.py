@@ -15,7 +15,7 @@ import tempfile
 from pathlib import Path
 from unittest import mock
 
-from cluster_kit import BINARY, Cluster, eventually
+from kit.cluster import BINARY, Cluster, eventually
 from stored_kit import BATCHES, FINISHED, PYTHON, STORED, redis_server
 
 import isthmus

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any
 
 import executor_driver as driver
-from cluster_kit import eventually
 from executor_driver import NEUTRAL, Executor, Payload, pickled
+from kit.cluster import eventually
 
 from isthmus_bridge import neutral
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import executor_driver as driver
 import pytest
-from cluster_kit import eventually
 from executor_driver import Executor
+from kit.cluster import eventually
 
 from isthmus_bridge import neutral
 

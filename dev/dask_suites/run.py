@@ -45,7 +45,7 @@ def run_tests(paths: list[str], options: list[str], address: dict[str, str]) -> 
     # Dask leaves out these marks by default. The files that are ignored start clusters of their own.
     command += ["-m", "not slow and not network and not gpu", "--ignore-glob", "*/test_distributed.py"]
     command += [f"--timeout={TEST_SECONDS}", *options, *(str(DASK / path) for path in paths)]
-    plugins = [str(HERE), str(ROOT / "python" / "tests"), *filter(None, [os.environ.get("PYTHONPATH")])]
+    plugins = [str(HERE), str(ROOT / "python/tests/support"), *filter(None, [os.environ.get("PYTHONPATH")])]
     # The names of some tests depend on the order of a set.
     environment = os.environ | address | {"PYTHONPATH": os.pathsep.join(plugins), "PYTHONHASHSEED": "0"}
     with tempfile.TemporaryDirectory() as folder:

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 # Executors import `client_tasks` by name. The client passes its import path on to its embedded cluster.
-sys.path.insert(0, str(Path(__file__).resolve().parent))
+sys.path.insert(0, str(Path(__file__).resolve().with_name("support")))
 
 from client_support import ROOT, StandIns
 

@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from cluster_kit import BINARY, Cluster, children_of, descendants_of
+from kit.cluster import BINARY, Cluster, children_of, descendants_of
 
 from isthmus_bridge.backends import celery_task, following, ray_local
 from isthmus_bridge.backends.base import Backend

@@ -14,7 +14,7 @@ HERE = Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE), str(HERE.parents[1] / "src")]
 
 import backend_engines as engines  # noqa: E402
-from cluster_kit import Cluster  # noqa: E402
+from kit.cluster import Cluster  # noqa: E402
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -30,7 +30,7 @@ def product() -> Iterator[list[str]]:
 @contextlib.contextmanager
 def tests() -> Iterator[list[str]]:
     from backend_engines import KINDS
-    from cluster_kit import Cluster
+    from kit.cluster import Cluster
 
     with contextlib.ExitStack() as stack:
         cluster = Cluster(Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="isthmus-test-"))))

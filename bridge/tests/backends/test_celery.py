@@ -12,7 +12,7 @@ import celery
 import pytest
 import redis
 from backend_engines import SECONDS
-from cluster_kit import eventually
+from kit.cluster import eventually
 from test_contract import started
 
 from isthmus._pickling.packing import definition_by_name
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from backend_engines import Celery, Engine
-    from cluster_kit import Cluster
+    from kit.cluster import Cluster
 
     from isthmus.client import TaskView
 

@@ -15,7 +15,7 @@ import pytest
 import redis
 from backend_engines import SECONDS, Celery
 from celery.exceptions import Ignore
-from cluster_kit import Cluster, eventually
+from kit.cluster import Cluster, eventually
 from test_contract import hold, started
 
 from isthmus_bridge.backends import base, celery_watch

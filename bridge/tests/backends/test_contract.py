@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from backend_engines import SECONDS, STOPPING
-from cluster_kit import eventually
+from kit.cluster import eventually
 
 import isthmus
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from backend_engines import Engine
-    from cluster_kit import Cluster
+    from kit.cluster import Cluster
 
     from isthmus.client import TaskView
 

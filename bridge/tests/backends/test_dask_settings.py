@@ -14,7 +14,7 @@ import dask.config
 import psutil
 import pytest
 from backend_engines import SECONDS, free_port
-from cluster_kit import eventually
+from kit.cluster import eventually
 
 import isthmus
 from isthmus_bridge.backends import following

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import cloudpickle
 import pytest
-from cluster_kit import eventually
+from kit.cluster import eventually
 from test_contract import function_of_main
 
 from isthmus_bridge.backends import base

@@ -1,7 +1,7 @@
 """What tasks record on an engine reaches the scheduler with their results."""
 
 from backend_engines import SECONDS
-from cluster_kit import eventually
+from kit.cluster import eventually
 
 from isthmus import metrics
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 from backend_engines import FOREIGN, SECONDS, STOPPING
-from cluster_kit import eventually
+from kit.cluster import eventually
 from test_contract import hold, started
 
 import isthmus
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from backend_engines import Engine
-    from cluster_kit import Cluster
+    from kit.cluster import Cluster
 
     from isthmus.client import TaskView
 

@@ -9,7 +9,7 @@ import numpy as np
 import pandas as pd
 import pytest
 from backend_engines import SECONDS
-from cluster_kit import RELEASE, eventually
+from kit.cluster import RELEASE, eventually
 
 import isthmus
 from isthmus_bridge import dependencies

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import backend_engines as engines
 import pytest
-from cluster_kit import children_of, eventually
+from kit.cluster import children_of, eventually
 
 from isthmus_bridge.backends import boot, carrying, dask
 from isthmus_bridge.backends.base import BackendError

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from cluster_kit import ROOT
+from kit.cluster import ROOT
 
 PROGRAM = Path(__file__).with_name("loopback_program.py")
 LOOPBACK = {"127.0.0.1", "[::1]", "[::ffff:127.0.0.1]"}
@@ -47,7 +47,7 @@ def run_sealed(case: str, folder: Path) -> dict[str, Any]:
     environment = {
         "HOME": str(folder / "home"),
         "PATH": f"{os.environ['PATH']}:/usr/sbin",
-        "PYTHONPATH": f"{ROOT}:{ROOT}/Tests/Cluster",
+        "PYTHONPATH": f"{ROOT}:{ROOT}/Tests",
         **{name: value for name, value in os.environ.items() if name.startswith(("ISTHMUS_", "LD_"))},
     }
     command = ["unshare", "-rn", "sh", "-c", SEAL, "sh", sys.executable, PROGRAM, case, report]

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from backend_engines import SECONDS
-from cluster_kit import BINARY, eventually
+from kit.cluster import BINARY, eventually
 from test_contract import function_of_main, hold, started
 
 import isthmus
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from backend_engines import Engine
-    from cluster_kit import Cluster
+    from kit.cluster import Cluster
 
     from isthmus.client import TaskView
 

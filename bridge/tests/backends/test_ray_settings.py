@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 from backend_engines import SECONDS, free_port
-from cluster_kit import ROOT
+from kit.cluster import ROOT
 
 from isthmus_bridge.backends import ray_local
 from isthmus_bridge.backends.base import BackendError
@@ -150,7 +150,7 @@ def test_no_cluster_is_started_while_ray_is_away() -> None:
 
 PROJECT = """
 import os, isthmus
-from cluster_kit import eventually
+from kit.cluster import eventually
 
 def look():
     import helpers, ray
@@ -193,6 +193,6 @@ def test_local_files_are_uploaded_below_uv_run_with_a_long_tmpdir(tmp_path: Path
     shutil.copy("/bin/sh", tmp_path / "uv")
     long = tmp_path / ("long" * 25)
     long.mkdir()
-    variables = {"TMPDIR": str(long), "PYTHONPATH": f"{ROOT}/Tests/Cluster"}
+    variables = {"TMPDIR": str(long), "PYTHONPATH": f"{ROOT}/Tests"}
     done = run(tmp_path / "uv", "run", "main.py", folder=tmp_path, **variables)
     assert done.stdout == "('uploaded', 42, '1', False, ['working_dir'])\n", done.stderr

@@ -12,7 +12,7 @@ from backend_engines import SECONDS
 
 if TYPE_CHECKING:
     from backend_engines import Engine
-    from cluster_kit import Cluster
+    from kit.cluster import Cluster
 
     from isthmus.client import TaskView
 

@@ -15,7 +15,7 @@ import celery
 import pytest
 import redis
 from backend_engines import SECONDS, free_port
-from cluster_kit import eventually
+from kit.cluster import eventually
 
 import isthmus
 from isthmus_bridge.backends import dask_tls, following

@@ -1,0 +1,247 @@
+"""The entries of a cache while workers come, drain and die, and while the scheduler changes."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import numpy as np
+import pytest
+from kit.cache import ENTRIES, LEVELS, filled, is_whole, listed, neighbours, node_of, settle
+from kit.cluster import RELEASE, STORED, eventually
+from kit.monitor import metric, view
+from kit.stores import MEBIBYTE, block, lose, number_of, on, start_workers
+from test_standbys import addresses, start
+from test_transfers import Network
+
+import isthmus
+
+
+@pytest.mark.parametrize("way", ["one machine", "tcp", "relayed"])
+def test_entries_survive_each_change_of_the_workers(cluster, way):
+    network = Network.start(cluster, shares=way == "one machine")
+    options = ("--transfer-listen", "none") if way == "relayed" else ()
+    network.workers("a", "b", arguments=options)
+    client = cluster.client()
+    caches = [filled(client, level, consistency=level, replicas=2) for level in LEVELS]
+    network.workers("c", arguments=options)
+    settle(cluster, 3, *LEVELS)
+    cluster.kill("a")
+    # The task has no key for the scheduler, and needs none.
+    assert [on(client, "c").submit(is_whole, cache).result(60) for cache in caches] == [True] * 4
+    settle(cluster, 2, *LEVELS)
+    network.workers("d", arguments=options)
+    for name in "bc":
+        cluster.expected_dead.add(name)
+        cluster.processes[name].terminate()
+    assert [cluster.processes[name].wait(60) for name in "bc"] == [0, 0]
+    assert all(map(is_whole, caches))
+    assert [listed(cluster, level)["lost_shards"] for level in LEVELS] == [0] * 4
+
+
+def test_workers_on_different_machines_replicate_without_the_scheduler(cluster):
+    Network.start(cluster).workers("a", "b")
+    client = cluster.client()
+    cache = client.cache("c", consistency="eventual")
+    settle(cluster, 2, "c")
+    with neighbours(cluster, client, "a", "b") as (first, second):
+        assert (first(len, cache), second(len, cache)) == (0, 0)
+        cluster.processes["scheduler"].send_signal(signal.SIGSTOP)
+        first(cache.put, "key", block(7, 3))
+        eventually(lambda: second(cache.__contains__, "key"), "the value arrives")
+        assert number_of(second(cache.get, "key")) == 7
+
+
+def test_the_autoscaler_starts_a_worker_for_a_cache_and_keeps_the_last_one(cluster):
+    pools = cluster.directory / "pools.toml"
+    pools.write_text('[[pool]]\nname = "here"\nprovider = "local"\nmax = 2\nslots = 1\ncooldown = 2\n')
+    cluster.scheduler("--autoscale", str(pools))
+    cache = filled(cluster.client(), replicas=1, timeout=60)
+    eventually(lambda: "its last node is still in use" in cluster.verb("scaling").stdout, "it is kept")
+    assert is_whole(cache)
+    cache.clear()
+    eventually(lambda: not cluster.nodes(), "no worker is left")
+
+
+def test_when_all_replicas_die_their_keys_are_misses(cluster):
+    cluster.scheduler()
+    start_workers(cluster, "a", "b")
+    cache = filled(cluster.client(), "<b>one</b>", replicas=1)
+    eventually(lambda: metric(cluster, "isthmus_cache_entries", cache=cache.name) == 2001, "it is sampled")
+    lose(cluster, "a")
+    kept = cache.get_many(ENTRIES)
+    assert 0 < len(kept) < len(ENTRIES)
+    assert kept.items() <= ENTRIES.items()
+    lost = listed(cluster, cache.name)["lost_shards"]
+    assert f"has lost all replicas of {lost} shards" in cluster.log("scheduler")
+    assert f"{lost} lost" in cluster.verb("caches").stdout
+    eventually(lambda: "cache_lost" in cluster.verb("top").stdout, "the alert fires")
+    eventually(lambda: view(cluster, "caches")["caches"][0]["hits"] == len(kept), "the reads are counted")
+
+    # A drain loses nothing, although there is only one replica.
+    cache.put_many(ENTRIES)
+    start_workers(cluster, "c")
+    eventually(lambda: on(cluster.client(), "c").submit(len, cache).result(60) >= 2000, "it has a node")
+    cluster.expected_dead.add("b")
+    cluster.processes["b"].terminate()
+    assert cluster.processes["b"].wait(60) == 0
+    assert cache.get_many(ENTRIES) == ENTRIES
+
+
+@pytest.mark.parametrize("settings", [{"replicas": 1}, {"consistency": "eventual", "replicas": 1}])
+def test_a_worker_borrows_the_room_that_others_leave_and_gives_it_back(cluster, settings):
+    cluster.scheduler()
+    start_workers(cluster, "a", "b", "c")
+    cache = cluster.client().cache("c", max_bytes=4 * MEBIBYTE, **settings)
+    settle(cluster, 3, "c")
+    # The large entry exceeds the share of any worker, and far more that of one that drains.
+    cache.put_many(ENTRIES | {"large": block(5, 2)})
+    cache.put_many(ENTRIES)
+    assert is_whole(cache)
+    cluster.expected_dead.add("a")
+    cluster.processes["a"].terminate()
+    assert cluster.processes["a"].wait(60) == 0
+    assert is_whole(cache)
+
+    cache.put_many({f"other{number}": bytes(10_000) for number in range(2000)})
+    eventually(lambda: listed(cluster, "c")["evictions"] > 3000, "it evicts")
+    eventually(lambda: len(cache.keys("other")) * 10_000 <= 4 * MEBIBYTE, "it is within its size")
+
+
+def test_an_eventual_cache_leaves_a_paused_worker(cluster):
+    cluster.scheduler()
+    start_workers(cluster, "a", "b")
+    cache = cluster.client().cache("c", consistency="eventual", timeout=4)
+    settle(cluster, 2, "c")
+    first = "a" if node_of(cluster.client(), "a") == str(cache._link.memory.nodes[0]) else "b"
+    cluster.processes[first].send_signal(signal.SIGSTOP)
+    try:
+        cache.put("key", 1)
+        assert cache["key"] == 1
+    finally:
+        cluster.processes[first].send_signal(signal.SIGCONT)
+
+
+def test_replicas_are_in_different_zones(cluster):
+    cluster.scheduler()
+    for name in ("a1", "a2", "b1"):
+        cluster.worker("--label", f"zone={name[0]}", name=name)
+    cache = filled(cluster.client(), replicas=2)
+    settle(cluster, 3, "c")
+    for name in ("a1", "a2"):
+        cluster.kill(name)
+    assert is_whole(cache)
+
+
+def test_a_failover_loses_no_entry(redis, cluster):
+    start(cluster, "first", redis, "scheduler leads")
+    start(cluster, "second", redis, "scheduler listens")
+    both = addresses(cluster, "first", "second")
+    for name in "ab":
+        cluster.start(name, "worker", "--connect", both, "--slots", "1", "--python", sys.executable)
+    eventually(lambda: cluster.log("first").count("worker connected") == 2, "the workers join")
+    with isthmus.Client(both) as client:
+        cache = filled(client, replicas=1)
+        cluster.kill("first")
+        eventually(lambda: cluster.log("second").count("worker connected") == 2, "the workers return")
+        control = str(cluster.directory / "second" / "control.sock")
+        command = [RELEASE / "isthmus", "caches", "--control", control]
+        eventually(lambda: b"2001" in subprocess.check_output(command), "the nodes have renewed their leases")
+        assert is_whole(cache)
+        assert client.submit(cache.increment, "k1").result(60) == 2
+
+
+def test_a_worker_keeps_to_its_memory_also_for_backups(cluster):
+    cluster.scheduler()
+    start_workers(cluster, "large")
+    start_workers(cluster, "small", arguments=("--cache-memory", "8MiB"))
+    client = cluster.client()
+    caches = [client.cache(level, consistency=level, replicas=2) for level in ("strong", "eventual")]
+    for number in range(200):
+        for cache in caches:
+            cache[str(number)] = bytes(100_000)
+
+    def held():
+        return sum(row["replicated_bytes"] for row in cluster.listing("caches")["caches"]) / 2
+
+    eventually(lambda: 4 * MEBIBYTE < held() <= 8 * MEBIBYTE, "the small worker is within its memory")
+    for cache in caches:
+        assert "199" in cache
+        assert "0" not in cache
+        with pytest.raises(isthmus.MessageTooLarge, match="--cache-memory"):
+            cache["half"] = bytes(4 * MEBIBYTE)
+
+
+def test_without_a_worker_the_error_says_what_to_do(cluster):
+    cluster.scheduler()
+    client = cluster.client()
+    with pytest.raises(isthmus.CacheUnavailable, match="no worker to keep the entries; start one"):
+        client.cache("early", timeout=0.5).put("key", 1)
+    start_workers(cluster, "a")
+    cache = client.cache("early")
+    cache["key"] = 2
+    assert cache["key"] == 2
+
+
+def test_a_worker_without_a_cache_has_no_thread_and_no_socket_for_it(cluster):
+    cluster.scheduler()
+    start_workers(cluster, "a")
+    client = cluster.client()
+    node, threads = node_of(client, "a"), Path(f"/proc/{cluster.processes['a'].pid}/task")
+
+    def is_started():
+        names = [path.read_text() for path in threads.glob("*/comm")]
+        return "isthmus cache\n" in names, f"isthmus-cache-{node}" in Path("/proc/net/unix").read_text()
+
+    assert is_started() == (False, False)
+    assert client.cache("c").get("key") is None
+    assert is_started() == (True, True)
+
+
+def test_a_node_ignores_strangers_and_nonsense(cluster):
+    network = Network.start(cluster)
+    network.workers("a")
+    client = cluster.client()
+    cache, address = filled(client), f"\0isthmus-cache-{node_of(client, 'a')}"
+    for nonsense in (b"GET / HTTP/1.1", bytes(8), (5).to_bytes(8, "little") + b"\x01\xff\xff\xff\xff"):
+        with socket.socket(socket.AF_UNIX) as line, contextlib.suppress(ConnectionError):
+            line.settimeout(60)
+            line.connect(address)
+            line.sendall(nonsense)
+            while line.recv(100):
+                pass
+    stranger = "import socket, sys; s = socket.socket(1); s.connect('\\0' + sys.argv[1]); print(s.recv(9))"
+    command = ["/usr/bin/python3", "-c", stranger, address[1:]]
+    assert subprocess.check_output(command, user=12345, timeout=60) == b"b''\n"
+    assert is_whole(cache)
+
+
+def test_swift_and_python_read_each_others_values(cluster):
+    cluster.scheduler()
+    cluster.worker("--swift", str(RELEASE / "TestFunctions"))
+    client = cluster.client()
+    cache = client.cache("shared")
+    cache.put_many({"small": [1.0, 2.0], "large": np.full(500_000, 0.5), "pickled": (1.0,)})
+    double = isthmus.swift("doubleInCache")
+    assert client.submit(double, cache.name, "small").result(60) == 1
+    assert client.submit(double, cache.name, "large").result(60) == 2
+    assert (list(cache["small"]), sum(cache["large"]), cache["doublings"]) == ([2.0, 4.0], 500_000, 2)
+    with pytest.raises(Exception, match="pickled, which only Python reads"):
+        client.submit(double, cache.name, "pickled").result(60)
+
+
+def test_stored_maps_of_version_1_are_read(cluster):
+    """The journal is that of a killed scheduler with two workers, and these caches."""
+    shutil.copytree(STORED / "caches" / "1", cluster.directory / "state").chmod(0o700)
+    cluster.scheduler("--state", str(cluster.directory / "state"))
+    fields = ("name", "consistency", "replicas", "max_bytes", "max_staleness_us", "shards")
+    assert [tuple(row[field] for field in fields) for row in cluster.listing("caches")["caches"]] == [
+        ("everywhere", "eventual", 0, 1 << 30, None, 64),
+        ("ordered", "sequential", 1, 1 << 30, None, 1),
+        ("prices", "weak", 3, 5_000_000, 2_500_000, 64),
+    ]

@@ -1,0 +1,56 @@
+"""The files for systemd, containers and Kubernetes. test_prometheus.py runs the units' command lines."""
+
+import contextlib
+import json
+import re
+import ssl
+from urllib.error import HTTPError
+from urllib.request import urlopen
+
+import kubernetes_validate
+from kit.cluster import BINARY, eventually
+from kit.deploy import DEPLOY, deploy, kubernetes_arguments, manifests, pod, run, systemd_arguments, unit
+
+
+def test_systemd_accepts_the_units(tmp_path):
+    for path in (DEPLOY / "systemd").iterdir():
+        (tmp_path / path.name).write_text(path.read_text().replace("/opt/isthmus/bin/isthmus", str(BINARY)))
+    # An unknown setting is only a warning, which names its unit.
+    assert "isthmus-" not in run("systemd-analyze", "verify", *tmp_path.glob("*.service"))
+
+
+def test_the_manifests_fit_the_schema_of_kubernetes():
+    documents = manifests("scheduler") + manifests("worker")
+    assert [kubernetes_validate.validate(one, "1.35", strict=True) for one in documents] == ["1.35"] * 3
+
+
+def test_a_worker_is_not_killed_while_it_drains():
+    for arguments, grace in [
+        (systemd_arguments("worker"), unit("worker")["TimeoutStopSec"]),
+        (kubernetes_arguments("worker"), pod("worker")["terminationGracePeriodSeconds"]),
+    ]:
+        assert int(grace) > int(arguments[arguments.index("--drain-timeout") + 1])
+
+
+def test_the_image_has_the_command_and_the_user_of_the_pods():
+    image = dict(re.findall(r"^([A-Z]+) (.*)", (DEPLOY / "Containerfile").read_text(), re.MULTILINE))
+    assert json.loads(image["ENTRYPOINT"]) == ["isthmus"]
+    assert "scheduler" in run(BINARY, *json.loads(image["CMD"]))
+    for role in ("scheduler", "worker"):
+        assert image["USER"] == "{runAsUser}:{runAsGroup}".format_map(pod(role)["securityContext"])
+
+
+def test_the_command_lines_of_the_pods_make_a_cluster_that_passes_its_probes(cluster):
+    url = deploy(cluster, kubernetes_arguments)
+    assert cluster.client().submit(pow, 2, 10).result(60) == 1024
+    trust = ssl.create_default_context(cafile=cluster.directory / "dashboard/tls.crt")
+    for name in ("startupProbe", "livenessProbe", "readinessProbe"):
+        probe = pod("scheduler")["containers"][0][name]["httpGet"]
+        assert url.startswith(probe["scheme"].lower() + "://")
+
+        def passes(path=probe["path"]):
+            with contextlib.suppress(HTTPError), urlopen(url + path, context=trust, timeout=60):
+                return True
+            return False
+
+        eventually(passes, f"the {name} passes")

@@ -1,0 +1,242 @@
+"""Large values go from worker to worker, and through the scheduler only if there is no other way."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import contextlib
+import re
+import struct
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+import zmq
+from kit.cluster import Cluster, eventually
+from kit.stores import MEBIBYTE, block, lose, number_of, on, runs, stores, wait_until_empty
+from test_network import run, second_host  # noqa: F401
+from test_security import free_port
+
+import isthmus
+
+
+@dataclass
+class Network:
+    """A cluster whose workers connect over TCP. Its client is on the scheduler's machine."""
+
+    cluster: Cluster
+    address: str
+    #: The arguments of all its processes.
+    common: tuple[str, ...]
+    #: Those of its scheduler alone.
+    own: tuple[str, ...] = ()
+
+    @classmethod
+    def start(
+        cls,
+        cluster: Cluster,
+        host: str = "127.0.0.1",
+        *,
+        shares: bool = False,
+        lease: str | None = None,
+        own: tuple[str, ...] = (),
+    ) -> Network:
+        """Unless it `shares`, its stores copy values as if each were on a machine of its own."""
+        common = () if shares else ("--no-transfer-sharing",)
+        assert cluster.start("keys", "keys", "--directory", str(cluster.directory / "keys")).wait(30) == 0
+        cluster.expected_dead.add("keys")
+        address = f"tcp://{host}:{free_port()}"
+        own += () if lease is None else ("--worker-lease", lease)
+        own += ("--listen", address, "--keys", str(cluster.directory / "keys"))
+        cluster.scheduler(*own, *common)
+        return cls(cluster, address, common, own)
+
+    def restart(self) -> None:
+        """Kill the scheduler, and start it again."""
+        self.cluster.kill("scheduler")
+        self.cluster.scheduler(*self.own, *self.common)
+
+    def workers(self, *names: str, arguments: tuple[str, ...] = (), host: str = "") -> None:
+        for name in names:
+            key = str(self.cluster.directory / "keys" / "worker.key")
+            self.cluster.start(
+                name,
+                *("worker", "--connect", self.address, "--keys", key, "--slots", "1", "--name", name),
+                *("--python", sys.executable, "--label", f"name={name}", *self.common, *arguments),
+                prefix=("ip", "netns", "exec", host) if host else (),
+            )
+        eventually(lambda: set(names) <= {node["name"] for node in self.cluster.nodes()}, "the workers join")
+
+
+def wait_for(client: isthmus.Client, name: str, **least: int) -> isthmus.StoreMemory:
+    """The figures of a store, once they have reached these."""
+
+    def reached() -> isthmus.StoreMemory | None:
+        store = stores(client)[name]
+        return store if all(getattr(store, figure) >= value for figure, value in least.items()) else None
+
+    store: isthmus.StoreMemory = eventually(reached, f"{name} has {least}")
+    return store
+
+
+def test_a_value_is_fetched_once_and_directly(cluster: Cluster) -> None:
+    Network.start(cluster).workers("maker", "user")
+    client = cluster.client()
+    value = on(client, "maker").submit(block, 5, 20)
+    numbers = [on(client, "user").submit(number_of, value) for _ in range(10)]
+    assert [number.result(60) for number in numbers] == [5] * 10
+    user = wait_for(client, "user", received_bytes=20 * MEBIBYTE)
+    assert (user.received_bytes < 21 * MEBIBYTE, user.relayed_bytes) == (True, 0)
+    assert stores(client)["scheduler"].received_bytes == 0
+    del value
+    wait_until_empty(client)
+
+
+def test_new_holders_serve_a_broadcast(cluster: Cluster) -> None:
+    names = [f"user{number}" for number in range(6)]
+    Network.start(cluster).workers("maker", *names)
+    client = cluster.client()
+    value = on(client, "maker").submit(block, 5, 32)
+    assert [task.result(60) for task in [on(client, n).submit(number_of, value) for n in names]] == [5] * 6
+    eventually(lambda: sum(s.sent_bytes for s in client.memory()) >= 6 * 32 * MEBIBYTE, "all have reported")
+    assert stores(client)["maker"].sent_bytes < 6 * 32 * MEBIBYTE
+
+
+def slow_down(host: str) -> None:
+    """Limit what the other host receives to 12 MB/s."""
+    run(
+        "tc",
+        "qdisc",
+        "add",
+        "dev",
+        f"{host}a",
+        "root",
+        "tbf",
+        "rate",
+        "100mbit",
+        "burst",
+        "64k",
+        "limit",
+        "4m",
+    )
+
+
+@pytest.mark.parametrize("victim", ["maker", "user"])
+def test_a_worker_dies_during_a_transfer(
+    cluster: Cluster,
+    second_host: str,  # noqa: F811
+    tmp_path: Path,
+    victim: str,
+) -> None:
+    network, log = Network.start(cluster, "10.199.7.1"), tmp_path / "log"
+    slow_down(second_host)
+    network.workers("maker", arguments=("--label", "can=make"))
+    network.workers("user", arguments=("--label", "can=use"), host=second_host)
+    client = cluster.client()
+    value = client.options(affinity={"can": "make"}).submit(block, 5, 32, str(log))
+    number = client.options(affinity={"can": "use"}).submit(number_of, value)
+    wait_for(client, "user", received_bytes=1)
+    cluster.kill(victim)
+    network.workers("next", arguments=("--label", "can=make" if victim == "maker" else "can=use"))
+    assert number.result(60) == 5
+    assert len(runs(log)) == (2 if victim == "maker" else 1)
+
+
+def test_holders_die_during_a_broadcast(cluster: Cluster) -> None:
+    names = [f"user{number}" for number in range(5)]
+    Network.start(cluster).workers(*names)
+    client = cluster.client()
+    value = client.submit(block, 5, 64)
+    concurrent.futures.wait([value])
+    maker = eventually(lambda: [s.name for s in client.memory() if s.objects], "it is stored")[0]
+    numbers = [on(client, name).submit(number_of, value) for name in names if name != maker]
+    wait_for(client, maker, sent_bytes=64 * MEBIBYTE)
+    lose(cluster, maker)
+    assert [number.result(60) for number in numbers] == [5] * 4
+
+
+def test_a_stranger_gets_nothing_from_a_store(cluster: Cluster) -> None:
+    Network.start(cluster).workers("maker", "user")
+    client = cluster.client()
+    value = on(client, "maker").submit(block, 5, 8)
+    found = re.search(r"serving objects.*(tcp://[\d.:]+)", cluster.log("maker"))
+    assert found
+    with zmq.Context() as context, context.socket(zmq.DEALER) as stranger:
+        stranger.linger = 0
+        failures = stranger.get_monitor_socket(zmq.EVENT_DISCONNECTED | zmq.EVENT_HANDSHAKE_SUCCEEDED)
+        stranger.connect(found[1])
+        # If the handshake has failed already, the socket takes no message.
+        with contextlib.suppress(zmq.Again):
+            stranger.send(struct.pack("<BQQIQ", 2, 0, 0, 1, 0), zmq.NOBLOCK)
+        assert failures.poll(60_000)
+        assert struct.unpack_from("<H", failures.recv_multipart()[0])[0] == zmq.EVENT_DISCONNECTED
+        stranger.disable_monitor()
+        failures.close(0)
+    assert on(client, "user").submit(number_of, value).result(60) == 5
+
+
+def filter_packets(host: str, rule: str) -> None:
+    rules = f"table inet test {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}"
+    subprocess.run(["ip", "netns", "exec", host, "nft", rules], check=True)
+
+
+def test_a_value_behind_a_firewall_is_relayed(cluster: Cluster, second_host: str) -> None:  # noqa: F811
+    network = Network.start(cluster, "10.199.7.1")
+    filter_packets(second_host, "tcp flags & (syn | ack) == syn drop")
+    network.workers("maker", host=second_host)
+    network.workers("user")
+    client = cluster.client()
+    values = [on(client, "maker").submit(block, number, 8) for number in range(3)]
+    assert [on(client, "user").submit(number_of, value).result(60) for value in values] == [0, 1, 2]
+    wait_for(client, "user", relayed_bytes=24 * MEBIBYTE)
+    assert cluster.log("user").count("relayed by the scheduler") == 1
+    assert "relayed" in cluster.verb("status").stdout
+
+
+def test_what_a_holder_without_a_port_sends_counts_as_relayed(cluster: Cluster) -> None:
+    Network.start(cluster).workers("maker", "user", arguments=("--transfer-listen", "none"))
+    client = cluster.client()
+    value, put = on(client, "maker").submit(block, 5, 4), client.put(block(6, 4))
+    assert [on(client, "user").submit(number_of, each).result(60) for each in (value, put)] == [5, 6]
+    assert number_of(value.result(60)) == 5
+    assert wait_for(client, "user", received_bytes=8 * MEBIBYTE).relayed_bytes // MEBIBYTE == 4
+    assert wait_for(client, "scheduler", received_bytes=4 * MEBIBYTE).relayed_bytes == 0
+    assert "--transfer-listen" in cluster.verb("status").stdout
+
+
+@pytest.mark.parametrize("route", ["direct", "relayed"])
+def test_small_tasks_pass_a_transfer_on_a_slow_link_with_loss(
+    cluster: Cluster,
+    second_host: str,  # noqa: F811
+    route: str,
+) -> None:
+    network = Network.start(cluster, "10.199.7.1")
+    filter_packets(second_host, "numgen random mod 200 0 drop")
+    slow_down(second_host)
+    network.workers("maker", arguments=("--transfer-listen", "none") if route == "relayed" else ())
+    network.workers("user", host=second_host)
+    client = cluster.client()
+    user = on(client, "user")
+    value = on(client, "maker").submit(block, 5, 48)
+    assert user.submit(abs, -1).result(60) == 1
+    number = user.submit(number_of, value)
+    wait_for(client, "user", received_bytes=1)
+    assert [user.submit(abs, -n).result(60) for n in range(5)] == list(range(5))
+    assert not number.done()
+    assert number.result(60) == 5
+    assert "worker lost" not in cluster.log("scheduler")
+
+
+def test_a_recursion_with_large_arguments_needs_no_process_for_each_level(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def descend(depth: int, value: Any) -> Any:
+        return isthmus.get_client().submit(descend, depth - 1, value).result() if depth else value
+
+    network = Network.start(cluster)
+    with monkeypatch.context() as environment:
+        environment.setenv("ISTHMUS_CLIENT_KEY", str(cluster.directory / "keys" / "client.key"))
+        network.workers("a", arguments=("--waiting-max", "8"))
+    assert number_of(cluster.client().submit(descend, 20, block(7)).result(120)) == 7

@@ -1,0 +1,160 @@
+"""The dashboard's page in Chromium, on a real cluster."""
+
+import re
+
+import cluster_tasks as tasks
+import pytest
+from benchmarks.browser import chromium
+from kit.cluster import eventually
+from kit.dashboard import Dashboard, print_and_fail, print_and_wait, token_file
+from playwright.sync_api import expect
+
+MARKUP = "<script>alert('a')</script>\"><img src=x>&lt;"
+LINES = f"{MARKUP}\r\n\ndata: {{}}\n\nend"
+
+expect.set_options(timeout=60_000)
+
+
+@pytest.fixture(scope="module")
+def browser():
+    with chromium() as started:
+        yield started
+
+
+@pytest.fixture
+def page(browser):
+    with browser.new_context(viewport={"width": 1200, "height": 700}) as context:
+        context.set_default_timeout(60_000)
+        page, problems = context.new_page(), []
+        page.on("pageerror", lambda error: problems.append(error.stack))
+        page.on("console", lambda message: "Policy" in message.text and problems.append(message.text))
+        yield page
+        assert not problems
+
+
+def button(page, name):
+    return page.get_by_role("button", name=name, exact=True)
+
+
+def visit(page, name):
+    page.evaluate("name => { location.hash = name }", name)
+    page.wait_for_selector(f"nav [aria-current][href='#{name.partition('?')[0]}']")
+    page.wait_for_selector(".panel > :not(:empty)")
+    return page.locator(".panel")
+
+
+def test_a_failure_is_two_clicks_away_and_all_text_stays_text(cluster, page):
+    dashboard = Dashboard.start(cluster, "--name", MARKUP)
+    cluster.worker("--label", "rack=<b>'\"", name="<img src=x>")
+    client = cluster.client()
+    client.queue(MARKUP).put(1).result(60)
+    client.options(name=MARKUP).submit(print_and_fail, LINES).exception(60)
+
+    page.goto(dashboard.read_only_url)
+    page.locator(".tile", has_text="Failed").click()
+    expect(page.locator("h1")).to_have_text("Tasks")
+    page.get_by_role("link", name=MARKUP).click()
+    expect(page.locator("pre")).to_have_count(3)
+    assert all(LINES in text for text in page.locator("pre").all_text_contents())
+    assert "token" not in page.url
+    page.get_by_role("link", name="<img src=x>").first.click()
+    expect(page.locator(".panel")).to_contain_text("rack=<b>'\"")
+    expect(page.locator(".panel")).to_contain_text("Peak memory")
+    expect(button(page, "Drain")).to_have_count(0)
+
+    page.set_viewport_size({"width": 375, "height": 700})
+    names = [link.get_attribute("href")[1:] + "?range=3600" for link in page.locator("nav a").all()]
+    for name in ["metrics?id=isthmus_task_run_seconds", *names]:
+        panel = visit(page, name)
+        if name.startswith(("overview", "stream", "functions", "tasks", "queues", "metrics")):
+            expect(panel).to_contain_text(MARKUP)
+        assert not re.search(r"undefined|NaN|\[object", panel.text_content()), name
+        assert page.locator("body script, main img").count() == 0, name
+        assert page.evaluate("document.documentElement.scrollWidth") <= 375, name
+
+
+def test_an_operator_follows_a_task_from_the_stream_and_steps_in(cluster, page, tmp_path):
+    dashboard = Dashboard.start(cluster)
+    worker = cluster.worker()
+    future = cluster.client().submit(print_and_wait, "half way", str(tmp_path / "gate"))
+    page.goto(f"{dashboard.url}#stream")
+    expect(page.locator(".legend")).to_contain_text("print_and_wait")
+    box = page.locator("canvas").bounding_box()
+    end = {"x": box["width"] - 2, "y": 10}
+    page.locator("canvas").drag_to(
+        page.locator("canvas"), source_position={"x": 500, "y": 10}, target_position=end
+    )
+    button(page, "Resume").click()
+    assert int(page.url.partition("range=")[2].partition("&")[0]) < 60
+    page.locator("canvas").hover(position=end)
+    expect(page.get_by_role("tooltip")).to_contain_text("running for")
+    page.locator("canvas").click(position=end)
+    expect(page.locator(".facts")).to_contain_text(str(future.task_id))
+    expect(page.locator("pre")).to_have_text("half way")
+    button(page, "Cancel").click()
+    button(page, "Cancel task").click()
+    expect(page.locator(".story")).to_contain_text("cancelled")
+    eventually(future.done, "the client is told")
+
+    visit(page, "alerts")
+    for name in ["Silence", "1 hour", "Unsilence", "End silence"]:
+        button(page, name).first.click()
+    expect(button(page, "Unsilence")).to_have_count(0)
+
+    visit(page, "workers")
+    cluster.expected_dead.add("worker")
+    button(page, "Drain").click()
+    button(page, "Drain worker").click()
+    expect(page.locator(".panel")).to_contain_text("No workers")
+    assert worker.wait(60) == 0
+
+
+def test_updates_leave_the_keyboard_and_the_selection_alone(cluster, page):
+    dashboard = Dashboard.start(cluster)
+    cluster.worker()
+    client = cluster.client()
+    first = client.submit(int, "a needle")
+    client.submit(tasks.double, None)
+    page.goto(f"{dashboard.url}#tasks?which=failed")
+    rows = page.locator("tbody tr")
+    expect(rows).to_have_count(2)
+    page.keyboard.type("/a needle")
+    expect(rows).to_have_count(1)
+    expect(page.get_by_role("searchbox")).to_be_focused()
+    for _ in range(6):
+        page.keyboard.press("Tab")
+    rows.locator("a").first.evaluate("link => getSelection().selectAllChildren(link)")
+    client.submit(float, "a needle again")
+    expect(rows).to_have_count(2)
+    assert page.evaluate("String(getSelection())") == "int"
+    page.keyboard.press("Enter")
+    expect(page.locator(".facts")).to_contain_text(str(first.task_id))
+
+    # A browser without a window never hides a page.
+    hide = """value => {
+        Object.defineProperty(document, "hidden", { value, configurable: true });
+        document.dispatchEvent(new Event("visibilitychange"));
+    }"""
+    with page.expect_event("requestfailed", lambda request: "story" in request.url):
+        page.evaluate(hide, True)
+    with page.expect_request(re.compile("story")):
+        page.evaluate(hide, False)
+
+
+def test_signing_in_to_a_standby_and_losing_it(redis, cluster, page, tmp_path):
+    arguments = ["--state", redis, "--dashboard-tokens", token_file(tmp_path / "tokens", "t" * 40)]
+    leader = Dashboard.start(cluster, *arguments)
+    eventually(lambda: leader.status("/readyz") == 200, "it leads")
+    standby = Dashboard.start(cluster, *arguments, name="standby")
+    page.goto(standby.url)
+    for token, answer in [("wrong", "not valid"), ("t" * 40, "is a standby")]:
+        page.get_by_label("Token").fill(token)
+        page.keyboard.press("Enter")
+        expect(page.locator("body")).to_contain_text(answer)
+    assert (standby.status("/readyz"), standby.status("/healthz")) == (503, 200)
+    button(page, "Switch theme").click()
+    expect(page.locator("html")).to_have_css("color-scheme", "dark")
+    cluster.kill("standby")
+    expect(page.get_by_role("status")).to_contain_text("connection is lost")
+    Dashboard.start(cluster, *arguments, name="again", port=standby.port)
+    expect(page.get_by_role("status")).to_contain_text("is a standby")

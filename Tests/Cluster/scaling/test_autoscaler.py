@@ -1,0 +1,165 @@
+"""The autoscaler on real processes."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+import time
+
+import pytest
+from kit.cluster import BINARY, eventually
+from kit.scaling import TOOL, scaling, workers_of
+from scaling_tasks import Gate
+
+from isthmus import Client, TaskRefused, swift
+
+
+@pytest.fixture
+def scaled(cluster):
+    with scaling(cluster) as made:
+        yield made
+
+
+def test_an_embedded_cluster_grows_and_leaves_no_worker(tmp_path):
+    gate = Gate(tmp_path / "gate")
+    with Client(autoscale=(0, 2), slots=2) as client:
+        try:
+            assert not workers_of(client.address)
+            futures = [client.submit(gate, 1) for _ in range(9)]
+            eventually(lambda: gate.entered == 4, "all slots run")
+            assert len(workers_of(client.address)) == 2
+        finally:
+            gate.open()
+        assert [future.result(60) for future in futures] == [b"v"] * 9
+    eventually(lambda: not workers_of(client.address), "no worker is left")
+
+
+def test_local_workers_end_with_a_killed_scheduler(scaled, cluster):
+    cluster.scheduler("--autoscale", "1:1")
+    eventually(scaled.workers, "a worker starts")
+    cluster.kill("scheduler")
+    eventually(lambda: not scaled.workers(), "it ends")
+
+
+@pytest.mark.parametrize("size", [8, (1,), (0, 2.0), (False, True), (-1, 2), (3, 2), (0, 0)])
+def test_a_wrong_range_is_refused(size):
+    with pytest.raises((TypeError, ValueError), match="autoscale"):
+        Client(autoscale=size)
+
+
+def test_a_drain_has_no_timeout_and_loses_no_value(scaled, cluster):
+    scaled.start({"slots": 2, "worker_options": ["--drain-timeout", "0.1"]})
+    client, futures = cluster.client(), []
+    long, short = (Gate(cluster.directory / name) for name in ("long", "short"))
+    for count in (1, 2):
+        futures += [client.submit(long, 3 << 20), client.submit(short)]
+        eventually(lambda count=count: long.entered == short.entered == count, "a node has one of each")
+    short.open()
+    eventually(
+        lambda: any(
+            node["state"] == "draining" and node["for_us"] > 700_000
+            for node in scaled.report()["pools"][0]["nodes"]
+        ),
+        "a busy node drains for longer than its timeout",
+    )
+    long.open()
+    scaled.await_zero()
+    assert [client.submit(len, future).result(60) for future in futures] == [3 << 20, 0] * 2
+    assert long.entered == 2
+
+
+def test_the_node_of_an_actor_that_cannot_move_stays(scaled, cluster):
+    scaled.start({})
+    client, gate = cluster.client(), Gate(cluster.directory / "gate")
+    notes = client.actor(list)
+    notes.append(1).result(60)
+    futures = [client.submit(gate) for _ in range(2)]
+    eventually(lambda: gate.entered == 2, "a second node runs")
+    gate.open()
+    client.gather(futures, 60)
+    eventually(lambda: scaled.states() == ["serving"], "the other node has gone")
+    assert notes.copy().result(60) == [1]
+    assert len(scaled.decisions("drain")) == 1
+    notes.kill()
+    scaled.await_zero()
+
+
+def test_a_task_waits_for_its_pool_within_the_budget(scaled, cluster):
+    gpus = {"name": "gpu", "price": 3, "resources": {"gpu": 1}}
+    scaled.start(gpus, {"price": 1}, budget=4, options=("--unservable-grace", "0"))
+    client, gate = cluster.client(), Gate(cluster.directory / "gate")
+    assert client.submit(abs, -1).result(60) == 1
+    assert [entry["pool"] for entry in scaled.decisions("start")] == ["cpu"]
+    with pytest.raises(TaskRefused):
+        client.options(resources={"gpu": 2}).submit(abs, 1).result(60)
+    futures = [client.options(resources={"gpu": 1}).submit(gate) for _ in range(2)]
+    eventually(lambda: gate.entered, "a node with a gpu runs")
+    why = "the budget of 4.0 per hour allows no more"
+    eventually(lambda: why in cluster.verb("explain", str(futures[1].task_id)).stdout, "explain says why")
+    assert why in cluster.verb("scaling").stdout
+    assert len(scaled.states()) == 1
+    gate.open()
+    assert [future.result(60) for future in futures] == [b""] * 2
+
+
+def test_a_function_that_no_node_has_is_refused(scaled, cluster):
+    scaled.start({}, options=("--unservable-grace", "1"))
+    with pytest.raises(TaskRefused, match="misspelt"):
+        cluster.client().submit(swift("misspelt")).result(60)
+    scaled.await_zero()
+    assert len(scaled.decisions("start")) == 1
+
+
+@pytest.mark.parametrize(("concurrency", "wanted"), [(None, 50), (3, 3)])
+def test_a_dry_run_counts_the_backlog_of_a_served_queue(scaled, cluster, concurrency, wanted):
+    scaled.start({"max": 99}, dry_run=True, urgency=0)
+    queue = cluster.client().queue("jobs")
+    for _ in range(50):
+        queue.put(0)
+    queue.serve(time.sleep, concurrency=concurrency)
+    eventually(
+        lambda: sum(entry["count"] for entry in scaled.decisions("would start")) == wanted, "it says so"
+    )
+    metrics = cluster.verb("status", "--metrics").stdout.splitlines()
+    assert [line.split()[-1] for line in metrics if "scaling_wanted_workers" in line] == [str(wanted)]
+    assert not scaled.workers()
+
+
+def test_a_second_worker_of_a_node_is_sent_away(scaled, cluster):
+    scaled.start({"min": 1})
+    scaled.await_log("worker connected")
+    (first,) = cluster.nodes()
+    arguments = ("--name", first["name"], "--connect", cluster.address, "--python", sys.executable)
+    assert cluster.start("twin", "worker", *arguments).wait(60) == 0
+    eventually(lambda: [node["id"] for node in cluster.nodes()] == [first["id"]], "the first one stays")
+
+
+def test_a_node_that_dies_young_is_replaced(scaled):
+    scaled.start({"min": 1})
+    scaled.await_log("worker connected")
+    os.kill(scaled.cluster.nodes()[0]["pid"], signal.SIGKILL)
+    scaled.await_log("worker connected", times=2)
+    assert len(scaled.decisions("failure")) == 1
+
+
+def test_failed_starts_are_reported_and_paused(scaled):
+    start = ["sh", "-c", "echo no quota for $0 >&2; exit 3", "{name}"]
+    scaled.start(scaled.commands() | {"start": start, "min": 1, "start_time": "1h"})
+    eventually(lambda: scaled.decisions("failure") and not scaled.states(), "the node is given up")
+    reason = scaled.report()["pools"][0]["reason"]
+    assert "the next start is in" in reason
+    assert "sh exited with code 3: no quota for" in reason
+    assert len(scaled.decisions("start")) == 1
+
+
+def test_a_broken_host_is_passed_over_and_a_remote_shell_gets_quoted_words(scaled, cluster):
+    (cluster.directory / "good").mkdir()
+    # Like ssh, it joins its arguments to one line for a shell.
+    remote = ["sh", "-c", 'eval "$*"', "ssh", TOOL, f"{cluster.directory}/{{host}}"]
+    labels = {"note": "it's $HOME; `true`"}
+    pool = {"provider": "command", "hosts": ["broken", "good"], "labels": labels, "list": [*remote, "list"]}
+    pool |= {"start": [*remote, "start", "{name}", str(BINARY), "{quoted_arguments}"]}
+    scaled.start(pool | {"stop": [*remote, "stop", "{name}"]})
+    assert cluster.client().options(affinity=labels).submit(abs, -1).result(60) == 1
+    assert len(scaled.decisions("failure")) == 1

@@ -1,0 +1,24 @@
+"""Clusters whose scheduler has a store."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+from kit.cluster import Cluster, eventually
+
+
+def up(cluster: Cluster, *arguments: str, state: str = "state", slots: int = 2) -> None:
+    """Start `isthmus up` with a journal, or start it again."""
+    folder = cluster.directory
+    cluster.start(
+        "up", "up", "--directory", str(folder), "--state", str(folder / state), "--slots", str(slots),
+        "--python", sys.executable, *arguments,
+    )  # fmt: skip
+    cluster.expected_dead.discard("up")
+    eventually(cluster.control_answers, "the cluster answers")
+
+
+def lines(path: Path) -> list[str]:
+    """The lines that tasks have appended to a file so far."""
+    return path.read_text().split() if path.exists() else []
