@@ -11,8 +11,9 @@ from pathlib import Path
 
 import pytest
 from kit.cluster import Cluster, eventually
+from kit.hosts import second_host  # noqa: F401
+from kit.ports import free_port
 from kit.state import lines
-from test_security import free_port
 
 
 @pytest.fixture

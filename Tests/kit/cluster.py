@@ -27,6 +27,7 @@ SUPPORT = ROOT / "Tests" / "Cluster" / "support"
 STORED = ROOT / "Tests" / "Cluster" / "stored"
 #: With this `PYTHONPATH`, another process finds the kit and the tasks.
 IMPORT_PATH = os.pathsep.join([str(ROOT / "Tests"), str(SUPPORT)])
+CERTIFICATES = ROOT / "Tests" / "ControlServerTests" / "Certificates"
 DEADLINE_SECONDS = 60.0
 
 
@@ -74,6 +75,11 @@ def is_alive(pid: int) -> bool:
 
 def resident_bytes(pid: int) -> int:
     return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
+
+def cpu_seconds(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def library_of(name: str, folder: Path) -> str:
@@ -140,6 +146,12 @@ class Cluster:
             f"{name} joins",
         )
         return process
+
+    def make_keys(self, name: str = "keys") -> Path:
+        """A new folder with a key for each role."""
+        command = [BINARY, "keys", "--directory", self.directory / name]
+        subprocess.run(command, stdout=subprocess.DEVNULL, check=True, timeout=DEADLINE_SECONDS)
+        return self.directory / name
 
     def client(self, **arguments: Any) -> Client:
         client = Client(self.address, **arguments)

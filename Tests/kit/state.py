@@ -22,3 +22,19 @@ def up(cluster: Cluster, *arguments: str, state: str = "state", slots: int = 2) 
 def lines(path: Path) -> list[str]:
     """The lines that tasks have appended to a file so far."""
     return path.read_text().split() if path.exists() else []
+
+
+def line_count(path: Path) -> int:
+    return path.read_bytes().count(b"\n")
+
+
+def start(cluster: Cluster, name: str, state: str, sign: str) -> None:
+    directory = str(cluster.directory / name)
+    cluster.start(
+        name, "scheduler", "--directory", directory, "--state", state, "--unservable-grace", "never"
+    )
+    eventually(lambda: sign in cluster.log(name), f"{name} is ready")
+
+
+def addresses(cluster: Cluster, *names: str) -> str:
+    return ",".join(f"ipc://{cluster.directory / name}/scheduler.ipc" for name in names)

@@ -141,3 +141,14 @@ def open_files(pid: int) -> dict[Path, str]:
 def spill_file(pid: int, folder: Path) -> Path:
     """The file of a process's store. It has no name, but can be opened through the process."""
     return next(path for path, target in open_files(pid).items() if target.startswith(f"{folder}/"))
+
+
+def wait_for(client: isthmus.Client, name: str, **least: int) -> isthmus.StoreMemory:
+    """The figures of a store, once they have reached these."""
+
+    def reached() -> isthmus.StoreMemory | None:
+        store = stores(client)[name]
+        return store if all(getattr(store, figure) >= value for figure, value in least.items()) else None
+
+    store: isthmus.StoreMemory = eventually(reached, f"{name} has {least}")
+    return store

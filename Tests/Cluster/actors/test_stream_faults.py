@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import stream_tasks as tasks
 from kit.cluster import RELEASE, eventually
-from test_security import free_port
+from kit.ports import free_port
 
 import isthmus
 
@@ -83,7 +83,7 @@ def test_the_task_of_a_killed_reader_is_stopped(cluster, tmp_path):
 def test_large_items_cross_tcp(cluster):
     keys, address = cluster.directory / "keys", f"tcp://127.0.0.1:{free_port()}"
     cluster.expected_dead.add("keys")
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait() == 0
+    cluster.make_keys()
     cluster.scheduler("--listen", address, "--keys", str(keys))
     cluster.environment["ISTHMUS_CLIENT_KEY"] = str(keys / "client.key")
     cluster.worker("--keys", str(keys / "worker.key"), address=address)

@@ -15,8 +15,8 @@ from kit import cache as kit
 from kit import histories
 from kit.cache import KEYS, LEVELS, listed, neighbours, settle
 from kit.cluster import RELEASE, eventually
-from test_network import Proxy
-from test_transfers import Network
+from kit.network import Network
+from kit.proxy import Proxy
 
 import isthmus
 

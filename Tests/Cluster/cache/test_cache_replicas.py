@@ -15,9 +15,9 @@ import pytest
 from kit.cache import ENTRIES, LEVELS, filled, is_whole, listed, neighbours, node_of, settle
 from kit.cluster import RELEASE, STORED, eventually
 from kit.monitor import metric, view
+from kit.network import Network
+from kit.state import addresses, start
 from kit.stores import MEBIBYTE, block, lose, number_of, on, start_workers
-from test_standbys import addresses, start
-from test_transfers import Network
 
 import isthmus
 

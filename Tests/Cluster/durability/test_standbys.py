@@ -10,7 +10,7 @@ from typing import Any
 
 import cluster_tasks as tasks
 from kit.cluster import DEADLINE_SECONDS, Cluster, eventually
-from kit.state import lines
+from kit.state import addresses, lines, start
 from redis import Redis
 from test_access import CERTIFICATES
 from test_security import free_port
@@ -19,18 +19,6 @@ import isthmus
 
 #: A scheduler knows 16 kinds of resources, and three are built in.
 CUSTOM_KINDS_MAX = 13
-
-
-def start(cluster: Cluster, name: str, state: str, sign: str) -> None:
-    directory = str(cluster.directory / name)
-    cluster.start(
-        name, "scheduler", "--directory", directory, "--state", state, "--unservable-grace", "never"
-    )
-    eventually(lambda: sign in cluster.log(name), f"{name} is ready")
-
-
-def addresses(cluster: Cluster, *names: str) -> str:
-    return ",".join(f"ipc://{cluster.directory / name}/scheduler.ipc" for name in names)
 
 
 def test_a_standby_outlives_old_requirements(redis: str, cluster: Cluster) -> None:

@@ -14,11 +14,10 @@ import threading
 
 import pytest
 import zmq
-from kit.cluster import eventually
-from kit.stores import MEBIBYTE, block, number_of, on
-from test_access import cpu_seconds
-from test_security import free_port
-from test_transfers import Network, wait_for
+from kit.cluster import cpu_seconds, eventually
+from kit.network import Network
+from kit.ports import free_port
+from kit.stores import MEBIBYTE, block, number_of, on, wait_for
 
 DETOUR = "127.0.0.2"
 CHUNK = 256 << 10

@@ -17,9 +17,19 @@ from typing import Any
 
 import numpy as np
 from kit.cluster import DEADLINE_SECONDS, Cluster, eventually
-from kit.stores import MEBIBYTE, block, file_of, lose, number_of, on, open_files, stores, wait_until_empty
-from test_network import second_host  # noqa: F401
-from test_transfers import Network, wait_for
+from kit.network import Network
+from kit.stores import (
+    MEBIBYTE,
+    block,
+    file_of,
+    lose,
+    number_of,
+    on,
+    open_files,
+    stores,
+    wait_for,
+    wait_until_empty,
+)
 
 import isthmus
 
@@ -116,7 +126,7 @@ def until_closed(connection: socket.socket) -> bytes:
         received += data
 
 
-def test_strangers_get_nothing_from_a_holder(cluster: Cluster, second_host: str) -> None:  # noqa: F811
+def test_strangers_get_nothing_from_a_holder(cluster: Cluster, second_host: str) -> None:
     network = Network.start(cluster, "10.199.7.1", shares=True)
     network.workers("maker")
     network.workers("user", host=second_host)
@@ -130,7 +140,7 @@ def test_strangers_get_nothing_from_a_holder(cluster: Cluster, second_host: str)
     assert number.result(60) == 5
 
 
-def test_a_receiver_that_meets_an_impostor_uses_tcp(cluster: Cluster, second_host: str) -> None:  # noqa: F811
+def test_a_receiver_that_meets_an_impostor_uses_tcp(cluster: Cluster, second_host: str) -> None:
     network = Network.start(cluster, "10.199.7.1", shares=True)
     network.workers("maker", host=second_host)
     network.workers("user")

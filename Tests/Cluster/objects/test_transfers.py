@@ -7,78 +7,17 @@ import contextlib
 import re
 import struct
 import subprocess
-import sys
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import pytest
 import zmq
 from kit.cluster import Cluster, eventually
-from kit.stores import MEBIBYTE, block, lose, number_of, on, runs, stores, wait_until_empty
-from test_network import run, second_host  # noqa: F401
-from test_security import free_port
+from kit.hosts import run
+from kit.network import Network
+from kit.stores import MEBIBYTE, block, lose, number_of, on, runs, stores, wait_for, wait_until_empty
 
 import isthmus
-
-
-@dataclass
-class Network:
-    """A cluster whose workers connect over TCP. Its client is on the scheduler's machine."""
-
-    cluster: Cluster
-    address: str
-    #: The arguments of all its processes.
-    common: tuple[str, ...]
-    #: Those of its scheduler alone.
-    own: tuple[str, ...] = ()
-
-    @classmethod
-    def start(
-        cls,
-        cluster: Cluster,
-        host: str = "127.0.0.1",
-        *,
-        shares: bool = False,
-        lease: str | None = None,
-        own: tuple[str, ...] = (),
-    ) -> Network:
-        """Unless it `shares`, its stores copy values as if each were on a machine of its own."""
-        common = () if shares else ("--no-transfer-sharing",)
-        assert cluster.start("keys", "keys", "--directory", str(cluster.directory / "keys")).wait(30) == 0
-        cluster.expected_dead.add("keys")
-        address = f"tcp://{host}:{free_port()}"
-        own += () if lease is None else ("--worker-lease", lease)
-        own += ("--listen", address, "--keys", str(cluster.directory / "keys"))
-        cluster.scheduler(*own, *common)
-        return cls(cluster, address, common, own)
-
-    def restart(self) -> None:
-        """Kill the scheduler, and start it again."""
-        self.cluster.kill("scheduler")
-        self.cluster.scheduler(*self.own, *self.common)
-
-    def workers(self, *names: str, arguments: tuple[str, ...] = (), host: str = "") -> None:
-        for name in names:
-            key = str(self.cluster.directory / "keys" / "worker.key")
-            self.cluster.start(
-                name,
-                *("worker", "--connect", self.address, "--keys", key, "--slots", "1", "--name", name),
-                *("--python", sys.executable, "--label", f"name={name}", *self.common, *arguments),
-                prefix=("ip", "netns", "exec", host) if host else (),
-            )
-        eventually(lambda: set(names) <= {node["name"] for node in self.cluster.nodes()}, "the workers join")
-
-
-def wait_for(client: isthmus.Client, name: str, **least: int) -> isthmus.StoreMemory:
-    """The figures of a store, once they have reached these."""
-
-    def reached() -> isthmus.StoreMemory | None:
-        store = stores(client)[name]
-        return store if all(getattr(store, figure) >= value for figure, value in least.items()) else None
-
-    store: isthmus.StoreMemory = eventually(reached, f"{name} has {least}")
-    return store
 
 
 def test_a_value_is_fetched_once_and_directly(cluster: Cluster) -> None:
@@ -126,7 +65,7 @@ def slow_down(host: str) -> None:
 @pytest.mark.parametrize("victim", ["maker", "user"])
 def test_a_worker_dies_during_a_transfer(
     cluster: Cluster,
-    second_host: str,  # noqa: F811
+    second_host: str,
     tmp_path: Path,
     victim: str,
 ) -> None:
@@ -182,7 +121,7 @@ def filter_packets(host: str, rule: str) -> None:
     subprocess.run(["ip", "netns", "exec", host, "nft", rules], check=True)
 
 
-def test_a_value_behind_a_firewall_is_relayed(cluster: Cluster, second_host: str) -> None:  # noqa: F811
+def test_a_value_behind_a_firewall_is_relayed(cluster: Cluster, second_host: str) -> None:
     network = Network.start(cluster, "10.199.7.1")
     filter_packets(second_host, "tcp flags & (syn | ack) == syn drop")
     network.workers("maker", host=second_host)
@@ -209,7 +148,7 @@ def test_what_a_holder_without_a_port_sends_counts_as_relayed(cluster: Cluster) 
 @pytest.mark.parametrize("route", ["direct", "relayed"])
 def test_small_tasks_pass_a_transfer_on_a_slow_link_with_loss(
     cluster: Cluster,
-    second_host: str,  # noqa: F811
+    second_host: str,
     route: str,
 ) -> None:
     network = Network.start(cluster, "10.199.7.1")

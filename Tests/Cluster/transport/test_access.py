@@ -15,24 +15,15 @@ from pathlib import Path
 
 import cluster_tasks as tasks
 import pytest
-from kit.cluster import BINARY, ROOT, Cluster, eventually
+from kit.cluster import BINARY, CERTIFICATES, Cluster, cpu_seconds, eventually
 from test_security import free_port
 
 import isthmus
 
-CERTIFICATES = ROOT / "Tests" / "ControlServerTests" / "Certificates"
-
-
-def make_keys(cluster: Cluster, name: str) -> Path:
-    directory = cluster.directory / name
-    assert cluster.start(f"keys-{name}", "keys", "--directory", str(directory)).wait(30) == 0
-    cluster.expected_dead.add(f"keys-{name}")
-    return directory
-
 
 @pytest.fixture
 def keys(cluster: Cluster) -> Path:
-    return make_keys(cluster, "keys")
+    return cluster.make_keys()
 
 
 @pytest.fixture
@@ -44,7 +35,7 @@ def address(cluster: Cluster, keys: Path) -> str:
 
 def unknown_key(cluster: Cluster, keys: Path, role: str) -> Path:
     """A key file with the scheduler's real key, but with a client key that the scheduler does not know."""
-    other = make_keys(cluster, "stranger")
+    other = cluster.make_keys("stranger")
     good = dict(line.split(maxsplit=1) for line in (keys / f"{role}.key").read_text().splitlines())
     lines = (other / f"{role}.key").read_text().splitlines()
     kept = [line for line in lines if not line.startswith("scheduler ")]
@@ -105,7 +96,7 @@ def test_both_sides_report_a_key_file_of_another_cluster(
     from isthmus import _limits
 
     monkeypatch.setattr(_limits, "CONNECT_SECONDS", 2.0)
-    other = make_keys(cluster, "other")
+    other = cluster.make_keys("other")
     with pytest.raises(isthmus.ClusterError, match="the key file may belong to another scheduler"):
         isthmus.Client(address, keys=other / "client.key")
     start_worker(cluster, address, other / "worker.key")
@@ -203,11 +194,6 @@ def was_closed(connection: ssl.SSLSocket) -> bool:
     except TimeoutError:
         return False
     return True
-
-
-def cpu_seconds(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 @pytest.mark.parametrize("kind", ["ipc", "tcp"])

@@ -2,92 +2,20 @@
 
 from __future__ import annotations
 
-import os
-import shutil
-import socket
-import subprocess
 import sys
 import threading
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import cluster_tasks as tasks
 import pytest
 from kit.cluster import Cluster, eventually
+from kit.hosts import run
+from kit.proxy import Proxy
+from kit.state import line_count
 from test_security import free_port
 
 import isthmus
-
-
-class Proxy:
-    """Forwards TCP connections, and can interrupt them or slow them down."""
-
-    def __init__(self, target_port: int, bytes_per_second: float = float("inf")) -> None:
-        self.bytes_per_second = bytes_per_second
-        self.target_port = target_port
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.port: int = self.listener.getsockname()[1]
-        self.sockets: set[socket.socket] = set()
-        self.lock = threading.Lock()
-        self.cuts = 0
-        #: The bytes that have passed, in both directions.
-        self.forwarded = 0
-        self.lets_through = True
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self) -> None:
-        while True:
-            try:
-                near, _ = self.listener.accept()
-            except OSError:
-                return
-            if not self.lets_through:
-                near.close()
-                continue
-            try:
-                far = socket.create_connection(("127.0.0.1", self.target_port))
-            except ConnectionError:
-                # At the end of a test, the scheduler may stop while a peer still reconnects.
-                near.close()
-                continue
-            with self.lock:
-                self.sockets |= {near, far}
-            for source, sink in ((near, far), (far, near)):
-                threading.Thread(target=self.pump, args=(source, sink), daemon=True).start()
-
-    def pump(self, source: socket.socket, sink: socket.socket) -> None:
-        try:
-            while data := source.recv(65_536):
-                try:
-                    sink.sendall(data)
-                except OSError:
-                    # The other pump closes both ends, after it has passed on the last words of this peer.
-                    return
-                with self.lock:
-                    self.forwarded += len(data)
-                time.sleep(len(data) / self.bytes_per_second)
-        except OSError:
-            pass
-        for end in (source, sink):
-            with self.lock:
-                self.sockets.discard(end)
-            end.close()
-
-    def cut(self) -> None:
-        """Interrupt all connections, even in the middle of a message."""
-        with self.lock:
-            sockets = list(self.sockets)
-        self.cuts += len(sockets) > 0
-        for end in sockets:
-            try:
-                end.shutdown(socket.SHUT_RDWR)
-            except OSError:
-                continue
-
-    def close(self) -> None:
-        self.listener.close()
-        self.cut()
 
 
 @pytest.fixture
@@ -165,36 +93,6 @@ def test_large_values_cross_a_slow_network(cluster: Cluster) -> None:
     assert "worker lost" not in cluster.log("scheduler")
     assert "connection to the scheduler is gone" not in cluster.log("worker")
     proxy.close()
-
-
-def line_count(path: Path) -> int:
-    return path.read_bytes().count(b"\n")
-
-
-def run(*command: str) -> None:
-    subprocess.run(command, check=True, capture_output=True)
-
-
-@pytest.fixture
-def second_host() -> Iterator[str]:
-    """A network namespace with its own address, which is connected to this one by a virtual cable."""
-    if os.geteuid() != 0 or shutil.which("ip") is None:
-        if os.environ.get("CI"):
-            pytest.fail("network namespaces need root and iproute2")
-        pytest.skip("network namespaces need root and iproute2: this test runs in CI")
-    name = f"isthmus{os.getpid() % 10_000}"
-    run("ip", "netns", "add", name)
-    try:
-        run("ip", "link", "add", f"{name}a", "type", "veth", "peer", "name", "eth0", "netns", name)
-        run("ip", "addr", "add", "10.199.7.1/24", "dev", f"{name}a")
-        run("ip", "link", "set", f"{name}a", "up")
-        run("ip", "-n", name, "addr", "add", "10.199.7.2/24", "dev", "eth0")
-        run("ip", "-n", name, "link", "set", "eth0", "up")
-        run("ip", "-n", name, "link", "set", "lo", "up")
-        yield name
-    finally:
-        subprocess.run(["ip", "link", "del", f"{name}a"], check=False, capture_output=True)
-        run("ip", "netns", "del", name)
 
 
 def test_a_network_outage_between_two_hosts(cluster: Cluster, second_host: str, tmp_path: Path) -> None:

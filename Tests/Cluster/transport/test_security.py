@@ -17,15 +17,9 @@ import cluster_tasks as tasks
 import pytest
 import zmq
 from kit.cluster import Cluster, eventually
+from kit.ports import free_port
 
 import isthmus
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port: int = probe.getsockname()[1]
-        return port
 
 
 @pytest.fixture

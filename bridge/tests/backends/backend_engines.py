@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
 import os
 import secrets
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 from pathlib import Path
 from typing import Any
 
 from kit.cluster import BINARY, Cluster, children_of, descendants_of
+from kit.ports import free_port
 
 from isthmus_bridge.backends import celery_task, following, ray_local
 from isthmus_bridge.backends.base import Backend
@@ -27,19 +26,6 @@ SECONDS = 60.0
 
 # Used for all Ray clusters of the tests. Ray reads these variables when it is imported.
 os.environ |= {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": secrets.token_hex(32), **ray_local.ENVIRONMENT}
-
-PORTS = range(24_001, 32_768)
-"""Above the ports of Ray's own processes, and below those that Linux hands out to any socket."""
-_turns = itertools.count(secrets.randbelow(len(PORTS)))
-
-
-def free_port() -> int:
-    """A port that stays free during the seconds in which an engine starts or restarts."""
-    while True:
-        port = PORTS[next(_turns) % len(PORTS)]
-        with socket.socket() as one, contextlib.suppress(OSError):
-            one.bind(("127.0.0.1", port))
-            return port
 
 
 class Engine:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from backend_engines import SECONDS, STOPPING
+from backend_tasks import function_of_main, hold, started
 from kit.cluster import eventually
 
 import isthmus
@@ -22,13 +23,6 @@ if TYPE_CHECKING:
     from isthmus.client import TaskView
 
 MANY = 10_000
-
-
-def function_of_main(source: str, name: str) -> Any:
-    """A function that is defined in the main module, as in a user's program."""
-    space: dict[str, Any] = {"__name__": "__main__"}
-    exec(source, space)
-    return space[name]
 
 
 def test_tasks_run_on_the_engine(client: TaskView, engine: Engine) -> None:
@@ -168,29 +162,6 @@ def test_a_running_task_can_be_stopped(client: TaskView, engine: Engine, tmp_pat
     assert future.cancel(running=True)
     eventually((tmp_path / "ended").exists, "it has stopped")
     assert client.submit(abs, -1).result(SECONDS) == 1
-
-
-def hold(path: str) -> Any:
-    """A local function, which is pickled by value, because workers cannot import this module."""
-
-    def held() -> int:
-        import os
-        import pathlib
-        import time
-
-        with open(f"{path}/starts", "a") as file:
-            file.write(f"{os.getpid()}\n")
-        while not pathlib.Path(path, "gate").exists():
-            time.sleep(0.01)
-        return os.getpid()
-
-    return held
-
-
-def started(folder: Path) -> list[int]:
-    """The processes in which functions made by `hold` have started."""
-    path = folder / "starts"
-    return [int(line) for line in path.read_text().split()] if path.exists() else []
 
 
 def unfinished(cluster: Cluster) -> int:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-import sys
 import tempfile
 import textwrap
 import time
@@ -13,7 +12,7 @@ from pathlib import Path
 
 import client_tasks as tasks
 import pytest
-from client_support import HERE, ROOT, StandIns, eventually
+from client_support import StandIns, eventually, finished, interrupted, program
 from kit.cluster import children_of
 
 import isthmus
@@ -32,23 +31,6 @@ def is_alive(pid: int) -> bool:
         return not has_ended or len(list((process / "task").iterdir())) > 1
     except OSError:
         return False
-
-
-def program(text: str) -> subprocess.Popen[str]:
-    """Start a Python program that uses the client."""
-    sources = [str(ROOT / "python" / "src"), str(ROOT / "bridge" / "src"), str(HERE)]
-    return subprocess.Popen(
-        [sys.executable, "-c", textwrap.dedent(text)],
-        env=os.environ | {"PYTHONPATH": os.pathsep.join(sources)},
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        text=True,
-    )
-
-
-def finished(process: subprocess.Popen[str]) -> tuple[str, str]:
-    out, err = process.communicate(timeout=60)
-    return out, err
 
 
 def test_a_cluster_starts_and_leaves_nothing_behind() -> None:
@@ -356,19 +338,6 @@ def test_interrupts_lose_no_results(stand_ins: StandIns) -> None:
         )
     )
     assert out.splitlines() == ["{8}", "32"], err
-
-
-def interrupted(text: str, times: int) -> tuple[int, str, str, float]:
-    """Send Ctrl-C after each line that the program prints. Returns exit code, output, errors and duration."""
-    process = program("import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n" + text)
-    assert process.stdout is not None
-    lines = []
-    for _ in range(times):
-        lines.append(process.stdout.readline())
-        process.send_signal(signal.SIGINT)
-    started = time.monotonic()
-    out, err = finished(process)
-    return process.returncode, "".join(lines) + out, err, time.monotonic() - started
 
 
 def test_an_interrupt_does_not_wait_for_queued_tasks() -> None:

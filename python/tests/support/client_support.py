@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 import sys
+import textwrap
+import time
 from pathlib import Path
 
 from kit.cluster import eventually
@@ -34,3 +37,33 @@ class StandIns:
         for process in self.processes:
             process.kill()
             process.wait()
+
+
+def program(text: str) -> subprocess.Popen[str]:
+    """Start a Python program that uses the client."""
+    sources = [str(ROOT / "python" / "src"), str(ROOT / "bridge" / "src"), str(HERE)]
+    return subprocess.Popen(
+        [sys.executable, "-c", textwrap.dedent(text)],
+        env=os.environ | {"PYTHONPATH": os.pathsep.join(sources)},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+    )
+
+
+def finished(process: subprocess.Popen[str]) -> tuple[str, str]:
+    out, err = process.communicate(timeout=60)
+    return out, err
+
+
+def interrupted(text: str, times: int) -> tuple[int, str, str, float]:
+    """Send Ctrl-C after each line that the program prints. Returns exit code, output, errors and duration."""
+    process = program("import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n" + text)
+    assert process.stdout is not None
+    lines = []
+    for _ in range(times):
+        lines.append(process.stdout.readline())
+        process.send_signal(signal.SIGINT)
+    started = time.monotonic()
+    out, err = finished(process)
+    return process.returncode, "".join(lines) + out, err, time.monotonic() - started
