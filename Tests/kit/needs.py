@@ -1,0 +1,152 @@
+"""A pytest plugin for what tests need and a machine may lack.
+
+A test has the marker `needs("redis")`, and a fixture calls `require("redis")`. Both skip the test if that is
+missing, or fail it if ISTHMUS_TEST_ALL is 1. The run ends with a list of what was left out.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+import shutil
+import subprocess
+from collections import Counter
+from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+#: dev/setup.sh puts here all that it provides.
+VENV = Path(__file__).resolve().parents[2] / ".venv"
+PYTHON_VERSIONS = ("3.10", "3.11", "3.12", "3.13", "3.14")
+
+#: Only the reason of a skip gets from a runner of pytest-xdist to the process that prints the list.
+_REASON = "this machine lacks "
+_RETRY = "run `dev/setup.sh --retry`"
+
+
+class Need(NamedTuple):
+    """How to find out whether something is there, and how to get it."""
+
+    probe: Callable[[], object]
+    remedy: str
+
+
+def _works(*command: str | Path) -> bool:
+    try:
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+    except OSError:
+        return False
+    return done.returncode == 0
+
+
+def _programs(package: str, *names: str) -> Need:
+    return Need(lambda: all(map(shutil.which, names)), f"install {package}")
+
+
+def _files(pattern: str, remedy: str) -> Need:
+    return Need(lambda: any(VENV.glob(pattern)), remedy)
+
+
+def _slurm_works() -> bool:
+    """Unpacking it does not bring the libraries that it is linked with."""
+    return any(
+        _works("env", f"LD_LIBRARY_PATH={plugin.parent}", daemon, "-V")
+        for plugin in VENV.glob("slurm/usr/lib/*/slurm-wlm/auth_none.so")
+        for daemon in VENV.glob("slurm/usr/sbin/slurmd*")
+    )
+
+
+NEEDS = {
+    "chromium": Need(
+        lambda: _works(shutil.which("chromium") or "chromium-browser", "--version"), "install chromium"
+    ),
+    "conda": _files("conda/bin/python", f"install micromamba, mamba or conda, and {_RETRY}"),
+    "cpython-tests": _files(
+        "pythons/*/.has-tests", "install a Python that has its package `test`, for example with pyenv"
+    ),
+    "iproute2": _programs("iproute2, which Fedora calls iproute and iproute-tc", "ip", "ss", "tc"),
+    # Ubuntu lets a user make a namespace, but do nothing in it.
+    "namespaces": Need(
+        lambda: _works("unshare", "-rmn", "mount", "-t", "tmpfs", "none", "/tmp"),
+        "use a machine or container that allows user namespaces (`unshare -rmn true`)",
+    ),
+    "nftables": _programs("nftables", "nft"),
+    "openssl": _programs("openssl", "openssl"),
+    "prometheus": Need(
+        lambda: all((VENV / "prometheus/usr/bin" / name).exists() for name in ("prometheus", "promtool")),
+        f"put prometheus and promtool on the PATH, or run `apt-get update`; then {_RETRY}",
+    ),
+    "redis": Need(
+        (VENV / "bin/redis-server").exists,
+        "install Redis 7 or later, for example Debian's redis-tools or conda-forge's redis-server",
+    ),
+    "root": Need(lambda: os.geteuid() == 0, "run the tests as root"),
+    "shellcheck": _programs("shellcheck", "shellcheck"),
+    "slurm": Need(_slurm_works, f"on Debian or Ubuntu, install libhwloc15 and libnuma1, and {_RETRY}"),
+    "system-python": _files(
+        "pythons/system/.complete", "install /usr/bin/python3 with its shared library (Debian: python3-dev)"
+    ),
+    "systemd": _programs("systemd, which need not run", "systemd-analyze"),
+    "torch": _files("torch/torch", f"set PIP_EXTRA_INDEX_URL to PyTorch's index of CPU builds, and {_RETRY}"),
+    **{
+        f"python{version}": _files(
+            f"pythons/[!_]*/lib/python{version}",
+            f"put python{version} on the PATH, or run `pyenv install {version}`",
+        )
+        for version in PYTHON_VERSIONS
+    },
+}
+
+
+@functools.cache
+def has(name: str) -> bool:
+    """Whether this machine has what `NEEDS` calls so."""
+    return bool(NEEDS[name].probe())
+
+
+def require(*names: str) -> None:
+    """End the current test unless this machine has all of these."""
+    __tracebackhide__ = True
+    missing = [name for name in dict.fromkeys(names) if not has(name)]
+    if not missing:
+        return
+    reason = f"{_REASON}{', '.join(missing)}: {'; '.join(NEEDS[name].remedy for name in missing)}"
+    if os.environ.get("ISTHMUS_TEST_ALL") == "1":
+        pytest.fail(f"ISTHMUS_TEST_ALL is set, but {reason}", pytrace=False)
+    pytest.skip(reason)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", f"needs(*names): left out without these, of: {', '.join(NEEDS)}")
+    # Debian has nft and tc there, and gives only root these folders.
+    os.environ["PATH"] = os.pathsep.join(dict.fromkeys([*os.get_exec_path(), "/usr/sbin", "/sbin"]))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    require(*(name for marker in item.iter_markers("needs") for name in marker.args))
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter):
+    """A wrapper, so that the list comes after pytest's own summaries."""
+    yield
+    if hasattr(terminalreporter.config, "workerinput"):
+        return
+    counts: Counter[str] = Counter()
+    for report in terminalreporter.stats.get("skipped", []):
+        if names := report.longrepr[2].partition(_REASON)[2].partition(":")[0]:
+            counts.update(names.split(", "))
+    if not counts:
+        return
+    text = "".join(
+        f"{name} ({count} {'test' if count == 1 else 'tests'}): {NEEDS[name].remedy}\n"
+        for name, count in sorted(counts.items())
+    )
+    terminalreporter.section("left out, and how to get it", yellow=True)
+    terminalreporter.write(text)
+    if path := os.environ.get("ISTHMUS_LEFT_OUT"):
+        with open(path, "a") as file:
+            file.write(text)
