@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from kit.cluster import eventually
+from kit.ports import free_port
 from kit.state import lines
-from test_security import free_port
 
 STORED = Path(__file__).with_name("stored")
 PYTHON = f"python{sys.version_info.major}.{sys.version_info.minor}"

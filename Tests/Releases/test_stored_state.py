@@ -12,8 +12,8 @@ from typing import Any
 import numpy as np
 import pytest
 from kit.cluster import DEADLINE_SECONDS, Cluster
+from kit.ports import free_port
 from stored_kit import BATCHES, FINISHED, PENDING, PYTHON, STORED, redis_server
-from test_security import free_port
 
 import isthmus
 

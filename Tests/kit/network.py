@@ -32,8 +32,7 @@ class Network:
     ) -> Network:
         """Unless it `shares`, its stores copy values as if each were on a machine of its own."""
         common = () if shares else ("--no-transfer-sharing",)
-        assert cluster.start("keys", "keys", "--directory", str(cluster.directory / "keys")).wait(30) == 0
-        cluster.expected_dead.add("keys")
+        cluster.make_keys()
         address = f"tcp://{host}:{free_port()}"
         own += () if lease is None else ("--worker-lease", lease)
         own += ("--listen", address, "--keys", str(cluster.directory / "keys"))

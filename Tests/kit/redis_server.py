@@ -8,9 +8,9 @@ import sys
 from pathlib import Path
 
 import redis
-from test_security import free_port
 
 from kit.cluster import eventually
+from kit.ports import free_port
 
 
 class RedisServer:

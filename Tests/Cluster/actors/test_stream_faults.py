@@ -81,9 +81,7 @@ def test_the_task_of_a_killed_reader_is_stopped(cluster, tmp_path):
 
 
 def test_large_items_cross_tcp(cluster):
-    keys, address = cluster.directory / "keys", f"tcp://127.0.0.1:{free_port()}"
-    cluster.expected_dead.add("keys")
-    cluster.make_keys()
+    keys, address = cluster.make_keys(), f"tcp://127.0.0.1:{free_port()}"
     cluster.scheduler("--listen", address, "--keys", str(keys))
     cluster.environment["ISTHMUS_CLIENT_KEY"] = str(keys / "client.key")
     cluster.worker("--keys", str(keys / "worker.key"), address=address)

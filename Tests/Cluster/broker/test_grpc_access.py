@@ -12,10 +12,9 @@ import sys
 
 import grpc
 import pytest
-from kit.cluster import ROOT, eventually
+from kit.cluster import CERTIFICATES, ROOT, eventually
 from kit.grpc_broker import SECONDS, Broker, health_messages, messages
-from test_access import CERTIFICATES
-from test_standbys import start
+from kit.state import start
 
 Code = grpc.StatusCode
 Health = health_messages.HealthCheckResponse

@@ -20,8 +20,8 @@ import msgpack
 import pytest
 from kit import broker as broker_kit
 from kit.cluster import ROOT, eventually
+from kit.ports import free_port
 from kit.redis_server import RedisServer
-from test_security import free_port
 
 import isthmus
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from kit.cluster import DEADLINE_SECONDS, Cluster
-from test_security import free_port
+from kit.ports import free_port
 
 PROGRAM = """
 import asyncio, os, sys, threading, time, warnings
@@ -109,9 +109,7 @@ print(pending.result(), sorted(future.result() for future in client.attach("jobs
 
 @pytest.mark.parametrize("scheme", ["ipc", "tcp"])
 def test_children_get_sessions_of_their_own(cluster: Cluster, tmp_path: Path, scheme: str) -> None:
-    keys, listening = cluster.directory / "keys", f"tcp://127.0.0.1:{free_port()}"
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(DEADLINE_SECONDS) == 0
-    cluster.expected_dead.add("keys")
+    keys, listening = cluster.make_keys(), f"tcp://127.0.0.1:{free_port()}"
     cluster.scheduler("--listen", listening, "--keys", str(keys))
     cluster.worker(slots=2)
     address, key = (listening, keys / "client.key") if scheme == "tcp" else (cluster.address, "")

@@ -13,8 +13,8 @@ from collections.abc import Iterator
 import cluster_tasks as tasks
 import pytest
 from kit.cluster import DEADLINE_SECONDS, IMPORT_PATH, Cluster, eventually
+from kit.ports import free_port
 from kit.state import lines, up
-from test_security import free_port
 
 import isthmus
 
@@ -193,8 +193,7 @@ def test_what_a_connected_client_uses_takes_no_room_from_batches(cluster: Cluste
 def lost_for_a_while(cluster: Cluster, name: str, *arguments: str) -> Iterator[isthmus.Client]:
     """Run `WAITING_PROGRAM`, which is lost inside the block and back after it. Yields another client."""
     # A client on the scheduler's machine is not lost while its process exists.
-    keys, address = cluster.directory / "keys", f"tcp://127.0.0.1:{free_port()}"
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(DEADLINE_SECONDS) == 0
+    keys, address = cluster.make_keys(), f"tcp://127.0.0.1:{free_port()}"
     remote = ("--listen", address, "--keys", str(keys), "--client-lease", "3")
     cluster.scheduler("--state", str(cluster.directory / "state"), *remote, *arguments)
     cluster.worker()

@@ -10,10 +10,10 @@ from typing import Any
 
 import cluster_tasks as tasks
 from kit.cluster import DEADLINE_SECONDS, Cluster, eventually
+from kit.ports import free_port
+from kit.proxy import Proxy
 from kit.state import lines
 from redis import Redis
-from test_network import Proxy
-from test_security import free_port
 
 import isthmus
 
@@ -48,8 +48,7 @@ class HoldingProxy(Proxy):
 def test_a_paused_leader_is_fenced_and_leads_again(redis: str, cluster: Cluster) -> None:
     folder = cluster.directory
     keys, gate, log = folder / "keys", folder / "gate", folder / "log"
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
-    cluster.expected_dead.add("keys")
+    cluster.make_keys()
     store: Any = Redis.from_url(redis)
     proxy = HoldingProxy(int(redis.rpartition(":")[2]))
     addresses = {name: f"tcp://127.0.0.1:{free_port()}" for name in "ab"}

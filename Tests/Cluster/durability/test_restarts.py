@@ -15,8 +15,8 @@ import cluster_tasks as tasks
 import nested_tasks
 import pytest
 from kit.cluster import DEADLINE_SECONDS, Cluster, children_of, eventually
+from kit.ports import free_port
 from kit.state import lines, up
-from test_security import free_port
 
 import isthmus
 
@@ -212,8 +212,8 @@ def test_an_embedded_cluster_is_not_durable() -> None:
 def test_a_standby_takes_over(redis: str, cluster: Cluster, fault: signal.Signals) -> None:
     folder = cluster.directory
     keys, gate, log = folder / "keys", folder / "gate", folder / "log"
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
-    cluster.expected_dead |= {"keys", "a"}
+    cluster.make_keys()
+    cluster.expected_dead.add("a")
     addresses = {name: f"tcp://127.0.0.1:{free_port()}" for name in "ba"}
     for name, sign in (("a", "scheduler leads"), ("b", addresses["b"])):
         cluster.start(

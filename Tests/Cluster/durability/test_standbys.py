@@ -9,11 +9,10 @@ from pathlib import Path
 from typing import Any
 
 import cluster_tasks as tasks
-from kit.cluster import DEADLINE_SECONDS, Cluster, eventually
+from kit.cluster import CERTIFICATES, DEADLINE_SECONDS, Cluster, eventually
+from kit.ports import free_port
 from kit.state import addresses, lines, start
 from redis import Redis
-from test_access import CERTIFICATES
-from test_security import free_port
 
 import isthmus
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from kit.cluster import DEADLINE_SECONDS, RELEASE, Cluster, eventually
 from kit.gossip import Members, run
-from test_security import free_port
+from kit.ports import free_port
 
 import isthmus
 

@@ -16,7 +16,7 @@ from pathlib import Path
 import cluster_tasks as tasks
 import pytest
 from kit.cluster import BINARY, CERTIFICATES, Cluster, cpu_seconds, eventually
-from test_security import free_port
+from kit.ports import free_port
 
 import isthmus
 

@@ -15,8 +15,8 @@ import cluster_tasks as tasks
 import numpy as np
 import pytest
 from kit.cluster import RELEASE, Cluster, eventually
-from test_network import Proxy
-from test_security import free_port
+from kit.ports import free_port
+from kit.proxy import Proxy
 
 import isthmus
 from isthmus._link.transfers import Transfers
@@ -51,9 +51,7 @@ class Remote:
 
 @pytest.fixture
 def remote(cluster: Cluster) -> Iterator[Remote]:
-    keys = cluster.directory / "keys"
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
-    cluster.expected_dead.add("keys")
+    keys = cluster.make_keys()
     port = free_port()
     arguments = ["--listen", f"tcp://127.0.0.1:{port}", "--keys", str(keys), "--object-memory", "64MiB"]
     cluster.scheduler(*arguments)

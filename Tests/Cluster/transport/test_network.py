@@ -11,9 +11,9 @@ import cluster_tasks as tasks
 import pytest
 from kit.cluster import Cluster, eventually
 from kit.hosts import run
+from kit.ports import free_port
 from kit.proxy import Proxy
 from kit.state import line_count
-from test_security import free_port
 
 import isthmus
 
@@ -21,9 +21,7 @@ import isthmus
 @pytest.fixture
 def proxied(cluster: Cluster) -> Iterator[tuple[Proxy, Proxy, Path]]:
     """A scheduler on TCP, with one proxy for the client and one for the worker."""
-    keys = cluster.directory / "keys"
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
-    cluster.expected_dead.add("keys")
+    keys = cluster.make_keys()
     port = free_port()
     cluster.scheduler("--listen", f"tcp://127.0.0.1:{port}", "--keys", str(keys))
     for_client, for_worker = Proxy(port), Proxy(port)
@@ -52,9 +50,7 @@ def test_interrupted_connections_neither_lose_nor_repeat_tasks(
 
 
 def test_a_disconnected_worker_does_not_count_against_its_task(cluster: Cluster, tmp_path: Path) -> None:
-    keys = cluster.directory / "keys"
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
-    cluster.expected_dead.add("keys")
+    keys = cluster.make_keys()
     port = free_port()
     cluster.scheduler("--listen", f"tcp://127.0.0.1:{port}", "--keys", str(keys), "--worker-lease", "0.5")
     proxy = Proxy(port)
@@ -79,9 +75,7 @@ def test_a_disconnected_worker_does_not_count_against_its_task(cluster: Cluster,
 
 def test_large_values_cross_a_slow_network(cluster: Cluster) -> None:
     """A worker that is busy receiving or sending for longer than its lease is alive."""
-    keys = cluster.directory / "keys"
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
-    cluster.expected_dead.add("keys")
+    keys = cluster.make_keys()
     port = free_port()
     # Each value takes at least 4 s.
     cluster.scheduler("--listen", f"tcp://127.0.0.1:{port}", "--keys", str(keys), "--worker-lease", "2.5")
@@ -96,9 +90,7 @@ def test_large_values_cross_a_slow_network(cluster: Cluster) -> None:
 
 
 def test_a_network_outage_between_two_hosts(cluster: Cluster, second_host: str, tmp_path: Path) -> None:
-    keys = cluster.directory / "keys"
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
-    cluster.expected_dead.add("keys")
+    keys = cluster.make_keys()
     address = f"tcp://10.199.7.1:{free_port()}"
     cluster.scheduler("--listen", address, "--keys", str(keys))
     cluster.start(

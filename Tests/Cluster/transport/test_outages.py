@@ -16,8 +16,9 @@ from typing import Any
 import cluster_tasks as tasks
 import pytest
 from kit.cluster import SUPPORT, Cluster, eventually
-from test_network import Proxy, line_count
-from test_security import free_port
+from kit.ports import free_port
+from kit.proxy import Proxy
+from kit.state import line_count
 
 import isthmus
 
@@ -57,9 +58,7 @@ class Program:
 @pytest.fixture
 def remote(cluster: Cluster) -> tuple[str, Path]:
     """The address and keys of a scheduler on TCP with a worker and a short lease for clients."""
-    keys = cluster.directory / "keys"
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
-    cluster.expected_dead.add("keys")
+    keys = cluster.make_keys()
     address = f"tcp://127.0.0.1:{free_port()}"
     cluster.scheduler("--listen", address, "--keys", str(keys), "--client-lease", "3")
     cluster.worker(slots=2)
@@ -217,9 +216,7 @@ def half_open(request: pytest.FixtureRequest) -> Iterator[threading.Event]:
 def test_a_half_open_link_neither_loses_nor_repeats_tasks(
     cluster: Cluster, half_open: threading.Event, tmp_path: Path
 ) -> None:
-    keys = cluster.directory / "keys"
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
-    cluster.expected_dead.add("keys")
+    keys = cluster.make_keys()
     port = free_port()
     cluster.scheduler("--listen", f"tcp://127.0.0.1:{port}", "--keys", str(keys))
     cluster.worker(slots=2)

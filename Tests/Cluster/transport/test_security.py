@@ -24,9 +24,7 @@ import isthmus
 
 @pytest.fixture
 def keys(cluster: Cluster) -> Path:
-    directory = cluster.directory / "keys"
-    assert cluster.start("keys", "keys", "--directory", str(directory)).wait(30) == 0
-    cluster.expected_dead.add("keys")
+    directory = cluster.make_keys()
     return directory
 
 

@@ -22,7 +22,7 @@ from kit.cluster import (
     is_alive,
     resident_bytes,
 )
-from test_transfers import Network
+from kit.network import Network
 
 from isthmus.errors import TaskLost, WorkerLost
 

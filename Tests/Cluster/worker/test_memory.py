@@ -13,7 +13,7 @@ import cluster_tasks as tasks
 import numpy as np
 import pytest
 from kit.cluster import SUPPORT
-from test_security import free_port
+from kit.ports import free_port
 
 import isthmus
 
@@ -56,9 +56,7 @@ class Network:
 def network(request: pytest.FixtureRequest, cluster: Cluster) -> Network:
     if request.param == "unix":
         return Network(cluster, cluster.address, None)
-    keys = cluster.directory / "keys"
-    assert cluster.start("keys", "keys", "--directory", str(keys)).wait(30) == 0
-    cluster.expected_dead.add("keys")
+    keys = cluster.make_keys()
     return Network(cluster, f"tcp://127.0.0.1:{free_port()}", keys)
 
 
@@ -127,7 +125,7 @@ def test_a_client_without_memory_for_a_result_fails_that_future_only(network: Ne
     program = f"""
 import os, sys
 import cluster_tasks as tasks, isthmus
-from test_memory import leave_room
+from cluster_tasks import leave_room
 with isthmus.Client({network.address!r}, keys={network.client_key!r}) as client:
     assert client.submit(len, b"1234").result() == 4
     leave_room(os.getpid())

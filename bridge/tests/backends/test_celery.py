@@ -12,8 +12,8 @@ import celery
 import pytest
 import redis
 from backend_engines import SECONDS
+from backend_tasks import started
 from kit.cluster import eventually
-from test_contract import started
 
 from isthmus._pickling.packing import definition_by_name
 

@@ -14,9 +14,9 @@ import cloudpickle
 import pytest
 import redis
 from backend_engines import SECONDS, Celery
+from backend_tasks import hold, started
 from celery.exceptions import Ignore
 from kit.cluster import Cluster, eventually
-from test_contract import hold, started
 
 from isthmus_bridge.backends import base, celery_watch
 from isthmus_bridge.backends.celery import CeleryBackend

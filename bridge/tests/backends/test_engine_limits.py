@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 import cloudpickle
 import pytest
+from backend_tasks import function_of_main
 from kit.cluster import eventually
-from test_contract import function_of_main
 
 from isthmus_bridge.backends import base
 from isthmus_bridge.backends.futures import FuturesBackend

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 from backend_engines import FOREIGN, SECONDS, STOPPING
+from backend_tasks import hold, started
 from kit.cluster import eventually
-from test_contract import hold, started
 
 import isthmus
 from isthmus_bridge.backends import base, loading

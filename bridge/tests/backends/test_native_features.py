@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from backend_engines import SECONDS
+from backend_tasks import function_of_main, hold, started
 from kit.cluster import BINARY, eventually
-from test_contract import function_of_main, hold, started
 
 import isthmus
 

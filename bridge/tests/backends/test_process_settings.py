@@ -16,7 +16,7 @@ from multiprocessing import get_context
 import cloudpickle
 import pytest
 from backend_engines import SECONDS
-from test_contract import function_of_main
+from backend_tasks import function_of_main
 
 import isthmus
 from isthmus_bridge.backends import base, hosting, remote

@@ -21,8 +21,7 @@ import pandas as pd
 import polars as pl
 import pyarrow as pa
 import pytest
-from client_support import eventually
-from test_embedded import finished, program
+from client_support import eventually, finished, program
 
 import isthmus
 from isthmus import Client

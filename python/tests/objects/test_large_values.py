@@ -12,8 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from client_support import eventually
-from test_embedded import finished, program
+from client_support import eventually, finished, program
 
 import isthmus
 from isthmus import Client

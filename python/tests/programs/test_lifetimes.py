@@ -10,8 +10,7 @@ from typing import Any
 
 import client_tasks as tasks
 import pytest
-from client_support import StandIns, eventually
-from test_embedded import finished, interrupted, program
+from client_support import StandIns, eventually, finished, interrupted, program
 
 from isthmus import Client
 
