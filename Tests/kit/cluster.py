@@ -8,13 +8,12 @@ import os
 import signal
 import subprocess
 import sys
+import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
-
-import pytest
 
 from isthmus import Client
 
@@ -39,6 +38,9 @@ def eventually(condition: Callable[[], Any], what: str, seconds: float = DEADLIN
         if value:
             return value
         if time.monotonic() > deadline:
+            # Not at the top, because executors import this module for the sake of tasks.
+            import pytest
+
             pytest.fail(f"not within {seconds:.0f} s: {what}")
         time.sleep(0.01)
 
@@ -98,6 +100,8 @@ class Cluster:
     clients: list[Client] = field(default_factory=list)
     expected_dead: set[str] = field(default_factory=set)
     environment: dict[str, str] = field(default_factory=dict)
+    #: The beginning of each command that is started without a prefix of its own.
+    prefix: tuple[str, ...] = ()
 
     @property
     def address(self) -> str:
@@ -108,7 +112,7 @@ class Cluster:
     ) -> subprocess.Popen[bytes]:
         log = (self.directory / f"{name}.log").open("ab")
         process = subprocess.Popen(
-            [*prefix, str(binary), *arguments],
+            [*(prefix or self.prefix), str(binary), *arguments],
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,
@@ -196,3 +200,14 @@ class Cluster:
             except subprocess.TimeoutExpired:
                 process.kill()
                 process.wait()
+
+
+@contextlib.contextmanager
+def temporary_cluster() -> Iterator[Cluster]:
+    """A cluster without processes, in a folder whose path is short enough for Unix sockets."""
+    with tempfile.TemporaryDirectory(prefix="isthmus-test-", ignore_cleanup_errors=True) as folder:
+        cluster = Cluster(Path(folder))
+        try:
+            yield cluster
+        finally:
+            cluster.stop_everything()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import socket
 import threading
 import time
@@ -10,10 +11,12 @@ import time
 class Proxy:
     """Forwards TCP connections, and can interrupt them or slow them down."""
 
-    def __init__(self, target_port: int, bytes_per_second: float = float("inf")) -> None:
+    def __init__(
+        self, target_port: int, bytes_per_second: float = float("inf"), at: tuple[str, int] = ("127.0.0.1", 0)
+    ) -> None:
         self.bytes_per_second = bytes_per_second
         self.target_port = target_port
-        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.listener = socket.create_server(at)
         self.port: int = self.listener.getsockname()[1]
         self.sockets: set[socket.socket] = set()
         self.lock = threading.Lock()
@@ -73,5 +76,8 @@ class Proxy:
                 continue
 
     def close(self) -> None:
+        # Closing alone would not wake the thread that waits in `accept`, and the port would stay open.
+        with contextlib.suppress(OSError):
+            self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
         self.cut()

@@ -1,12 +1,10 @@
 """Swift actors and concurrent Swift functions as Python calls them, and how operators see actors."""
 
 import math
-import tempfile
 from concurrent.futures import CancelledError
-from pathlib import Path
 
 import pytest
-from kit.cluster import RELEASE, Cluster, eventually
+from kit.cluster import RELEASE, eventually, temporary_cluster
 from kit.dashboard import Dashboard
 
 import isthmus
@@ -17,15 +15,11 @@ SWIFT = ("--swift", str(RELEASE / "TestFunctions"))
 
 @pytest.fixture(scope="module")
 def served():
-    with tempfile.TemporaryDirectory(prefix="isthmus-test-") as directory:
-        cluster = Cluster(Path(directory))
-        try:
-            dashboard = Dashboard.start(cluster)
-            eventually(cluster.control_answers, "the scheduler answers")
-            cluster.worker(*SWIFT)
-            yield cluster, dashboard
-        finally:
-            cluster.stop_everything()
+    with temporary_cluster() as cluster:
+        dashboard = Dashboard.start(cluster)
+        eventually(cluster.control_answers, "the scheduler answers")
+        cluster.worker(*SWIFT)
+        yield cluster, dashboard
 
 
 @pytest.fixture(scope="module")

@@ -9,17 +9,15 @@ import shutil
 import struct
 import subprocess
 import sys
-import tempfile
 import uuid
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import grpc
 import msgpack
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from kit.cluster import ROOT, Cluster, eventually
+from kit.cluster import ROOT, eventually, temporary_cluster
 from kit.grpc_broker import PROTOS, SECONDS, Broker, decode, messages, service_code
 
 Code = grpc.StatusCode
@@ -30,14 +28,10 @@ ARRAY = Value(msgpack=msgpack.packb(msgpack.ExtType(1, b"\x03|u1\x01" + struct.p
 
 @pytest.fixture(scope="module")
 def shared():
-    with tempfile.TemporaryDirectory(prefix="isthmus-test-") as directory:
-        cluster = Cluster(Path(directory))
-        try:
-            cluster.scheduler()
-            yield cluster
-            assert cluster.processes["scheduler"].poll() is None, cluster.log("scheduler")
-        finally:
-            cluster.stop_everything()
+    with temporary_cluster() as cluster:
+        cluster.scheduler()
+        yield cluster
+        assert cluster.processes["scheduler"].poll() is None, cluster.log("scheduler")
 
 
 @pytest.fixture

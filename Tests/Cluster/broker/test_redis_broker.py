@@ -11,7 +11,6 @@ import signal
 import socket
 import subprocess
 import sys
-import threading
 import traceback
 import uuid
 from pathlib import Path
@@ -21,6 +20,7 @@ import pytest
 from kit import broker as broker_kit
 from kit.cluster import ROOT, eventually
 from kit.ports import free_port
+from kit.proxy import Proxy
 from kit.redis_server import RedisServer
 
 import isthmus
@@ -259,48 +259,38 @@ def test_a_consumer_without_heartbeats_keeps_its_message_while_it_is_connected(c
     assert (process.returncode, jobs.status().held) == (0, 0)
 
 
-class Proxy:
-    """Passes requests on to Redis. Of those with a word in `cut`, it drops the reply with the connection."""
+class LosingProxy(Proxy):
+    """Passes requests on to Redis. Of those with one of `words`, it drops the reply with the connection."""
 
     def __init__(self, port):
-        self.cut = set()
-        self._port = port
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        threading.Thread(target=self._accept, daemon=True).start()
+        self.words, self._doomed = set(), set()
+        super().__init__(port)
 
-    def _accept(self):
-        with contextlib.suppress(OSError):
-            while True:
-                near, far = self.listener.accept()[0], socket.create_connection(("127.0.0.1", self._port))
-                doomed = []
-                for ends in ((near, far, doomed, True), (far, near, doomed, False)):
-                    threading.Thread(target=self._pass, args=ends, daemon=True).start()
-
-    def _pass(self, source, target, doomed, is_request):
+    def pump(self, source, sink):
         with contextlib.suppress(OSError), source:
-            while (data := source.recv(1 << 16)) and (is_request or not doomed):
-                for word in [word for word in self.cut if is_request and b"\n%b\r" % word in data]:
-                    self.cut.discard(word)
-                    doomed.append(word)
-                target.sendall(data)
-            target.shutdown(socket.SHUT_RDWR)
+            is_request = source.getsockname()[1] == self.port
+            while (data := source.recv(1 << 16)) and source not in self._doomed:
+                for word in [word for word in self.words if is_request and b"\n%b\r" % word in data]:
+                    self.words.discard(word)
+                    self._doomed.add(sink)
+                sink.sendall(data)
+            sink.shutdown(socket.SHUT_RDWR)
 
 
 def test_a_call_whose_reply_was_lost_has_no_second_effect(client, server, name):
-    proxy = Proxy(server.port)
-    with proxy.listener:
-        url = f"redis://127.0.0.1:{proxy.listener.getsockname()[1]}"
+    with contextlib.closing(LosingProxy(server.port)) as proxy:
+        url = f"redis://127.0.0.1:{proxy.port}"
         jobs, prices = client.queue(name, broker=url), client.topic(name, broker=url)
-        proxy.cut |= {b"put", b"take", b"settle"}
+        proxy.words |= {b"put", b"take", b"settle"}
         message_id = jobs.put("once").result(SECONDS)
         message = jobs.get(SECONDS)
         assert (message.id, message.deliveries) == (message_id, 1)
         message.ack().result(SECONDS)
-        assert (proxy.cut, jobs.status().ready, jobs.status().held) == (set(), 0, 0)
+        assert (proxy.words, jobs.status().ready, jobs.status().held) == (set(), 0, 0)
         subscription = prices.subscribe(timeout=SECONDS)
-        proxy.cut |= {b"put", b"take"}
+        proxy.words |= {b"put", b"take"}
         prices.publish("once").result(SECONDS)
-        assert (next(subscription), proxy.cut) == ("once", set())
+        assert (next(subscription), proxy.words) == ("once", set())
         prices.publish("end")
         assert (next(subscription), subscription.missed) == ("end", 0)
 
@@ -334,6 +324,7 @@ def test_passwords_stay_secret(client, tmp_path):
             assert "hunter" not in told(caught.value)
 
 
+@pytest.mark.needs("openssl")
 def test_tls_checks_the_certificate(client, tmp_path):
     port, key, certificate = free_port(), tmp_path / "key.pem", tmp_path / "certificate.pem"
     request = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=test -addext"

@@ -5,12 +5,10 @@ from __future__ import annotations
 import datetime as dt
 import json
 import re
-import tempfile
 import unicodedata
-from pathlib import Path
 
 import pytest
-from kit.cluster import ROOT, Cluster, eventually
+from kit.cluster import ROOT, eventually, temporary_cluster
 from kit.grpc_broker import SECONDS, Broker
 
 #: It would clear the screen in two ways, and begin a line of its own.
@@ -20,13 +18,9 @@ ESCAPED = r"a\u{1B}[2J\u{009B}2J\nb"
 
 @pytest.fixture(scope="module")
 def shared():
-    with tempfile.TemporaryDirectory(prefix="isthmus-test-") as directory:
-        cluster = Cluster(Path(directory))
-        try:
-            cluster.scheduler()
-            yield cluster
-        finally:
-            cluster.stop_everything()
+    with temporary_cluster() as cluster:
+        cluster.scheduler()
+        yield cluster
 
 
 @pytest.fixture

@@ -17,6 +17,7 @@ import zmq
 from kit.cluster import cpu_seconds, eventually
 from kit.network import Network
 from kit.ports import free_port
+from kit.proxy import Proxy
 from kit.stores import MEBIBYTE, block, number_of, on, wait_for
 
 DETOUR = "127.0.0.2"
@@ -43,29 +44,7 @@ def running(step):
         thread.join()
 
 
-@contextlib.contextmanager
-def forwarding(port):
-    """Pass one connection from the second address to the first, byte by byte."""
-    with zmq.Context() as context, context.socket(zmq.STREAM) as front, context.socket(zmq.STREAM) as back:
-        front.linger = back.linger = 0
-        front.bind(f"tcp://{DETOUR}:{port}")
-        peers = {}
-
-        def step():
-            for side in zmq.select([front, back], [], [], 0.05)[0]:
-                peer, data = side.recv_multipart()
-                if side is front and not peers:
-                    back.connect(f"tcp://127.0.0.1:{port}")
-                    peers.update({front: peer, back: back.recv_multipart()[0]})
-                if data:
-                    other = back if side is front else front
-                    other.send_multipart([peers[other], data])
-
-        with running(step):
-            yield
-
-
-class Proxy:
+class ChunkRelay:
     """Stands between a receiver and a chunk port. `alter` gives what to deliver for the chunks so far."""
 
     def __init__(self):
@@ -107,7 +86,8 @@ def port():
 def client(cluster, port):
     """Its values stay in the scheduler's store, and its only worker connects through the second address."""
     network = Network.start(cluster, own=("--chunk-port", str(port)))
-    with forwarding(int(network.address.rpartition(":")[2])):
+    listening = int(network.address.rpartition(":")[2])
+    with contextlib.closing(Proxy(listening, at=(DETOUR, listening))):
         network.address = network.address.replace("127.0.0.1", DETOUR)
         network.workers("user")
         yield cluster.client()
@@ -127,7 +107,7 @@ def transfer_until(client, condition):
 
 
 def test_chunks_are_unreadable_and_each_transfer_has_its_own_key(client, port, cluster):
-    with Proxy().at(port) as proxy:
+    with ChunkRelay().at(port) as proxy:
         assert [digest_on_the_worker(client) for _ in range(3)] == [DIGEST] * 3
     whole = [(head, box) for head, box in proxy.chunks if len(box) == 12 + CHUNK + 16]
     assert len({head for head, _ in whole}) >= 2
@@ -160,7 +140,7 @@ ATTACKS = {
 @pytest.mark.parametrize("attack", ATTACKS)
 def test_a_chunk_that_is_not_the_genuine_next_one_is_refused(client, port, cluster, attack):
     replace, warning = ATTACKS[attack]
-    with Proxy().at(port) as proxy:
+    with ChunkRelay().at(port) as proxy:
         proxy.alter = lambda chunks: replace(chunks) if len(chunks) in (5, 6) else chunks[-1:]
         transfer_until(client, lambda: len(proxy.chunks) >= 6)
     if warning:
@@ -170,7 +150,7 @@ def test_a_chunk_that_is_not_the_genuine_next_one_is_refused(client, port, clust
 
 
 def test_only_a_sealed_request_is_answered(client, port):
-    with Proxy().at(port) as proxy, zmq.Context() as context, context.socket(zmq.DEALER) as stranger:
+    with ChunkRelay().at(port) as proxy, zmq.Context() as context, context.socket(zmq.DEALER) as stranger:
         stranger.linger = 0
         stranger.connect(f"tcp://127.0.0.1:{port}")
         answers = []

@@ -24,8 +24,7 @@ import isthmus
 
 @pytest.fixture
 def keys(cluster: Cluster) -> Path:
-    directory = cluster.make_keys()
-    return directory
+    return cluster.make_keys()
 
 
 @pytest.fixture

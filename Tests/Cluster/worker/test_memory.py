@@ -14,13 +14,13 @@ import numpy as np
 import pytest
 from kit.cluster import SUPPORT
 from kit.ports import free_port
+from scarce_memory import leave_room
 
 import isthmus
 
 if TYPE_CHECKING:
     from kit.cluster import Cluster
 
-ROOM = 64 << 20
 LARGE = 180 << 20
 
 
@@ -58,14 +58,6 @@ def network(request: pytest.FixtureRequest, cluster: Cluster) -> Network:
         return Network(cluster, cluster.address, None)
     keys = cluster.make_keys()
     return Network(cluster, f"tcp://127.0.0.1:{free_port()}", keys)
-
-
-def leave_room(pid: int) -> None:
-    """Limit the additional address space of the process to `ROOM`."""
-    pages = int(Path(f"/proc/{pid}/statm").read_text().split()[0])
-    limit = pages * resource.getpagesize() + ROOM
-    _, most = resource.prlimit(pid, resource.RLIMIT_AS)
-    resource.prlimit(pid, resource.RLIMIT_AS, (limit, most))
 
 
 def lift_limit(pid: int) -> None:
@@ -125,7 +117,7 @@ def test_a_client_without_memory_for_a_result_fails_that_future_only(network: Ne
     program = f"""
 import os, sys
 import cluster_tasks as tasks, isthmus
-from cluster_tasks import leave_room
+from scarce_memory import leave_room
 with isthmus.Client({network.address!r}, keys={network.client_key!r}) as client:
     assert client.submit(len, b"1234").result() == 4
     leave_room(os.getpid())
