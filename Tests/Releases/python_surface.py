@@ -15,37 +15,21 @@ from collections.abc import Iterator
 from inspect import Parameter
 from typing import Any
 
+from pickled_names import NAMED_BY_TEXT, PICKLED
+
+LIBRARIES = dict.fromkeys(["isthmus.graph", "isthmus.metrics", "isthmus.ml", "isthmus.viz"], "")
+
 #: What is public beside the `__all__` of these modules: options, and what a backend of a user builds on.
 PUBLIC = {
     "isthmus": "__version__",
+    **LIBRARIES,
     "isthmus.options": "Options",
     "isthmus_bridge.backends.base": "VALUE EXCEPTION CANCELLED LOST TIMED_OUT REFUSED",
     "isthmus_bridge.backends.celery_task": "",
+    "isthmus_bridge.backends.futures": "FuturesBackend",
     "isthmus_bridge.backends.grouping": "Group GroupingBackend",
     "isthmus_bridge.backends.loading": "Address",
     "isthmus_bridge.backends.remote": "",
-}
-
-#: What reducers emit, what the clients submit, and the classes in the values of these tasks. A pickle can
-#: also name every exception, and everything public by the module that defines it.
-PICKLED = {
-    "isthmus._task": "_with_options",
-    "isthmus.options": "TaskOptions",
-    "isthmus_bridge.arrays": "spread tensor_of",
-    "isthmus_bridge.authkey": "use",
-    "isthmus_bridge.by_value": "_cached _property _reference _set_state",
-    "isthmus_bridge.calls": "convert put",
-    "isthmus_bridge.chunks": "run_chunk",
-    "isthmus_bridge.classes": "_fill _fill_new _make _make_by_metaclass _make_enum",
-    "isthmus_bridge.dependencies": "dependency",
-    "isthmus_bridge.errors": "Failure",
-    "isthmus_bridge.graphs": "Call Listing container evaluate identity run_node",
-    "isthmus_bridge.namespaces": "make_function set_state",
-    "isthmus_bridge.per_process": "_lock _reentrant_lock _variable",
-    "isthmus_bridge.rebuilding": "rebuild",
-    "isthmus_bridge.references": "value",
-    "isthmus_bridge.shuffle": "Store _SortedFrame merge pick run_fused split write",
-    "isthmus_bridge.typing_forms": "_alias _generic_alias _new_type _parameter _set_alias",
 }
 
 PROTOCOLS = re.compile(r"__(a?enter|a?exit|a?iter|a?next|await|call|get|getitem|len)__")
@@ -70,18 +54,20 @@ def public_entries(modules: dict[str, str] = PUBLIC) -> Iterator[str]:
 
 
 def pickled_entries() -> Iterator[str]:
-    for module, names in PICKLED.items():
-        for name in names.split():
-            yield f"{module}:{name}{_parameters(getattr(importlib.import_module(module), name))}"
-    values = [value for _, value in _public({"isthmus": ""})]
+    for module, names in [*PICKLED.items(), *NAMED_BY_TEXT.items()]:
+        for name in names.split() or [""]:
+            yield f"{module}:{name}{_parameters(_resolved(f'{module}:{name}'))}"
+    values = [value for _, value in _public({"isthmus": "", **LIBRARIES})]
     for package in ("isthmus", "isthmus_bridge"):
         for found in pkgutil.walk_packages(importlib.import_module(package).__path__, f"{package}."):
-            # The others run only inside an executor, or start a program.
-            if found.name not in {"isthmus_bridge.executor", "isthmus.__main__"}:
+            try:
                 members = vars(importlib.import_module(found.name)).values()
-                values += [
-                    each for each in members if inspect.isclass(each) and issubclass(each, BaseException)
-                ]
+            except ModuleNotFoundError as error:
+                # Some modules run only inside an executor.
+                if error.name != "_isthmus":
+                    raise
+                continue
+            values += [each for each in members if inspect.isclass(each) and issubclass(each, BaseException)]
     yield from (f"{value.__module__}:{value.__qualname__}" for value in values if _is_ours(value))
 
 
