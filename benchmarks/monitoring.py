@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from isthmus import Client
-from isthmus._embedded import find_binary
+from isthmus._client.embedded import find_binary
 
 from .browser import chromium
 from .rows import Row

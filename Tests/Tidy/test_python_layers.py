@@ -178,7 +178,7 @@ def test_the_bridge_has_no_import_circles() -> None:
                 base = resolve_name("." * node.level + (node.module or ""), package)
                 names = (f"{base}.{alias.name}" for alias in node.names)
                 graph[module] |= {name if name in modules else base for name in names}
-    assert "isthmus_bridge.marks" in graph["isthmus_bridge.namespaces"]
+    assert "isthmus_bridge.pickles.marks" in graph["isthmus_bridge.namespaces"]
     # Raises `CycleError` with the modules of a circle.
     graphlib.TopologicalSorter(graph).prepare()
 

@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 from isthmus_bridge._limits import INLINE_BYTES_MAX
-from isthmus_bridge.pickling import dump
+from isthmus_bridge.pickles.pickling import dump
 
 SQUARE: Any = np.arange(1_000_000.0).reshape(1000, 1000)
 MOMENT: Any = np.datetime64("2026-01-02")

@@ -14,7 +14,7 @@ import pytest
 from numpy.lib.stride_tricks import as_strided, sliding_window_view
 
 from isthmus_bridge import mapped
-from isthmus_bridge.pickling import dump, dump_by_value
+from isthmus_bridge.pickles.pickling import dump, dump_by_value
 
 ROWS = 200_000
 NUMBERS: Any = np.arange(ROWS)

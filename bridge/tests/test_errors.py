@@ -12,10 +12,11 @@ from typing import Any
 
 import pytest
 
-from isthmus_bridge import calls, columns, neutral, results
+from isthmus_bridge import calls, neutral, results
 from isthmus_bridge._limits import EXCEPTION_BASES_MAX
 from isthmus_bridge.chunks import run_neutral_chunk
 from isthmus_bridge.errors import describe
+from isthmus_bridge.values import columns
 
 
 class TwoArgumentsError(Exception):

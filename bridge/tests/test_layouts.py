@@ -11,9 +11,9 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from isthmus_bridge import layouts
 from isthmus_bridge._limits import LAYOUTS_MAX
-from isthmus_bridge.pickling import dump
+from isthmus_bridge.pickles.pickling import dump
+from isthmus_bridge.values import layouts
 
 ROWS = 80_000
 #: The third use is the first that does not unpickle.

@@ -16,8 +16,8 @@ import pytest
 
 from isthmus_bridge import by_value
 from isthmus_bridge.calls import PICKLE, Functions, load_arguments
-from isthmus_bridge.marks import mark
-from isthmus_bridge.setup import Setups
+from isthmus_bridge.pickles.marks import mark
+from isthmus_bridge.runtime.setup import Setups
 
 numbers = itertools.count(1)
 
@@ -415,7 +415,7 @@ def test_marks_of_functions() -> None:
 def test_marks_need_no_import_of_the_module_that_pickles_name() -> None:
     code = (
         "import sys, weakref\n"
-        "from isthmus_bridge.marks import mark\n"
+        "from isthmus_bridge.pickles.marks import mark\n"
         "assert mark(weakref.ref(int)) == mark(weakref.ref(int)) != mark(weakref.ref(str))\n"
         "assert 'isthmus_bridge.by_value' not in sys.modules\n"
     )

@@ -19,7 +19,7 @@ SECONDS = 60
 LONG = 600
 PRELUDE = """
 import signal, sys, isthmus
-from isthmus import _limits as limits
+from isthmus._base import limits
 signal.signal(signal.SIGINT, signal.default_int_handler)
 address, broker, name, bound = sys.argv[1:]
 limits.CLOSE_CALLS_SECONDS = limits.REDIS_CLOSE_SECONDS = float(bound)

@@ -17,7 +17,7 @@ import pandas as pd
 from kit.cluster import Cluster, children_of, eventually, resident_bytes
 
 from isthmus import Client
-from isthmus._limits import SEGMENT_TWO_THREADS_BYTES_MIN
+from isthmus._base.limits import SEGMENT_TWO_THREADS_BYTES_MIN
 from isthmus._transport import zmtp
 
 COUNT = 1 << 18

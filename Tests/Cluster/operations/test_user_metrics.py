@@ -9,7 +9,8 @@ import pytest
 from kit.cluster import RELEASE, eventually
 from kit.monitor import metric
 
-from isthmus import _metric_outlet, metrics, swift
+from isthmus import metrics, swift
+from isthmus._services import metric_outlet as _metric_outlet
 from isthmus_bridge import neutral
 
 FUNCTIONS = str(RELEASE / "TestFunctions")

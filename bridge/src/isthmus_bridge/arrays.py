@@ -15,9 +15,10 @@ import sys
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus_bridge import mapped, strided
+from isthmus_bridge import mapped
 from isthmus_bridge._limits import INLINE_BYTES_MAX
-from isthmus_bridge.payload_limit import PAYLOAD_BYTES_MAX
+from isthmus_bridge.pickles import strided
+from isthmus_bridge.runtime.payload_limit import PAYLOAD_BYTES_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -52,7 +53,7 @@ class _Tables:
             getattr(torch, "Tensor", None): _reduce_tensor,
         }
         if pyarrow is not None or polars is not None:
-            from isthmus_bridge import arrow
+            from isthmus_bridge.pickles import arrow
 
             own |= arrow.reducers()
         for more in more_reducers:

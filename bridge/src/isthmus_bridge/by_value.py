@@ -18,16 +18,8 @@ from typing import TYPE_CHECKING, Any
 
 import cloudpickle.cloudpickle as base
 
-from isthmus_bridge import (
-    caches,
-    classes,
-    dependencies,
-    identities,
-    lazy_annotations,
-    namespaces,
-    per_process,
-    reducers,
-)
+from isthmus_bridge import classes, dependencies, lazy_annotations, namespaces, per_process, reducers
+from isthmus_bridge.pickles import caches, identities
 
 # Pickles name the private ones in this module.
 from isthmus_bridge.reducers import (  # noqa: F401

@@ -9,12 +9,14 @@ import sys
 import types
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import caches, dependencies, layouts, namespaces, neutral
+from isthmus_bridge import dependencies, namespaces, neutral
 from isthmus_bridge._limits import SOURCE_MODULES_MAX
 from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.errors import MISSING_MODULE
 from isthmus_bridge.namespaces import loading
+from isthmus_bridge.pickles import caches
+from isthmus_bridge.values import layouts
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

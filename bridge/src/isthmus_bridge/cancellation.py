@@ -18,8 +18,8 @@ import threading
 import time
 from typing import TYPE_CHECKING
 
-from isthmus_bridge import guests
 from isthmus_bridge._limits import IMPORT_STOP_POLL_SECONDS, IMPORT_STOP_SECONDS
+from isthmus_bridge.runtime import guests
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -20,9 +20,10 @@ from __future__ import annotations
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import columns, neutral
+from isthmus_bridge import neutral
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
 from isthmus_bridge.errors import Failure, describe
+from isthmus_bridge.values import columns
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Sequence
@@ -89,7 +90,7 @@ def run_neutral_chunk(
     """Like `run_chunk`, for a client in another language."""
     done = run_chunk(function, list(map(columns.unpacked, packed_columns)))
     if not isinstance(done, tuple):
-        from isthmus_bridge import coroutines
+        from isthmus_bridge.runtime import coroutines
 
         done = coroutines.run(done)
     values, failure = done

@@ -193,7 +193,7 @@ def _make_enum(
 def _fill(kind: Any, state: _State) -> None:
     """Set the received attributes, and delete those that were received before but not this time."""
     # Import this only here: it marks values, for which it needs cloudpickle.
-    from isthmus_bridge.attributes import fill
+    from isthmus_bridge.pickles.attributes import fill
 
     is_new = id(kind) in _unfilled
     _unfilled.discard(id(kind))

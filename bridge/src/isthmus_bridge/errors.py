@@ -16,7 +16,7 @@ from isthmus_bridge._limits import (
     TEXT_BYTES_MAX,
     TRACEBACK_FRAMES_MAX,
 )
-from isthmus_bridge.pickling import dump_by_value
+from isthmus_bridge.pickles.pickling import dump_by_value
 
 __all__ = ["MISSING_MODULE", "Failure", "describe", "exception_name"]
 

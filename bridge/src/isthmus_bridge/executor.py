@@ -20,23 +20,14 @@ from typing import TYPE_CHECKING, Any
 from weakref import ProxyTypes
 
 import _isthmus
-from isthmus_bridge import (
-    calls,
-    cancellation,
-    devices,
-    endings,
-    output,
-    results,
-    stale_imports,
-    state,
-    task_end,
-)
+from isthmus_bridge import calls, cancellation, endings, results, state
 from isthmus_bridge._limits import INLINE_BYTES_MAX
-from isthmus_bridge.builtin_names import watch
 from isthmus_bridge.endings import OutcomeError
 from isthmus_bridge.namespaces import loading
-from isthmus_bridge.setup import Setups
-from isthmus_bridge.work import (
+from isthmus_bridge.runtime import devices, output, stale_imports, task_end
+from isthmus_bridge.runtime.builtin_names import watch
+from isthmus_bridge.runtime.setup import Setups
+from isthmus_bridge.runtime.work import (
     ACTOR_HOST,
     ASYNCIO,
     CALL,
@@ -326,7 +317,7 @@ class Executor:
     def _end_with_value(self, value: Any, call: Any, codec: int) -> None:
         """End the task with its return value."""
         if isinstance(value, CoroutineType):
-            from isthmus_bridge import coroutines
+            from isthmus_bridge.runtime import coroutines
 
             value = coroutines.run(value)
         if task_end.actions:

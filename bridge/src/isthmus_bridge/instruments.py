@@ -15,7 +15,7 @@ from time import perf_counter
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
 from isthmus_bridge import _limits as limits
-from isthmus_bridge.metric_reports import reporter
+from isthmus_bridge.runtime.metric_reports import reporter
 
 if TYPE_CHECKING:
     from typing_extensions import Self

@@ -153,7 +153,7 @@ _mark: Callable[[Any], object] | None = None
 def _load_marks() -> tuple[Callable[[Any], object | None], Callable[[Any], object]]:
     """Import `marks` on first use, because it imports cloudpickle, which takes time."""
     global _leaf_mark, _mark
-    from isthmus_bridge.marks import leaf_mark, mark
+    from isthmus_bridge.pickles.marks import leaf_mark, mark
 
     _leaf_mark, _mark = leaf_mark, mark
     return leaf_mark, mark

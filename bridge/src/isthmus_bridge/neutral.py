@@ -15,9 +15,10 @@ import struct
 import sys
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import neutral_arrays, neutral_runs, neutral_scalars
+from isthmus_bridge import neutral_arrays
 from isthmus_bridge._limits import INLINE_BYTES_MAX, NEUTRAL_DEPTH_MAX
 from isthmus_bridge.neutral_arrays import VIEW_BYTES_MIN, NeutralArray
+from isthmus_bridge.values import neutral_runs, neutral_scalars
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -293,14 +294,14 @@ class _Packer:
         self.converted(value, depth)
 
     def converted(self, value: Any, depth: int) -> None:
-        from isthmus_bridge import neutral_frames
+        from isthmus_bridge.values import neutral_frames
 
         try:
             plain = neutral_frames.plain(value)
         except ValueError as error:
             raise self.error(str(error)) from None
         if plain is neutral_frames.UNKNOWN:
-            from isthmus_bridge.neutral_advice import advice
+            from isthmus_bridge.values.neutral_advice import advice
 
             raise self.error(f"{_name(value)} has no neutral form: {advice(value)}")
         self.write(plain, depth)
@@ -456,7 +457,7 @@ class _Unpacker:
                 raise NeutralError(f"a map key of type {_name(key)} in a neutral value")
             result[key] = self.read(below)
         if count == 1 and ("isthmus.date" in result or "isthmus.frame" in result):
-            from isthmus_bridge import neutral_frames
+            from isthmus_bridge.values import neutral_frames
 
             return neutral_frames.restored(result)
         return _actor(result) if count == 2 and "isthmus.actor" in result else result

@@ -46,7 +46,7 @@ def is_needed(error: BaseException, restored: BaseException) -> bool:
 def dump(error: BaseException) -> bytes:
     """Pickle `error` and the exceptions inside it for `rebuild`. Raises the exceptions of the picklers."""
     # Import this here, because `pickling` is imported by modules that import this one.
-    from isthmus_bridge.pickling import MAIN
+    from isthmus_bridge.pickles.pickling import MAIN
 
     file = io.BytesIO()
     try:

@@ -5,11 +5,12 @@ from __future__ import annotations
 from types import AsyncGeneratorType, GeneratorType
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import neutral, pickling
+from isthmus_bridge import neutral
 from isthmus_bridge.calls import NEUTRAL, PICKLE, RAW
 from isthmus_bridge.chunks import FailedChunk
 from isthmus_bridge.errors import Failure, describe
-from isthmus_bridge.payload_limit import ADVICE, PAYLOAD_BYTES_MAX
+from isthmus_bridge.pickles import pickling
+from isthmus_bridge.runtime.payload_limit import ADVICE, PAYLOAD_BYTES_MAX
 
 if TYPE_CHECKING:
     from typing_extensions import Buffer

@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 import _isthmus
 from isthmus_bridge import authkey
 from isthmus_bridge._limits import RECURSION_MAX
-from isthmus_bridge.builtin_names import BuiltinNames, watch
+from isthmus_bridge.runtime.builtin_names import BuiltinNames, watch
 from isthmus_bridge.shipping.sessions import PLANNED, Tenant, tenants
 
 if TYPE_CHECKING:
@@ -354,7 +354,7 @@ class Keeper:
 
 def _retire(why: str) -> NoReturn:
     """Ask for a new process, although nothing is wrong with this one. The worker kills it."""
-    metrics = sys.modules.get("isthmus_bridge.metric_reports")
+    metrics = sys.modules.get("isthmus_bridge.runtime.metric_reports")
     if metrics is not None:
         metrics.reporter.flush()
     raise RestoreError(PLANNED + why)

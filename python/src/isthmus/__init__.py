@@ -17,7 +17,7 @@ from concurrent.futures import (
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from . import _backend_check  # noqa: F401 - it has to run before the other modules
+from ._base import backend_check as _backend_check  # noqa: F401 - it has to run before the other modules
 from ._batches import Batch
 from ._current_client import current, dask_get, get_client
 from ._memory import StoreMemory

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 
-from ._embedded import find_binary
+from ._client.embedded import find_binary
 from .errors import ClusterError
 
 

@@ -9,11 +9,11 @@ from datetime import datetime, timezone
 from functools import partial
 from typing import Any, TypeVar
 
-from . import _limits as limits
-from . import _questions as questions
+from ._base import limits
 from ._engine.engine import Engine
 from ._protocol import wire
 from ._protocol.wire_fields import check_text
+from ._requests import questions
 from ._submitter import Submitter
 from .errors import ClusterError, UnknownBatch
 from .future import Future

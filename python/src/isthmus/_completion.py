@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, KeysView, ValuesView
 from typing import Any
 
-from ._interrupts import is_interactive
+from ._base.interrupts import is_interactive
 from .future import cancel_interrupted
 
 #: Polars installs a handler for Ctrl-C after which the system resumes a wait, unless that has a timeout.

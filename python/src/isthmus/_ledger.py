@@ -20,9 +20,9 @@ from concurrent.futures import Future as _BaseFuture
 from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED, RUNNING
 from typing import Any, Final, Protocol, TypeAlias, TypeVar
 
-from . import _limits as limits
-from ._interrupts import TasksByCell
-from ._locks import plain_lock, reentrant_lock
+from ._base import limits
+from ._base.interrupts import TasksByCell
+from ._base.locks import plain_lock, reentrant_lock
 from ._outcomes import RawOutcome, choices, status
 from ._protocol import wire
 from ._protocol.session import Session

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields
 
-from . import _questions as questions
 from ._engine.engine import Engine
 from ._protocol import wire
+from ._requests import questions
 from ._submitter import Submitter
 from .errors import ClusterError
 

@@ -17,7 +17,7 @@ import threading
 from collections.abc import Callable
 from typing import Any, Final
 
-from isthmus_bridge.later import Later
+from isthmus_bridge.pickles.later import Later
 
 from ._services.locks import Lock
 

@@ -10,13 +10,13 @@ from concurrent.futures import CancelledError, process
 from dataclasses import dataclass, replace
 from typing import Any, Literal, NamedTuple
 
-from isthmus_bridge.guests import WARNING
+from isthmus_bridge.runtime.guests import WARNING
 
 from . import errors
+from ._base.interrupts import raise_if_from_handler
+from ._base.source_lines import with_source
 from ._command_outcomes import as_result, error_class
-from ._interrupts import raise_if_from_handler
 from ._protocol import wire
-from ._source_lines import with_source
 
 #: The options `timeout` and `deadline` of a task, for error messages.
 Limits = tuple[float | None, float | None]

@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from . import _limits as limits
+from ._base import limits
 from ._protocol.wire import FieldValue
 
 _NAME: Final = re.compile(r"[A-Za-z0-9_.\-/]+", re.ASCII)

@@ -28,7 +28,7 @@ def get_devices() -> list[str]:
     The list is empty outside a task and if the task requested no gpu. If the task requested a share of a gpu,
     the list contains that gpu.
     """
-    from isthmus_bridge import devices
+    from isthmus_bridge.runtime import devices
 
     return list(devices.current())
 

@@ -10,12 +10,13 @@ from typing import Any, Final, TypeVar
 
 from isthmus_bridge.graphs import Listing
 
-from . import _command, _import_guard
-from . import _limits as limits
+from . import _command
+from ._base import import_guard as _import_guard
+from ._base import limits
+from ._base.function_names import function_name
+from ._base.interrupts import raise_if_from_handler
 from ._engine.engine import Engine
 from ._engine.subtasks import running_attempt
-from ._function_names import function_name
-from ._interrupts import raise_if_from_handler
 from ._ledger import set_label
 from ._pickling.diagnosis import is_out_of_stack, not_serializable, too_large_part, wrapped
 from ._pickling.function_cache import FunctionCache
@@ -32,8 +33,8 @@ from ._pickling.packing import (
 )
 from ._protocol import transfer_records, wire
 from ._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
-from ._segments import joined, snapshot
 from ._task import TaskFunction
+from ._transport.segments import joined, snapshot
 from .errors import LimitExceeded, pickling_error
 from .future import Future, failed, set_limits
 from .options import SwiftFunction, TaskOptions
@@ -163,7 +164,7 @@ class Submitter:
                         else linked_submit(sequence, number, options, dependencies, data),
                     )  # fmt: skip
                     # Otherwise a signal handler has submitted a task in the meantime. No calls here; see
-                    # `_interrupts`.
+                    # `interrupts`.
                     if ledger.sequence < sequence:
                         is_first = not outbox.tasks
                         future.sequence = ledger.sequence = sequence
@@ -339,7 +340,8 @@ class Submitter:
 
         If `chunked` is true, `args` are columns, and the function is called for each row.
         """
-        from isthmus_bridge import columns, neutral
+        from isthmus_bridge import neutral
+        from isthmus_bridge.values import columns
 
         number = self._swift_number(function, chunked)
         if isinstance(function, _command.Command):

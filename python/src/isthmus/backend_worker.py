@@ -25,8 +25,8 @@ from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.driver import drive
 from isthmus_bridge.backends.loading import load
 
-from . import _limits as limits
 from ._backend_worker.channel import SchedulerChannel
+from ._base import limits
 from ._protocol import wire
 from ._transport.addresses import check_address, needs_keys, search_at
 from ._transport.keys import read_keys

@@ -12,8 +12,12 @@ from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Literal, cast
 
-from . import _batches, _import_guard, _memory, _metric_outlet, _process_events, _questions
-from ._client_arguments import (
+from . import _batches, _memory
+from ._base import import_guard as _import_guard
+from ._base.folder import FolderWatch
+from ._base.interrupts import is_interactive
+from ._client import process_events as _process_events
+from ._client.arguments import (
     Durability,
     check_arguments,
     check_autoscale,
@@ -21,20 +25,20 @@ from ._client_arguments import (
     check_times,
     slots_of,
 )
-from ._client_session import new_session, send_main_by_value
+from ._client.embedded import Cluster
+from ._client.session import new_session, send_main_by_value
+from ._client.shipping_view import ShippingView
 from ._code.files import Module
-from ._code.methods import ShippingView
 from ._code.nested import tenant_at
 from ._code.shipment import shipment_of
 from ._code.stale import StaleWatch
 from ._completion import gather
 from ._current import enter, leave, offer
-from ._embedded import Cluster
 from ._engine.engine import Engine
-from ._folder import FolderWatch
-from ._interrupts import is_interactive
+from ._methods.services import ServiceMethods
 from ._protocol.wire_fields import check_text
-from ._service_methods import ServiceMethods
+from ._requests import questions as _questions
+from ._services import metric_outlet as _metric_outlet
 from ._transport.addresses import joined
 from ._transport.keys import read_keys
 from .future import Future, html_table

@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from isthmus_bridge.dependencies import dependency
 
 from . import _outcomes as outcomes
+from ._base.limits import INLINE_BYTES_MAX
 from ._hyperlink import as_html
 from ._ledger import (
     EXCEPTION,
@@ -40,7 +41,6 @@ from ._ledger import (
     lacks_value,
     outcome_lock,
 )
-from ._limits import INLINE_BYTES_MAX
 from ._pickling import packing as pickling
 from ._protocol import wire
 

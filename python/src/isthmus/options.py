@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
 from typing import Any, Final, Literal, NamedTuple, TypedDict, get_args
 
-from . import _limits as limits
 from . import _requirements as requirements
+from ._base import limits
 from ._protocol.wire import FieldValue
 from ._protocol.wire_fields import check_text
 from .errors import LimitExceeded

@@ -16,7 +16,7 @@ from kit.cluster import eventually
 from service_support import PATIENCE, counts, drained, fresh
 
 import isthmus
-from isthmus import _limits as limits
+from isthmus._base import limits
 from isthmus._protocol import wire
 from isthmus._services import codec
 

@@ -13,7 +13,7 @@ from service_support import PATIENCE, counts, drained, fresh
 from signal_injector import SignalInjector
 
 import isthmus
-from isthmus import _limits as limits
+from isthmus._base import limits
 from isthmus._protocol import service_records, wire
 
 
@@ -138,7 +138,7 @@ def test_an_interrupted_acquire_does_not_keep_the_lock(own):
     lock, got = own.lock(fresh()), []
 
     def acquire():
-        # No calls between the return and the store; see `_interrupts`.
+        # No calls between the return and the store; see `interrupts`.
         nonlocal got
         got += (lock.acquire(),)
 

@@ -17,7 +17,7 @@ import cloudpickle
 import pytest
 
 from isthmus import Client, Future, LimitExceeded, NotSerializable, swift
-from isthmus import _limits as limits
+from isthmus._base import limits
 from isthmus_bridge import by_value
 
 PROGRAM = """

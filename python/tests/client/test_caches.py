@@ -183,7 +183,7 @@ def test_an_executor_of_an_earlier_release_can_load_it(
     program: dict, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     data = by_value.dumps(program["load"], is_owner=True)
-    assert b"isthmus_bridge.caches" not in data
+    assert b"isthmus_bridge.pickles.caches" not in data
     lru_cache = functools.lru_cache
     monkeypatch.setattr(by_value, "_cached", lambda function, parameters: lru_cache(**parameters)(function))
     assert pickle.loads(data)()[0] == 0

@@ -19,7 +19,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from isthmus import Client
-from isthmus import _limits as limits
+from isthmus._base import limits
 from isthmus._pickling.captured import Watch
 from isthmus._pickling.packing import pack
 from isthmus_bridge import by_value

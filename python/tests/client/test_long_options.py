@@ -9,7 +9,7 @@ import pytest
 
 import isthmus
 from isthmus import Client, LimitExceeded
-from isthmus import _limits as limits
+from isthmus._base import limits
 from isthmus.options import TaskOptions
 
 LONG = "n" * 70_000

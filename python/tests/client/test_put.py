@@ -13,7 +13,7 @@ import pytest
 
 import isthmus
 from isthmus import Client
-from isthmus import _limits as limits
+from isthmus._base import limits
 
 if TYPE_CHECKING:
     from client_support import StandIns

@@ -31,7 +31,7 @@ from dask.utils_test import GetFunctionTestMixin, inc
 
 import isthmus
 from isthmus import Client
-from isthmus import _limits as limits
+from isthmus._base import limits
 from isthmus._engine.waiting import Condition
 from isthmus._graph.dask_callbacks import Observer
 from isthmus._graph.dask_graph import Graph

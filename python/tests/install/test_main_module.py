@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from isthmus import Client
-from isthmus._embedded import find_binary
+from isthmus._client.embedded import find_binary
 
 MODULE = (sys.executable, "-m", "isthmus")
 

@@ -211,7 +211,7 @@ def test_an_editable_install_follows_the_repository(
     script(built, 'echo "$1 $ISTHMUS_PYTHON"')
     assert succeed(command, "up", VIRTUAL_ENV="") == f"up {python}\n"
     code = (
-        "import json, isthmus_bridge; from isthmus._embedded import find_binary; "
+        "import json, isthmus_bridge; from isthmus._client.embedded import find_binary; "
         "print(json.dumps([isthmus_bridge.__file__, str(find_binary().resolve())]))"
     )
     found = json.loads(succeed(python, "-c", code, **borrowed))

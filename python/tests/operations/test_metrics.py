@@ -8,10 +8,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from isthmus import _limits as limits
 from isthmus import metrics
+from isthmus._base import limits
 from isthmus_bridge import instruments, neutral
-from isthmus_bridge.metric_reports import Reporter
+from isthmus_bridge.runtime.metric_reports import Reporter
 
 
 @pytest.fixture(autouse=True)

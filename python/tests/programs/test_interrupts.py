@@ -15,7 +15,7 @@ import pytest
 from signal_injector import SignalInjector
 
 from isthmus import Client, Future
-from isthmus._interrupts import TasksByCell
+from isthmus._base.interrupts import TasksByCell
 from isthmus._ledger import outcome_lock
 
 if TYPE_CHECKING:

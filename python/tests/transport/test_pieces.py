@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from isthmus import _limits as limits
+from isthmus._base import limits
 from isthmus._protocol import wire
 from isthmus._transport import pieces
 

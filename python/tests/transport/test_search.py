@@ -11,7 +11,7 @@ from client_support import StandIns, eventually
 
 import isthmus
 from isthmus import Client
-from isthmus import _limits as limits
+from isthmus._base import limits
 
 
 def noted_calls(monkeypatch: pytest.MonkeyPatch, owner: object, name: str) -> list[float]:

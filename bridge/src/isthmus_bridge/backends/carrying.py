@@ -16,6 +16,7 @@ __all__ = ["Package", "boot_text", "carried"]
 _HERE = Path(__file__).resolve().parent
 _EXECUTOR_MODULES = frozenset({"executor", "state", "builtin_names", "devices"})
 """Modules that only an executor needs."""
+_FOLDERS = ("pickles", "runtime", "shipping", "values")
 _BACKENDS = ("__init__", "base", "capture", "hosting", "kept", "process_settings", "remote", "sessions")
 
 
@@ -40,8 +41,9 @@ def carried() -> Package:
         if path.stem not in _EXECUTOR_MODULES:
             name = "isthmus_bridge" if path.stem == "__init__" else f"isthmus_bridge.{path.stem}"
             sources[name] = path.read_text(encoding="utf-8")
-    shipping = sorted((_HERE.parent / "shipping").glob("*.py"))
-    for path in [_HERE / f"{stem}.py" for stem in _BACKENDS] + shipping:
+    found = (path for folder in _FOLDERS for path in (_HERE.parent / folder).glob("*.py"))
+    in_folders = sorted(path for path in found if path.stem not in _EXECUTOR_MODULES)
+    for path in [_HERE / f"{stem}.py" for stem in _BACKENDS] + in_folders:
         name = f"isthmus_bridge.{path.parent.name}" + f".{path.stem}" * (path.stem != "__init__")
         sources[name] = path.read_text(encoding="utf-8")
     digest = hashlib.blake2b(json.dumps(sources).encode(), digest_size=8).hexdigest()

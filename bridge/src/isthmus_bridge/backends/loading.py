@@ -20,8 +20,8 @@ from importlib.metadata import entry_points
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import parse_qsl
 
-from isthmus_bridge import machine
 from isthmus_bridge.backends.base import Backend, BackendError
+from isthmus_bridge.runtime import machine
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -24,8 +24,8 @@ from isthmus_bridge.backends import base, capture, hosting, kept
 from isthmus_bridge.backends.process_settings import keeper
 from isthmus_bridge.backends.sessions import sessions
 from isthmus_bridge.cancellation import CANCELLED, TIMED_OUT, TaskCancelled
-from isthmus_bridge.metric_reports import REPORT_PART, reporter
 from isthmus_bridge.namespaces import loading
+from isthmus_bridge.runtime.metric_reports import REPORT_PART, reporter
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

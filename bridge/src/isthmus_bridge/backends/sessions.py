@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import stale_imports
 from isthmus_bridge.backends.process_settings import Changes, keeper
 from isthmus_bridge.calls import Functions, load_arguments
 from isthmus_bridge.namespaces import loading
-from isthmus_bridge.setup import Setups
+from isthmus_bridge.runtime import stale_imports
+from isthmus_bridge.runtime.setup import Setups
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

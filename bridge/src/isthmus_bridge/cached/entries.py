@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from isthmus_bridge import arrays, mapped
 from isthmus_bridge._limits import INLINE_BYTES_MAX
-from isthmus_bridge.pickling import MAIN
+from isthmus_bridge.pickles.pickling import MAIN
 
 __all__ = ["Entry", "dump", "load"]
 

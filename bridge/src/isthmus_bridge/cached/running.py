@@ -90,7 +90,7 @@ class Runner:
     ) -> Detailed:
         value = self._function(*args, **kwargs)
         if isinstance(value, types.CoroutineType):
-            from isthmus_bridge import coroutines
+            from isthmus_bridge.runtime import coroutines
 
             value = coroutines.run(value)
         elif self._needs_coroutine:

@@ -10,7 +10,7 @@ import sys
 import threading
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.pickling import dump_by_value
+from isthmus_bridge.pickles.pickling import dump_by_value
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop

@@ -7,9 +7,10 @@ from types import CoroutineType
 from typing import TYPE_CHECKING, Any
 
 import _isthmus
-from isthmus_bridge import actors, guests, work
+from isthmus_bridge import actors
 from isthmus_bridge.actors import resident
 from isthmus_bridge.hosting.house import House, Loaded, Loader
+from isthmus_bridge.runtime import guests, work
 
 if TYPE_CHECKING:
     from isthmus_bridge.hosting.checkpoints import Checkpoints
@@ -109,7 +110,7 @@ class Host:
         try:
             stopping = self._move_out()
             if isinstance(stopping, CoroutineType):
-                from isthmus_bridge import coroutines
+                from isthmus_bridge.runtime import coroutines
 
                 coroutines.run(stopping)
             while guests.host.actions:

@@ -8,10 +8,11 @@ import threading
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 import _isthmus
-from isthmus_bridge import calls, endings, guests, work
+from isthmus_bridge import calls, endings
 from isthmus_bridge._limits import OUTPUT_BYTES_PER_TASK_MAX
 from isthmus_bridge.cancellation import TaskCancelled
-from isthmus_bridge.guests import Guest
+from isthmus_bridge.runtime import guests, work
+from isthmus_bridge.runtime.guests import Guest
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence

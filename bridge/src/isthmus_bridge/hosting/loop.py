@@ -11,11 +11,11 @@ from types import CoroutineType
 from typing import TYPE_CHECKING, Any
 
 import _isthmus
-from isthmus_bridge import coroutines, guests, work
 from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.hosting.house import House, Loaded, conclude
 from isthmus_bridge.hosting.limits import STARTS_PER_TURN_MAX
 from isthmus_bridge.hosting.watchdog import watchdog
+from isthmus_bridge.runtime import coroutines, guests, work
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine

@@ -19,12 +19,13 @@ from types import CoroutineType
 from typing import Any
 
 import _isthmus
-from isthmus_bridge import cancellation, endings, guests
+from isthmus_bridge import cancellation, endings
 from isthmus_bridge._limits import IMPORT_STOP_POLL_SECONDS, IMPORT_STOP_SECONDS
 from isthmus_bridge.cancellation import TaskCancelled
-from isthmus_bridge.guests import Guest
 from isthmus_bridge.hosting.house import House, Loaded, conclude
 from isthmus_bridge.hosting.limits import STUCK_SECONDS, THREAD_IDLE_SECONDS, THREADS_LEFT_MAX
+from isthmus_bridge.runtime import guests
+from isthmus_bridge.runtime.guests import Guest
 
 __all__ = ["serve"]
 

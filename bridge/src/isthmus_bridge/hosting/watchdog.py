@@ -13,9 +13,9 @@ import threading
 import time
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import guests
 from isthmus_bridge._limits import OUTPUT_BYTES_PER_TASK_MAX
 from isthmus_bridge.hosting.limits import LOOP_BLOCKED_SECONDS, LOOP_LOOK_SECONDS, WARNINGS_KEPT_MAX
+from isthmus_bridge.runtime import guests
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -8,8 +8,8 @@ from typing import Any
 
 from isthmus_bridge import actors
 
-from .._function_names import function_name
-from .._limits import TASK_NAME_CHARACTERS_MAX
+from .._base.function_names import function_name
+from .._base.limits import TASK_NAME_CHARACTERS_MAX
 from ..options import SwiftFunction
 from . import limits
 

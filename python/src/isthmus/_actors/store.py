@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from isthmus_bridge import guests
+from isthmus_bridge.runtime import guests
 
 from .. import _current
 from .._protocol import service_records as records

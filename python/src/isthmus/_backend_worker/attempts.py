@@ -12,10 +12,10 @@ from typing import Any, Final
 from isthmus_bridge.backends import base
 from isthmus_bridge.backends.base import Call, CallId, Options, Outcome
 from isthmus_bridge.backends.driver import Cancel
-from isthmus_bridge.metric_reports import REPORT_PART
+from isthmus_bridge.runtime.metric_reports import REPORT_PART
 
-from .. import _limits as limits
 from .. import _requirements as requirements
+from .._base import limits
 from .._protocol import attempt_records as records
 from .._protocol import wire
 from ..errors import ClusterError

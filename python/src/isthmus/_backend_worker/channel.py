@@ -19,8 +19,8 @@ from isthmus_bridge.backends import base
 from isthmus_bridge.backends.base import Call, CallId, Health, Outcome
 from isthmus_bridge.backends.driver import Work
 
-from .. import _limits as limits
 from .. import _requirements as requirements
+from .._base import limits
 from .._engine.waker import Waker
 from .._protocol import wire
 from .._transport.search import Search

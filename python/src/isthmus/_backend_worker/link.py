@@ -10,7 +10,7 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
-from .. import _limits as limits
+from .._base import limits
 from .._protocol import wire
 from .._protocol.session import Session
 from .._transport.search import NOT_LEADING, Search, number

@@ -10,7 +10,7 @@ from contextvars import ContextVar
 from datetime import timedelta
 from typing import Any, Generic, Literal, TypeAlias, TypeVar, cast, get_args, overload
 
-from .. import _limits as limits
+from .._base import limits
 from .._services.codec import Codec, check_codec
 from .._services.handle import Owner, check_integer, microseconds
 from .._services.locks import Lock

@@ -11,7 +11,7 @@ import struct
 from collections.abc import Generator, Sequence
 from typing import Final, TypeAlias
 
-from .. import _segments
+from .._transport import segments as _segments
 from .units import Bytes, Reply, ReplyReader, whole_reply
 
 _READ_BYTES: Final = 64 << 10

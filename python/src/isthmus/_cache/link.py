@@ -13,7 +13,7 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from .. import _limits as limits
+from .._base import limits
 from .._protocol import service_records as records
 from .._protocol.wire import RAW
 from .._services.call import Call

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from struct import Struct
 from typing import Final, NamedTuple, TypeAlias
 
-from .. import _limits as limits
+from .._base import limits
 from .._protocol.wire import WireError
 
 Bytes: TypeAlias = bytes | bytearray | memoryview

@@ -12,10 +12,11 @@ import sys
 from collections.abc import Callable
 from typing import Any, Final
 
-from isthmus_bridge import mapped, neutral, neutral_arrays, pickling
+from isthmus_bridge import mapped, neutral, neutral_arrays
+from isthmus_bridge.pickles import pickling
 
-from .. import _limits as limits
-from .._interrupts import raise_if_from_handler
+from .._base import limits
+from .._base.interrupts import raise_if_from_handler
 from .._protocol.wire import NEUTRAL, PICKLE
 from .._services.codec import Codec, decode, is_plain
 from ..errors import MessageTooLarge, NotSerializable, pickling_error

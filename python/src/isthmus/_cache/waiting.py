@@ -12,7 +12,7 @@ import weakref
 from collections.abc import Generator
 from typing import Any, Final, TypeAlias, TypeVar
 
-from .. import _limits as limits
+from .._base import limits
 from .._services.call import wait_async
 from .line import Line
 

@@ -14,7 +14,7 @@ from typing import Any, Final, TypeVar
 
 from isthmus_bridge.results import CACHED
 
-from .. import _limits as limits
+from .._base import limits
 from .._ledger import PICKLED
 from .._outcomes import Outcome
 from ..errors import ClusterError

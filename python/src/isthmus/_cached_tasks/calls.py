@@ -17,15 +17,15 @@ from isthmus_bridge.cached_calls import CachedFunction, Plan, cached
 from isthmus_bridge.results import CACHED
 
 from .. import _current
-from .. import _limits as limits
+from .._base import limits
+from .._base.interrupts import raise_if_from_handler
 from .._command import Command
 from .._engine.engine import Engine
-from .._interrupts import raise_if_from_handler
+from .._methods.services import ServiceMethods
 from .._outcomes import OnHit
 from .._pickling.captured import Watch
 from .._pickling.packing import definition_by_name, pack, registered
 from .._protocol import wire
-from .._service_methods import ServiceMethods
 from .._services.handle import engine_of
 from .._submitter import Submitter
 from ..future import Future, keep

@@ -14,8 +14,8 @@ import weakref
 from types import FrameType, ModuleType
 from typing import Final
 
+from .._base.folder import FolderWatch
 from .._engine.engine import Engine
-from .._folder import FolderWatch
 from .._pickling.packing import registered
 from .shipment import Shipment
 

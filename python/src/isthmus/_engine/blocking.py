@@ -19,9 +19,10 @@ import time
 from collections.abc import Callable
 from typing import Any, Protocol
 
-from isthmus_bridge import cancellation, guests
+from isthmus_bridge import cancellation
+from isthmus_bridge.runtime import guests
 
-from .. import _limits as limits
+from .._base import limits
 from .._link.outbox import Outbox
 from .._protocol import attempt_records as records
 from ..future import Awaited, Future

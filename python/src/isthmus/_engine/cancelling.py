@@ -1,4 +1,4 @@
-"""Cancels tasks: on request, and after an interrupt (`_interrupts`).
+"""Cancels tasks: on request, and after an interrupt (`interrupts`).
 
 A request reaches every task. An interrupt spares the tasks of a detached client and those of `attach`: who
 stops looking at a batch does not mean to end it.
@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
 
-from .._interrupts import is_interactive
+from .._base.interrupts import is_interactive
 from .._ledger import Callbacks, Ledger
 from .._link.link import Link
 from ..future import Future, run_callbacks
@@ -47,7 +47,7 @@ class Cancelling(ABC):
     def cancel_interrupted(self, sequences: Iterable[int]) -> None:
         """A wait for these tasks was interrupted.
 
-        Cancel them if the interrupt has this meaning; see `_interrupts`.
+        Cancel them if the interrupt has this meaning; see `interrupts`.
         """
         waited = set(sequences)
         if not is_interactive():

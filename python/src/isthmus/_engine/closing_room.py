@@ -10,7 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable
 
-from .. import _limits as limits
+from .._base import limits
 from .._link.link import Link
 from .._protocol import wire
 

@@ -19,7 +19,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from .. import _limits as limits
+from .._base import limits
 from .._ledger import Callbacks, Ledger, OpenCalls
 from .._link import authkey
 from .._link.link import Link

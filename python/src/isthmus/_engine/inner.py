@@ -12,9 +12,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, Protocol
 
-from isthmus_bridge import cancellation, guests
+from isthmus_bridge import cancellation
+from isthmus_bridge.runtime import guests
 
-from .. import _limits as limits
+from .._base import limits
 from .._ledger import Ledger
 from .._link.outbox import Outbox
 from .._protocol import attempt_records as records
@@ -85,7 +86,7 @@ class InnerTasks:
         if found is None:
             return
         # Only executors have the built-in module that this needs.
-        from isthmus_bridge import inside
+        from isthmus_bridge.runtime import inside
 
         definition, worker, told = found
         self.is_used = True

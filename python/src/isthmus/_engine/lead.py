@@ -23,7 +23,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from .. import _limits as limits
+from .._base import limits
 from .._ledger import sleep_until_done
 from .._link.link import Link
 from ..future import Arrival, Awaited, Future

@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Protocol
 
-from isthmus_bridge import cancellation, guests
+from isthmus_bridge import cancellation
+from isthmus_bridge.runtime import guests
 
 from .._ledger import Ledger
 

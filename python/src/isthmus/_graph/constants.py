@@ -16,11 +16,11 @@ from operator import getitem, is_
 from typing import Any, Final
 
 from isthmus_bridge.graphs import Call
-from isthmus_bridge.later import Later
-from isthmus_bridge.pickling import MAIN
+from isthmus_bridge.pickles.later import Later
+from isthmus_bridge.pickles.pickling import MAIN
 
-from .. import _limits as limits
-from .._interrupts import raise_if_from_handler
+from .._base import limits
+from .._base.interrupts import raise_if_from_handler
 from .._pickling.packing import Dependency, PickledByName, PickleOwner, pack
 from .._task import Node
 

@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from isthmus_bridge import shuffle
 
-from .. import _limits as limits
+from .._base import limits
 from .._task import TaskFunction
 
 #: The names of store nodes, for data frames and for bags.

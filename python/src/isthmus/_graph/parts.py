@@ -16,7 +16,7 @@ from typing import Any, Final, Literal
 
 from isthmus_bridge.graphs import KeptPart, identity, value_of
 
-from .. import _limits as limits
+from .._base import limits
 from .._engine.engine import Engine
 from .._pickling.packing import is_packing_for
 from .._submitter import Submitter

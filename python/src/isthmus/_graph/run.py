@@ -16,12 +16,12 @@ from typing import Any, Final
 
 from isthmus_bridge.graphs import Call, evaluate, identity, value_of
 
-from .. import _limits as limits
+from .._base import limits
+from .._base.function_names import node_name
 from .._engine.engine import Engine
 from .._engine.waiting import Condition
-from .._function_names import node_name
 from .._ledger import is_unfetched
-from .._put import put
+from .._requests.put import put
 from .._submitter import Submitter
 from .._task import Node, TaskFunction
 from ..future import Future

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from struct import Struct
 from typing import Final, TypeAlias
 
-from .. import _limits as limits
+from .._base import limits
 from .._ledger import Ledger
 from .._protocol import wire
 from .outbox import Frame

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import Final
 
-from .. import _limits as limits
+from .._base import limits
 from .._ledger import Ledger
 from .._protocol import wire
 from .._protocol.session import Session
@@ -111,7 +111,7 @@ class Joining(Ending):
             self.outage.expect_return()
             ledger.leaves_tasks = "batch" in self._hello
         begun = number(fields, "begun", 0)
-        # No calls in this line; see `_interrupts`.
+        # No calls in this line; see `interrupts`.
         self._begun, self._is_returning, ledger.returns = begun, False, ledger.returns + self._is_returning
         self.session.welcome_received(welcome.epoch, welcome.received, welcome.lowest_version, now, begun)
 

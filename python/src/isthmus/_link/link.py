@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from .. import _limits as limits
+from .._base import limits
 from .._ledger import Callbacks, Ledger
 from .._outcomes import RawOutcome, initializer_words
 from .._protocol import wire
@@ -265,7 +265,7 @@ class Link(Joining):
         session, answers = self.session, self.answers
         while answers and session.phase == "established":
             frame = answers[0]
-            # No calls in these lines; see `_interrupts`.
+            # No calls in these lines; see `interrupts`.
             self.kept[session.last_number + 1] = frame
             del answers[0]
             session.frame_closed(frame.size, _monotonic_ns())

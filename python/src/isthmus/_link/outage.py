@@ -7,7 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, Literal, TypeAlias
 
-from .. import _limits as limits
+from .._base import limits
 
 _logger: Final = logging.getLogger("isthmus")
 

@@ -8,8 +8,8 @@ from dataclasses import replace
 from hashlib import blake2b
 from typing import NamedTuple
 
-from .. import _limits as limits
-from .._folder import FolderWatch
+from .._base import limits
+from .._base.folder import FolderWatch
 from .._ledger import Ledger
 from .._protocol import wire
 from ..errors import LimitExceeded
@@ -75,7 +75,7 @@ class Outbox:
     def add(self, record: bytes, attachments: Sequence[wire.Bytes] = ()) -> None:
         """Append one record. The caller holds the lock."""
         new, size = (record,), len(record)
-        # No calls in these lines; see `_interrupts`.
+        # No calls in these lines; see `interrupts`.
         self.records += new
         self.size += size
         self.attachments += attachments
@@ -93,7 +93,7 @@ class Outbox:
             body = b"".join(records)
             closed = (Frame(len(records), self.tasks, self.task_bytes, body, self.attachments),)
             # Otherwise a signal handler has added something in the meantime. No calls in these lines; see
-            # `_interrupts`.
+            # `interrupts`.
             if self.records is records and self.size == size:
                 self._frames += closed
                 self.records, self.size, self.attachments = [], 0, []
@@ -119,7 +119,7 @@ class Outbox:
 
     def record_sent(self, records: list[bytes], size: int, task_bytes: int) -> None:
         """The first of these records, a task, was sent as a frame and stored. The caller holds the lock."""
-        # No calls in these lines; see `_interrupts`. A signal handler may have added a record or closed a
+        # No calls in these lines; see `interrupts`. A signal handler may have added a record or closed a
         # frame that begins with the same record. That task is then sent again, and the scheduler recognises
         # it.
         if self.records is records:
@@ -133,7 +133,7 @@ class Outbox:
     def sent(self) -> None:
         """The first frame was sent."""
         frame = self._frames[0]
-        # No calls in these lines; see `_interrupts`.
+        # No calls in these lines; see `interrupts`.
         del self._frames[0]
         self.tasks_sent += frame.tasks
         self.bytes_sent += frame.task_bytes
@@ -159,7 +159,7 @@ class Outbox:
             new = (wire.define_function(number, kind, digest.digest(), data, len(attachments)),)
             size = len(new[0])
             # Otherwise a signal handler has defined a function in the meantime. No calls here; see
-            # `_interrupts`.
+            # `interrupts`.
             if self._functions < number:
                 self._functions = number
                 self.records += new

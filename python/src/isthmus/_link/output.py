@@ -7,7 +7,7 @@ import threading
 from collections import deque
 from typing import Any
 
-from .. import _limits as limits
+from .._base import limits
 from .._ledger import label_of
 from .._outcomes import Output, RawOutcome, decode
 from ..future import Future

@@ -13,7 +13,7 @@ from functools import partial
 from struct import Struct
 from typing import Any, Final
 
-from .. import _limits as limits
+from .._base import limits
 from .._protocol import wire
 from .outbox import Frame
 from .state import LinkState

@@ -40,7 +40,7 @@ class _Download:
             raise wire.WireError(f"a chunk of {len(data)} bytes instead of {chunk.size}")
         if self.memory is not None:
             self.memory[chunk.part][chunk.offset : end] = data
-        # No calls in this line; see `_interrupts`.
+        # No calls in this line; see `interrupts`.
         self.last, self.lacking = chunk.number, self.lacking - chunk.size
 
 

@@ -19,13 +19,13 @@ from concurrent.futures import TimeoutError as FutureTimeoutError
 from dataclasses import replace
 from typing import Any, Final
 
-from isthmus_bridge.columns import unpacked
+from isthmus_bridge.values.columns import unpacked
 
-from .. import _limits as limits
+from .._base import limits
+from .._base.interrupts import is_interactive
+from .._base.locks import reentrant_lock
 from .._engine.engine import Engine
 from .._engine.subtasks import current_attempt
-from .._interrupts import is_interactive
-from .._locks import reentrant_lock
 from .._submitter import Submitter
 from .._task import TaskFunction
 from ..errors import ExecutorCrashed, LimitExceeded
@@ -326,7 +326,7 @@ class Feed:
         self._sender.forget()
 
     def stop(self, error: BaseException) -> None:
-        """Cancel the map because of an exception in the thread that reads it; see `_interrupts`."""
+        """Cancel the map because of an exception in the thread that reads it; see `interrupts`."""
         waited = [chunk.future.sequence for chunk in self._pending]
         is_interrupt = isinstance(error, KeyboardInterrupt)
         self.close(running=is_interrupt and is_interactive())

@@ -6,7 +6,7 @@ import os
 from collections.abc import Sequence
 from typing import Any, Final
 
-from .. import _limits as limits
+from .._base import limits
 from .._ledger import is_unfetched, size_of
 from ..future import Future
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 import time
 from collections import deque
 
-from .. import _limits as limits
 from .. import _memory as memory
+from .._base import limits
 from .._engine.engine import Engine
 from .._ledger import is_unfetched
 from .._submitter import Submitter

@@ -14,10 +14,10 @@ from typing import Any
 from isthmus_bridge.chunks import run_chunk
 from isthmus_bridge.references import Reference, are_possible, replaced
 
-from .. import _limits as limits
+from .._base import limits
+from .._base.function_names import function_name
+from .._base.interrupts import raise_if_from_handler
 from .._engine.engine import Engine
-from .._function_names import function_name
-from .._interrupts import raise_if_from_handler
 from .._pickling.diagnosis import too_large_calls, wrapped
 from .._pickling.packing import pack
 from .._protocol import wire

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Any
 
-from .. import _limits as limits
+from .._base import limits
 
 
 class Source:

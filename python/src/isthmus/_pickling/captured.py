@@ -29,7 +29,7 @@ import cloudpickle.cloudpickle as base
 from isthmus_bridge import lazy_annotations as lazy
 from isthmus_bridge.by_value import has_usual_state, is_importable
 
-from .. import _limits as limits
+from .._base import limits
 from .conditions import MISSING, Conditions
 from .packing import PickledByName
 

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from isthmus_bridge.graphs import Listing
 
-from .. import _limits as limits
+from .._base import limits
 from .captured import DISPATCHES, Watch
 from .packing import Packed, PickleOwner, pack
 

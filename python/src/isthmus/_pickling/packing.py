@@ -18,13 +18,13 @@ from typing import Any, Final, NamedTuple, Protocol
 import cloudpickle
 
 from isthmus_bridge import arrays, by_value, mapped
-from isthmus_bridge.bundles import bundled
 from isthmus_bridge.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.graphs import Listing
-from isthmus_bridge.payload_limit import ADVICE
-from isthmus_bridge.pickling import MAIN
+from isthmus_bridge.pickles.bundles import bundled
+from isthmus_bridge.pickles.pickling import MAIN
+from isthmus_bridge.runtime.payload_limit import ADVICE
 
-from .. import _limits as limits
+from .._base import limits
 from ..errors import LimitExceeded
 
 PROTOCOL: Final = 5

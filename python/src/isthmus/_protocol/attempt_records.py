@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from struct import Struct
 from typing import Any, NamedTuple, TypeAlias
 
-from .. import _limits as limits
+from .._base import limits
 from . import wire
 
 _ATTEMPT = Struct("<QQII")

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from struct import Struct
 from typing import Final, NamedTuple
 
-from .. import _limits as limits
+from .._base import limits
 from . import wire
 
 _OFFER, _CHUNK, _RECEIVED, _READ, _ENDED = range(1, 6)

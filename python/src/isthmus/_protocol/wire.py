@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from struct import Struct
 from typing import Final, NamedTuple
 
-from .. import _limits as limits
+from .._base import limits
 from .wire_fields import Bytes as Bytes
 from .wire_fields import FieldValue as FieldValue
 from .wire_fields import WireError as WireError

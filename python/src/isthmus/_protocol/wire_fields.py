@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from struct import Struct
 from typing import Any, Final, TypeAlias
 
-from .. import _limits as limits
+from .._base import limits
 from ..errors import LimitExceeded
 
 Bytes: TypeAlias = bytes | bytearray | memoryview

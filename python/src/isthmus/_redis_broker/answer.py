@@ -11,7 +11,7 @@ from collections.abc import Generator
 from concurrent import futures
 from typing import Any, Final, TypeVar
 
-from .. import _limits as limits
+from .._base import limits
 from .._engine.blocking import BlockedTask
 from .._services.confirmation import Confirmation
 

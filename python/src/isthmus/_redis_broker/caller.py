@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
-from .. import _limits as limits
+from .._base import limits
 from ..errors import ServiceError
 from .address import Address
 from .connection import Connection, Outage, script

@@ -7,7 +7,7 @@ from functools import cache
 from importlib.resources import files
 from typing import Any, Final, NamedTuple
 
-from .. import _limits as limits
+from .._base import limits
 from ..errors import ServiceError
 from .address import Address
 

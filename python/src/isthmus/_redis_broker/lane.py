@@ -17,12 +17,12 @@ from functools import partial
 from queue import Empty, SimpleQueue
 from typing import Any, Final
 
-from isthmus_bridge import task_end
+from isthmus_bridge.runtime import task_end
 
-from .. import _limits as limits
+from .._base import limits
+from .._base.locks import plain_lock
 from .._engine.engine import Engine
 from .._engine.subtasks import Attempt, current_attempt
-from .._locks import plain_lock
 from .._services.calls import warn_of_waiting
 from ..errors import ClusterError, ForkedClientError, ServiceError
 from .address import Address

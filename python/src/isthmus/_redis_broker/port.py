@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from .. import _current
-from .. import _limits as limits
+from .._base import limits
 from .._services.handle import Owner, check_many, engine_of
 from .address import parse
 from .answer import Answer

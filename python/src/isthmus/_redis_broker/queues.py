@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from datetime import timedelta
 from typing import Any, Final, NoReturn, TypeVar
 
-from .. import _limits as limits
+from .._base import limits
 from .._services.confirmation import Confirmation
 from .._services.consumer import Consumer
 from .._services.handle import Owner, check_integer, microseconds

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from .. import _limits as limits
+from .._base import limits
 from ..errors import NotHeld, ServiceError
 from .caller import Caller
 from .requests import Hold, Scope, Settle, Take, rows_of

@@ -7,7 +7,7 @@ import time
 from collections import deque
 from typing import Any
 
-from .. import _limits as limits
+from .._base import limits
 from ..errors import MessageTooLarge, QueueFull, ServiceError
 from .caller import Caller
 from .requests import Put

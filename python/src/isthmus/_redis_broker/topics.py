@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from datetime import timedelta
 from typing import Any, Final, TypeVar
 
-from .. import _limits as limits
+from .._base import limits
 from .._services.confirmation import Confirmation
 from .._services.handle import Owner
 from .._services.topics import Subscription, Topic

@@ -8,8 +8,8 @@ from __future__ import annotations
 import json
 from typing import Any, Final
 
-from .. import _limits as limits
-from .._interrupts import raise_if_from_handler
+from .._base import limits
+from .._base.interrupts import raise_if_from_handler
 from .._protocol.wire import NEUTRAL, PICKLE
 from .._services import codec as shared
 from ..errors import MessageTooLarge, NotSerializable

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from queue import SimpleQueue
 
-from .. import _limits as limits
+from .._base import limits
 from ..errors import ServiceError
 from .address import Address
 from .connection import Connection

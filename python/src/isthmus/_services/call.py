@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 from isthmus_bridge import neutral
 
-from .. import _limits as limits
+from .._base import limits
 from .._engine.engine import Engine
 from .._engine.subtasks import Attempt
 from .._ledger import EXCEPTION, NOTHING, RAW, VALUE, Entry, outcome_lock
@@ -307,7 +307,7 @@ class Group(Call[Any]):
 
 
 class Stream(Call[Any]):
-    """A call with many replies. Any thread takes from `items`, in steps without calls; see `_interrupts`."""
+    """A call with many replies. Any thread takes from `items`, in steps without calls; see `interrupts`."""
 
     def __init__(self, table: Table, limit: int) -> None:
         super().__init__(table, b"")
@@ -331,7 +331,7 @@ class Stream(Call[Any]):
         if place > self._place:
             found = self.parse(value_of(value), payloads)
             size = len(payloads) // max(1, len(found)) or self.item_bytes
-            # No calls in these lines; see `_interrupts`.
+            # No calls in these lines; see `interrupts`.
             self.items += found
             self.received += items
             self._place, self.item_bytes = place, size

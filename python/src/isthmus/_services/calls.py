@@ -16,9 +16,10 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, Final
 
-from isthmus_bridge import neutral, task_end
+from isthmus_bridge import neutral
+from isthmus_bridge.runtime import task_end
 
-from .. import _limits as limits
+from .._base import limits
 from .._engine.engine import Engine
 from .._engine.subtasks import current_attempt
 from .._engine.waiting import Condition
@@ -107,7 +108,7 @@ class Calls:
                 request = ledger.last_call + 1
                 new = (_pack_call(15, call.flags, length, request, self._answered, 0, call.limit) + body,)
                 # Otherwise a signal handler has made a call in the meantime. No calls here; see
-                # `_interrupts`.
+                # `interrupts`.
                 if ledger.last_call < request:
                     call.request = ledger.last_call = request
                     self._open[request] = call
@@ -176,7 +177,7 @@ class Calls:
     def give_up(self, call: Call[Any]) -> None:
         """Nobody will take the result of a call. Cancel it, and give back what it gets nevertheless."""
         if call.request and not call.is_unwanted:
-            # No calls in these lines; see `_interrupts`.
+            # No calls in these lines; see `interrupts`.
             call.is_unwanted = True
             self.unwanted += (call,)
             self._catch_up_later()
@@ -300,7 +301,7 @@ class Calls:
                     if call.is_unwanted:
                         self._catch_up_later()
                     window, length = call.window, len(call.body) + records.CALL_NUMBERS_BYTES
-                    # No calls in these lines; see `_interrupts`.
+                    # No calls in these lines; see `interrupts`.
                     del table[request]
                     call.body = b""
                     if window is not None:

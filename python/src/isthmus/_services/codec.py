@@ -6,10 +6,10 @@ import pickle
 from typing import Any, Final, Literal, TypeAlias
 
 from isthmus_bridge import neutral
-from isthmus_bridge.pickling import dump_by_value
+from isthmus_bridge.pickles.pickling import dump_by_value
 
-from .. import _limits as limits
-from .._interrupts import raise_if_from_handler
+from .._base import limits
+from .._base.interrupts import raise_if_from_handler
 from .._protocol.wire import NEUTRAL, PICKLE
 from ..errors import MessageTooLarge, NotSerializable, pickling_error
 

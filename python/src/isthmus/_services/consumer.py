@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from .. import _limits as limits
+from .._base import limits
 from .call import Items
 from .deliveries import Deliveries, Holder
 from .message import Message

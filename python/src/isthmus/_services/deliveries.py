@@ -8,8 +8,8 @@ from functools import partial
 from struct import Struct
 from typing import Any, Final, TypeAlias
 
-from .. import _limits as limits
-from .._interrupts import raise_if_from_handler
+from .._base import limits
+from .._base.interrupts import raise_if_from_handler
 from .._protocol import service_records as records
 from .._protocol.wire import WireError
 from ..errors import NotHeld
@@ -145,7 +145,7 @@ class Deliveries(Stream):
         """Take the next message that can be decoded. The others become dead letters."""
         items = self.items
         while True:
-            # No calls up to the `try`; see `_interrupts`.
+            # No calls up to the `try`; see `interrupts`.
             if not items:
                 return None
             delivery = items[0]

@@ -10,7 +10,7 @@ from typing import Any, ClassVar, Final, Protocol, TypeVar
 from isthmus_bridge import neutral
 
 from .. import _current
-from .. import _limits as limits
+from .._base import limits
 from .._engine.engine import Engine
 from .._protocol import service_records as records
 from .call import Call

@@ -11,10 +11,10 @@ from typing import Any
 from isthmus_bridge import by_value, neutral
 
 from .. import _command
-from .. import _limits as limits
+from .._base import limits
+from .._base.function_names import function_name
+from .._base.interrupts import raise_if_from_handler
 from .._engine.engine import Engine
-from .._function_names import function_name
-from .._interrupts import raise_if_from_handler
 from .._pickling.diagnosis import not_serializable, wrapped
 from .._pickling.packing import Packed, definition_by_name, neutral_arguments, pack
 from .._protocol import service_records as records

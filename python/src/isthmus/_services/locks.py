@@ -117,7 +117,7 @@ class Lock(Handle):
         try:
             if (yield from ask(calls, call, timeout, lends=self._lends)):
                 held = Held(self._owner(), calls, self.name, call.result())
-                # No calls from here to the block of the `with`; see `_interrupts`.
+                # No calls from here to the block of the `with`; see `interrupts`.
                 if block is not None:
                     self._entered += ((block, held),)
                 return held

@@ -7,7 +7,7 @@ from dataclasses import dataclass, fields
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
 
-from .. import _limits as limits
+from .._base import limits
 from .._protocol import service_records as records
 from ..errors import NotHeld
 from . import deliveries, jobs

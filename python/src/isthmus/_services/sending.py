@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
-from .. import _limits as limits
+from .._base import limits
 from .._engine.waiting import Condition
 from .._protocol import service_records as records
 from .._protocol.wire import FORM_INLINE

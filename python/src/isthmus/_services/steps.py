@@ -13,7 +13,7 @@ from collections.abc import Generator
 from datetime import timedelta
 from typing import Any, TypeAlias, TypeVar
 
-from .. import _limits as limits
+from .._base import limits
 from ..errors import ServiceError
 from .call import Call, Reply, wait_async
 from .calls import Calls

@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
 
-from .. import _limits as limits
-from .._interrupts import raise_if_from_handler
+from .._base import limits
+from .._base.interrupts import raise_if_from_handler
 from .._protocol import service_records as records
 from ..errors import NotHeld
 from .call import Items, Stream
@@ -114,7 +114,7 @@ class Subscription(Generic[T]):
     def _at_hand(self) -> T:
         items = self._stream.items
         while True:
-            # No calls up to the `try`; see `_interrupts`.
+            # No calls up to the `try`; see `interrupts`.
             if not items:
                 none: T = _NONE
                 return none

@@ -6,11 +6,12 @@ import pickle
 from collections import deque
 from typing import Any, Final, Protocol
 
-from isthmus_bridge import calls, neutral, pickling
+from isthmus_bridge import calls, neutral
+from isthmus_bridge.pickles import pickling
 
+from .._base.interrupts import raise_if_from_handler
+from .._base.limits import PAYLOAD_BYTES_MAX
 from .._engine.engine import Engine
-from .._interrupts import raise_if_from_handler
-from .._limits import PAYLOAD_BYTES_MAX
 from .._protocol import service_records as records
 from .._protocol import wire
 from .._services.call import Call

@@ -12,9 +12,9 @@ from typing import Any, Final
 from isthmus_bridge import calls, cancellation
 
 from .. import _current
+from .._base.function_names import function_name
 from .._engine.subtasks import current_attempt
 from .._engine.waiting import running_loop
-from .._function_names import function_name
 from .._running_task import require_native
 from .._services.call import Call, Reply, wait_async
 from ..errors import ClusterError, TaskLost

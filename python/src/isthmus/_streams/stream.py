@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 from isthmus_bridge import neutral
 
+from .._base.interrupts import raise_if_from_handler
 from .._engine.engine import Engine
-from .._interrupts import raise_if_from_handler
 from .._protocol import wire
 from .._services.handle import calls_of
 from .._submitter import Submitter
@@ -141,7 +141,7 @@ class Stream(Generic[T_co]):
         if self._is_closed:
             raise end
         if reader.items:
-            # No calls in these lines; see `_interrupts`.
+            # No calls in these lines; see `interrupts`.
             self._batch = reader.items[0][::-1]
             del reader.items[0]
             return True

@@ -89,7 +89,7 @@ class Writer:
             count, payloads = len(items), b"".join(items)
             size = len(payloads)
             call = self._call("write", neutral.pack({"first": first}), payloads)
-            # No calls in these lines; see `_interrupts`. The service drops what is written twice.
+            # No calls in these lines; see `interrupts`. The service drops what is written twice.
             self._writes += ((call, first, self._sent_bytes),)
             del self._gathered[:count]
             self.first += count

@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from .. import _limits as limits
+from .._base import limits
 from ..errors import ClusterError
 from .channel import Channel
 from .keys import Keys

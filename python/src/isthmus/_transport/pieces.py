@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from struct import Struct
 from typing import Final
 
-from .. import _limits as limits
+from .._base import limits
 from .._protocol import wire
 from .._protocol.wire import Bytes, Missing, WireError
 from .memory import allocate

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from .. import _limits as limits
+from .._base import limits
 from .._protocol.session import MILLISECOND, Session, SessionPolicy
 from .._protocol.wire import FieldValue
 from .channel import Channel

@@ -9,7 +9,7 @@ from typing import Any, Final
 import zmq
 from zmq.utils.monitor import parse_monitor_message
 
-from .. import _limits as limits
+from .._base import limits
 from .._protocol.wire import Bytes
 from ..errors import ClusterError
 from .keys import Keys

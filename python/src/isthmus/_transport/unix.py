@@ -17,10 +17,9 @@ from collections.abc import Sequence
 from itertools import islice, takewhile
 from typing import Final
 
-from .. import _limits as limits
-from .. import _segments as segments
+from .._base import limits
 from .._protocol.wire import Bytes, Missing, WireError
-from . import zmtp
+from . import segments, zmtp
 from .memory import allocate
 
 #: The maximum size of one read. Longer frames are read directly into separate memory.

@@ -1,0 +1,154 @@
+"""Manages attributes of classes that were sent by value, and of enumeration members.
+
+They are handled by name, like globals (see `namespaces`). Values set by a task are kept, changes made by the
+client have precedence, and before a function is called again, it gets the values of the time of its
+submission.
+"""
+
+from __future__ import annotations
+
+import functools
+import types
+import weakref
+from typing import Any, Final
+
+import cloudpickle.cloudpickle as base
+
+from isthmus_bridge.namespaces import ABSENT, loading
+from isthmus_bridge.pickles.marks import Same, data_mark, leaf_mark, mark
+
+__all__ = ["fill"]
+
+#: Special names that no attribute can have: the bases of a class, and the set of its attributes.
+_BASES: Final = "<bases>"
+_NAMES: Final = "<names>"
+
+
+class _Attributes:
+    """The attributes of one class. The attribute of an enumeration member is named `MEMBER.attribute`."""
+
+    __slots__ = ("_owner", "given")
+
+    def __init__(self, owner: type) -> None:
+        self._owner = weakref.ref(owner)
+        self.given: dict[str, object] = {}
+
+    def begin(self, name: str, value: Any) -> None:
+        """Set the value; the existing one is older."""
+        self.put(name, value)
+
+    def renew(self, name: str, value: Any) -> None:
+        """Do nothing: `fill` has already set missing attributes."""
+
+    def put(self, name: str, value: Any) -> None:
+        """Set an attribute, or delete all attributes that are not listed."""
+        owner = self._owner()
+        if owner is None:
+            return
+        if name == _NAMES:
+            for gone in self.given.keys() - value - {_BASES, _NAMES}:
+                del self.given[gone]
+                _delete(owner, gone)
+        elif _get(owner, name) is not value:
+            _set(owner, {name: value})
+
+
+def _get(owner: Any, name: str) -> Any:
+    """The current value."""
+    member, dot, own = name.partition(".")
+    if name == _BASES:
+        return owner.__bases__
+    return (vars(owner[member]) if dot else owner.__dict__).get(own if dot else name, ABSENT)
+
+
+def _set(owner: Any, values: dict[str, Any]) -> None:
+    attributes = {}
+    for name, value in values.items():
+        member, dot, own = name.partition(".")
+        if dot:
+            vars(owner[member])[own] = value
+        elif name != _BASES:
+            attributes[name] = value
+        elif owner.__bases__ != value:
+            type.__setattr__(owner, "__bases__", value)
+    base._class_setstate(owner, (attributes, {}))
+
+
+def _delete(owner: Any, name: str) -> None:
+    member, dot, own = name.partition(".")
+    if dot:
+        vars(owner[member]).pop(own, None)
+    elif name in owner.__dict__:
+        type.__delattr__(owner, name)
+
+
+_known: weakref.WeakKeyDictionary[type, _Attributes] = weakref.WeakKeyDictionary()
+
+
+def fill(
+    kind: Any,
+    attributes: dict[str, Any],
+    members: dict[str, dict[str, Any]],
+    bases: tuple[type, ...] | None,
+    *,
+    is_new: bool,
+) -> None:
+    """Set the received attributes of a class, and delete those that were received before but not now."""
+    values = {} if bases is None else {_BASES: bases}
+    values |= attributes
+    values |= {f"{member}.{name}": value for member, own in members.items() for name, value in own.items()}
+    space = _known.get(kind)
+    if space is None:
+        space = _known[kind] = _Attributes(kind)
+    names, session = frozenset(values), loading.session
+    if session is None:
+        space.put(_NAMES, names)
+        space.given = dict.fromkeys((*names, _NAMES), object())
+        _set(kind, values)
+        return
+    marks: dict[str, object] = {_NAMES: names}
+    changed = {}
+    for name, value in values.items():
+        quick = _quick_mark(value)
+        if quick is not None and type(value) not in _METHODS:
+            marks[name] = quick
+        is_given = quick is not None and space.given.get(name) == (session, quick)
+        if is_new or not is_given or _get(kind, name) is ABSENT:
+            changed[name] = value
+            loading.early.append((space, name))
+    # Instances in the same pickle may need them immediately.
+    _set(kind, changed)
+    loading.found.append((space, {_NAMES: names, **values}, functools.partial(_final_mark, session, marks)))
+
+
+def _final_mark(session: int, marks: dict[str, object], name: str, value: Any) -> object:
+    """The final mark of an attribute.
+
+    Marks differ between sessions, because tasks may have changed the class.
+    """
+    if name in marks:
+        return session, marks[name]
+    found = _method_mark(value) if type(value) in _METHODS else mark(value)
+    return session, object() if found is None else found
+
+
+def _quick_mark(value: Any) -> object | None:
+    """A mark that is valid before the whole pickle has been read. For a method, it may cover only a part."""
+    kind = type(value)
+    if kind in _METHODS:
+        return _method_mark(value)
+    if kind is tuple and value and all(isinstance(one, type) for one in value):
+        return tuple(map(Same, value))
+    return data_mark(value)
+
+
+def _method_mark(value: Any) -> object | None:
+    kind = type(value)
+    if kind is types.FunctionType:
+        return leaf_mark(value)
+    parts = (value.fget, value.fset, value.fdel) if kind is property else (value.__func__,)
+    marks = [leaf_mark(part) for part in parts]
+    return None if None in marks else (kind, marks, value.__doc__)
+
+
+_METHODS: Final = frozenset({types.FunctionType, classmethod, staticmethod, property})

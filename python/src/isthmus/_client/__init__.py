@@ -1,0 +1,1 @@
+"""The parts of `Client`: its arguments, its session, its views and its embedded cluster."""

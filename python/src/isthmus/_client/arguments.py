@@ -1,0 +1,151 @@
+"""Checks the arguments of a client, and makes its hello from them."""
+
+from __future__ import annotations
+
+import getpass
+import os
+import platform
+import sys
+from collections.abc import Callable, Sequence
+from typing import Any, Literal, TypeAlias, get_args
+
+import cloudpickle
+
+from .._base import limits
+from .._engine.subtasks import current_attempt
+from .._link.outage import Timeout
+from .._transport.addresses import split
+from ..errors import ClusterError
+
+#: What the tasks of a client survive.
+Durability: TypeAlias = Literal["none", "journal", "redis"]
+
+
+def slots_of(slots: int | None, max_workers: int | None) -> int | None:
+    """Combine `slots` and `max_workers`, with the standard library's error messages for the latter."""
+    if max_workers is None:
+        return slots
+    if slots is not None:
+        raise TypeError("max_workers is another name for slots: give only one of them")
+    if isinstance(max_workers, bool) or not isinstance(max_workers, int):
+        raise TypeError(f"max_workers is a whole number, not {max_workers!r}")
+    if max_workers <= 0:
+        raise ValueError("max_workers must be greater than 0")
+    return max_workers
+
+
+def check_arguments(
+    address: str | None,
+    slots: int | None,
+    python: object,
+    swift: object,
+    backends: Sequence[str],
+    initializer: Callable[..., object] | None,
+    keys: object,
+    dashboard: object,
+) -> None:
+    """Raise `TypeError` or `ValueError` unless these fit together."""
+    _check_dashboard(dashboard, address)
+    if slots is not None and (isinstance(slots, bool) or not isinstance(slots, int)):
+        raise TypeError(f"slots is a whole number, not {slots!r}")
+    if slots is not None and slots <= 0:
+        raise ValueError("slots must be greater than 0")
+    if isinstance(backends, str) or not all(isinstance(address, str) for address in backends):
+        raise TypeError(f"backends is a list of addresses, as ['dask'], not {backends!r}")
+    if initializer is not None and not callable(initializer):
+        raise TypeError("initializer must be a callable")
+    if keys is not None and (address is None or all(one.startswith("ipc:") for one in split(address))):
+        raise ValueError(f"keys are for tcp addresses; {address or 'an embedded cluster'} needs none")
+    if address is not None:
+        for name, value in (
+            ("slots", slots),
+            ("python", python),
+            ("swift", swift),
+            ("backends", backends or None),
+        ):
+            if value is not None:
+                raise TypeError(
+                    f"{name} is for an embedded cluster: at {address} it is an option of `isthmus worker`"
+                )
+
+
+def check_autoscale(size: object, address: str | None, max_workers: int | None) -> None:
+    """Raise `TypeError` or `ValueError` unless it is None, or a range of workers for an embedded cluster."""
+    if size is None:
+        return
+    if not isinstance(size, (tuple, list)) or [type(count) for count in size] != [int, int]:
+        raise TypeError(f"autoscale is the least and the most workers, as (0, 8), not {size!r}")
+    if not 0 <= size[0] <= size[1] or size[1] == 0:
+        raise ValueError(f"autoscale={size!r}: give (least, most) with 0 <= least <= most and 0 < most")
+    if max_workers is not None:
+        raise TypeError("autoscale has its own maximum: leave max_workers out")
+    if address is not None:
+        raise TypeError(
+            f"autoscale is for an embedded cluster: at {address} it is an option of `isthmus scheduler`"
+        )
+
+
+def _check_dashboard(is_wanted: object, address: str | None) -> None:
+    """Raise `TypeError` unless it is False, or True for an embedded cluster."""
+    if not isinstance(is_wanted, bool):
+        raise TypeError(f"dashboard is True or False, not {is_wanted!r}")
+    if is_wanted and address is not None:
+        raise TypeError(f"dashboard is for an embedded cluster: give the scheduler at {address} --dashboard")
+
+
+def check_times(timeout: Timeout, lease: float | None) -> None:
+    """Raise `TypeError` or `ValueError` unless both are possible."""
+    reconnect_timeout: Any = None if timeout == "auto" else timeout
+    for name, value in (("reconnect_timeout", reconnect_timeout), ("lease", lease)):
+        if value is not None and (isinstance(value, bool) or not isinstance(value, (int, float))):
+            raise TypeError(f"{name} is a number of seconds, not {value!r}")
+    if reconnect_timeout is not None and not reconnect_timeout > 0:
+        raise ValueError("reconnect_timeout must be greater than 0, or None to wait for ever")
+    if lease is not None and not limits.LEASE_SECONDS_MIN <= lease <= limits.LEASE_SECONDS_MAX:
+        raise ValueError(
+            f"lease must be between {limits.LEASE_SECONDS_MIN:g} and {limits.LEASE_SECONDS_MAX:.0f} seconds"
+        )
+
+
+def check_durability(durability: Durability | None, address: str | None) -> None:
+    """Raise `ValueError` for an unknown one, and `ClusterError` for one that an embedded cluster lacks."""
+    if durability is not None and durability not in get_args(Durability):
+        raise ValueError(f'durability is "none", "journal" or "redis", not {durability!r}')
+    if address is None and durability not in (None, "none"):
+        state = "DIR" if durability == "journal" else "redis://HOST:PORT"
+        raise ClusterError(
+            f"an embedded cluster ends with this program, so it cannot have the durability {durability!r}: "
+            f"start `isthmus up --state {state}` and give its address to the client"
+        )
+
+
+def introduction(
+    address: str, name: str, lease: float | None, durability: Durability | None, is_detached: bool
+) -> dict[str, Any]:
+    """The fields of a client's hello."""
+    parent = current_attempt()
+    optional = {
+        "lease_ms": lease and int(lease * 1_000),
+        "transfers": all(one.startswith("tcp:") for one in split(address)),
+        "durability": durability,
+        "batch": name,
+        "detached": is_detached,
+        "parent": parent and not is_detached and f"{parent[0]:016x}-{parent[1]}",
+    }
+    return {field: value for field, value in optional.items() if value} | {
+        "python": f"{sys.version_info.major}.{sys.version_info.minor}",
+        "cloudpickle": str(cloudpickle.__version__),
+        "host": platform.node()[: limits.FIELD_NAME_BYTES_MAX],
+        "pid": os.getpid(),
+        "user": _user()[: limits.FIELD_NAME_BYTES_MAX],
+        "name": name or ("task" if parent else ""),
+        "value_bytes": limits.VALUE_BYTES_UNASKED_MAX,
+    }
+
+
+def _user() -> str:
+    try:
+        return getpass.getuser()
+    except (KeyError, OSError):
+        # The user of a container often has no name.
+        return str(os.getuid())

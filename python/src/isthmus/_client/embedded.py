@@ -1,0 +1,298 @@
+"""An embedded cluster: a child process `isthmus up` that ends together with its client.
+
+The child watches its standard input. When this process ends, even by SIGKILL, the kernel closes the pipe, and
+the child stops immediately with everything that it started.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import fcntl
+import json
+import os
+import re
+import secrets
+import select
+import shutil
+import signal
+import site
+import subprocess
+import sys
+import sysconfig
+import time
+import weakref
+from collections.abc import Sequence
+from pathlib import Path
+from typing import IO, Final
+
+from .._base import limits
+from .._base.folder import working_directory
+from .._hyperlink import Hyperlink
+from ..errors import ClusterError
+
+_LOG_TAIL_BYTES: Final = 4_000
+#: Matches a line of the log with level "error".
+_ERROR: Final = re.compile(r"^\S+ error ", re.MULTILINE)
+#: The number of the system call, which is the same on x86-64 and on Arm.
+_PIDFD_OPEN: Final = 434
+
+
+def find_binary() -> Path:
+    """The path of the executable `isthmus`: from ISTHMUS_BINARY, else in this package, else on PATH."""
+    named = os.environ.get("ISTHMUS_BINARY")
+    if named:
+        if not os.access(named, os.X_OK):
+            raise ClusterError(f"ISTHMUS_BINARY names {named}, which is not an executable file")
+        return Path(named)
+    packaged = Path(__file__).parent.with_name("bin") / "isthmus"
+    if os.access(packaged, os.X_OK):
+        return packaged
+    on_path = shutil.which("isthmus")
+    # Skip this package's console script: it would search for the executable in the same way.
+    if on_path and Path(on_path).resolve() != Path(sys.prefix, "bin", "isthmus").resolve():
+        return Path(on_path)
+    raise ClusterError(
+        "the executable `isthmus` is missing: run `make build` in the repository and install the package "
+        "again with `pip install ./python`, or set ISTHMUS_BINARY to its path"
+    )
+
+
+def base_directory() -> Path:
+    """The folder that contains the folders of this user's clusters.
+
+    `ClusterFolder` in the Swift code has the same rule, so that `isthmus status` finds these clusters.
+    """
+    longest = limits.SOCKET_PATH_BYTES_MAX - len("/embedded-01234567/scheduler.ipc")
+    runtime = os.environ.get("XDG_RUNTIME_DIR")
+    if runtime:
+        base = Path(runtime) / "isthmus"
+        if len(os.fsencode(base)) <= longest and os.access(os.path.join(runtime, ""), os.W_OK):
+            return base
+    return Path(f"/tmp/isthmus-{os.getuid()}")
+
+
+def make_directory() -> Path:
+    """Create a private folder for one cluster."""
+    base = base_directory()
+    try:
+        base.mkdir(mode=0o700, parents=True, exist_ok=True)
+        owner = base.stat()
+        if owner.st_uid != os.getuid() or owner.st_mode & 0o077:
+            raise ClusterError(f"{base} must belong to you and to nobody else: `chmod 700 {base}`")
+        sweep(base)
+        directory = base / f"embedded-{secrets.token_hex(4)}"
+        directory.mkdir(mode=0o700)
+    except OSError as error:
+        raise ClusterError(f"no folder for the sockets of a cluster: {error}") from None
+    return directory
+
+
+def sweep(base: Path) -> None:
+    """Remove the folders of clusters whose client was killed and whose process has ended.
+
+    A running `isthmus up` holds a lock on its log and, once it listens, on the lock file of its socket.
+    """
+    removed = 0
+    with os.scandir(base) as entries:
+        for entry in entries:
+            if removed >= limits.SWEPT_FOLDERS_MAX:
+                return
+            if entry.name.startswith("embedded-") and entry.is_dir(follow_symlinks=False):
+                try:
+                    if _is_abandoned(Path(entry.path)):
+                        shutil.rmtree(entry.path, ignore_errors=True)
+                        removed += 1
+                except OSError:
+                    # It was removed in the meantime, or belongs to another user.
+                    continue
+
+
+def _is_abandoned(directory: Path) -> bool:
+    found = directory.lstat()
+    # A new folder exists for a moment before any file in it is locked.
+    if found.st_uid != os.getuid() or time.time() - found.st_mtime < limits.START_SECONDS:
+        return False
+    return not any(_is_locked(directory / name) for name in ("log", "scheduler.ipc.lock"))
+
+
+def _is_locked(path: Path) -> bool:
+    try:
+        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
+    except FileNotFoundError:
+        return False
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    finally:
+        os.close(descriptor)
+    return False
+
+
+def import_path() -> str:
+    """The entries of `sys.path` that a new interpreter would not have by itself, for PYTHONPATH."""
+    own = {sysconfig.get_path(name) for name in ("stdlib", "platstdlib", "purelib", "platlib")}
+    own |= {os.path.join(path, "lib-dynload") for path in own}
+    own |= {*site.getsitepackages(), site.getusersitepackages()}
+    archive = f"python{sys.version_info.major}{sys.version_info.minor}.zip"
+    own |= {os.path.join(prefix, sys.platlibdir, archive) for prefix in (sys.prefix, sys.base_prefix)}
+    paths = dict.fromkeys(map(os.path.abspath, sys.path))
+    return os.pathsep.join(path for path in paths if path not in own)
+
+
+_running_clusters: weakref.WeakSet[Cluster] = weakref.WeakSet()
+
+
+class Cluster:
+    """A running `isthmus up --embedded`."""
+
+    def __init__(
+        self,
+        slots: int | None,
+        python: str | os.PathLike[str] | None,
+        swift: str | os.PathLike[str] | None,
+        backends: Sequence[str] = (),
+        autoscale: tuple[int, int] | None = None,
+        dashboard: bool = False,
+    ) -> None:
+        binary = find_binary()
+        self.directory = make_directory()
+        self.log = self.directory / "log"
+        #: The working directory of its tasks.
+        self.folder = working_directory()
+        command = [str(binary), "up", "--embedded", "--directory", str(self.directory)]
+        #: Unless it is given, the cluster chooses it and says so when it is ready; older releases do not.
+        self.slots = slots
+        if slots is not None:
+            command += ["--slots", str(slots)]
+        command += ["--python", os.fspath(python) if python is not None else sys.executable]
+        if autoscale is not None:
+            command += ["--autoscale", f"{autoscale[0]}:{autoscale[1]}"]
+        if dashboard:
+            command += ["--dashboard"]
+        if swift is not None:
+            command += ["--swift", os.fspath(swift)]
+        for address in backends:
+            command += ["--backend", address]
+        environment = os.environ | {"PYTHONPATH": import_path()}
+        try:
+            with self.log.open("wb") as log:
+                # The child inherits the lock with the file, so the lock is released when the child ends.
+                fcntl.flock(log, fcntl.LOCK_EX)
+                # A new session, so that Ctrl-C on the terminal reaches only this process.
+                self.process: subprocess.Popen[bytes] = subprocess.Popen(
+                    command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, env=environment,
+                    start_new_session=True,
+                )  # fmt: skip
+        except OSError as error:
+            shutil.rmtree(self.directory, ignore_errors=True)
+            raise ClusterError(f"{binary} cannot be started: {error.strerror}") from None
+        _running_clusters.add(self)
+        self.address = self.control = self.dashboard_url = ""
+        self.descriptor = -1
+
+    def wait_until_ready(self) -> None:
+        """Read the line with the addresses of the cluster. Raises `ClusterError`."""
+        output = _stream(self.process.stdout)
+        # Not `select.select`, which refuses descriptors from 1024 on.
+        poller = select.poll()
+        poller.register(output, select.POLLIN)
+        began = time.monotonic()
+        patience = limits.START_SECONDS
+        line = b""
+        while not line.endswith(b"\n"):
+            waited = time.monotonic() - began
+            if patience == limits.START_SECONDS and _ERROR.search(self._log_tail()):
+                patience = waited + limits.START_WITH_ERROR_SECONDS
+            if waited >= patience:
+                self._give_up(f"did not become ready within {waited:.0f} s")
+            if not poller.poll(1_000 * min(patience - waited, limits.START_LOOK_SECONDS)):
+                continue
+            chunk = os.read(output.fileno(), 4096)
+            if not chunk:
+                self.process.wait()
+                self._give_up(self._exit_description())
+            line += chunk
+        try:
+            ready = json.loads(line)
+            self.address, self.control = str(ready["address"]), str(ready["control"])
+            self.dashboard_url = Hyperlink(ready.get("dashboard", ""))
+            self.slots = ready.get("slots", self.slots)
+        except (ValueError, KeyError, TypeError):
+            self._give_up(f"did not say where it listens: {line[:200]!r}")
+        try:
+            self.descriptor = _open_process(self.process.pid)
+        except OSError as error:
+            self._give_up(f"cannot be watched, which needs pidfd_open of Linux 5.3: {error.strerror}")
+
+    def say_why_it_ended(self) -> str:
+        """Wait for the child to end and describe how it ended."""
+        self.process.wait()
+        return f"the embedded cluster {self._exit_description()}{self.quoted_log()}"
+
+    def stop(self) -> None:
+        """End the child and remove its folder. May be called again."""
+        process = self.process
+        if process.stdin is not None:
+            process.stdin.close()
+        try:
+            process.wait(limits.STOP_SECONDS)
+        except subprocess.TimeoutExpired:
+            process.kill()
+            process.wait()
+        if process.stdout is not None:
+            process.stdout.close()
+        if self.descriptor >= 0:
+            os.close(self.descriptor)
+            self.descriptor = -1
+        shutil.rmtree(self.directory, ignore_errors=True)
+        _running_clusters.discard(self)
+
+    def _give_up(self, words: str) -> None:
+        message = f"the embedded cluster {words}{self.quoted_log()}"
+        self.process.kill()
+        self.stop()
+        raise ClusterError(message)
+
+    def _exit_description(self) -> str:
+        code = self.process.returncode
+        if code is not None and code < 0:
+            return f"was killed by {signal.Signals(-code).name}"
+        return f"ended with exit code {code}"
+
+    def _log_tail(self) -> str:
+        try:
+            return self.log.read_bytes()[-_LOG_TAIL_BYTES:].decode(errors="replace").strip()
+        except OSError:
+            return ""
+
+    def quoted_log(self) -> str:
+        """The end of the log, to be appended to a sentence; empty if there is none."""
+        tail = self._log_tail()
+        return f". The end of its log:\n{tail}" if tail else ""
+
+
+def _open_process(pid: int) -> int:
+    """A descriptor that becomes readable when the process ends. Raises `OSError`."""
+    # A Python that was built for old systems, such as that of conda-forge, has no `os.pidfd_open`.
+    syscall = ctypes.CDLL(None, use_errno=True).syscall
+    descriptor: int = syscall(ctypes.c_long(_PIDFD_OPEN), ctypes.c_long(pid), ctypes.c_long(0))
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return descriptor
+
+
+def _stream(stream: IO[bytes] | None) -> IO[bytes]:
+    assert stream is not None
+    return stream
+
+
+def _close_pipes_in_child() -> None:
+    """Close the pipes in a forked child; otherwise the cluster would survive its client."""
+    for cluster in list(_running_clusters):
+        if cluster.process.stdin is not None:
+            os.close(cluster.process.stdin.fileno())
+    _running_clusters.clear()
+
+
+os.register_at_fork(after_in_child=_close_pipes_in_child)

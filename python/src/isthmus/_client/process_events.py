@@ -1,0 +1,67 @@
+"""What happens to the clients of a process when it exits or forks."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+import threading
+import weakref
+from typing import Final
+
+from .._base.interrupts import is_interactive
+from .._base.locks import reentrant_lock
+from .._engine.engine import Engine
+from .._ledger import reset_outcome_lock
+
+live: weakref.WeakSet[Engine] = weakref.WeakSet()
+#: Held while a forked child opens a session of its own, so that its threads open only one.
+leaving: Final = reentrant_lock()
+
+
+def _has_own_threads() -> bool:
+    """Whether the program will wait for threads, other than those of pools, which are usually idle."""
+    pooled = getattr(sys.modules.get("concurrent.futures.thread"), "_threads_queues", ())
+    main = threading.main_thread()
+    return any(not one.daemon and one is not main and one not in pooled for one in threading.enumerate())
+
+
+def _finish_at_exit() -> None:
+    """Let unfinished tasks finish when a program ends without `shutdown`, like concurrent.futures."""
+    # Detached clients come first, because their cluster may end with another client.
+    engines = sorted(live, key=lambda engine: not engine.ledger.detached)
+    has_threads = _has_own_threads()
+    # The exception that has ended a script. At a prompt, it may be that of any earlier input.
+    error = None if is_interactive() else getattr(sys, "last_value", None)
+    if error is not None:
+        for engine in engines:
+            engine.limit_patience(is_interrupted=isinstance(error, KeyboardInterrupt))
+    try:
+        for engine in engines:
+            # Only callbacks and other threads can still read results.
+            if engine.link.unfetched.wanted == "all" and not has_threads:
+                engine.link.unfetched.wanted = "callbacks"
+            engine.stop_interrupted()
+            engine.close(wait=True)
+    except KeyboardInterrupt:
+        if threading.current_thread() is threading.main_thread():
+            signal.signal(signal.SIGINT, signal.SIG_IGN)
+        for engine in engines:
+            engine.interrupt(wait=False)
+        for engine in engines:
+            if engine.ledger.calls is not None:
+                # Its thread logs the puts that are lost.
+                engine.lead.closed.wait(2 * engine.patience)
+
+
+def _forked() -> None:
+    # Another thread of the parent may have held the lock, even if there is no client left.
+    reset_outcome_lock()
+    leaving._at_fork_reinit()
+    for engine in list(live):
+        engine.forked()
+
+
+# Run this before the program's threads are joined, like concurrent.futures.
+threading._register_atexit(_finish_at_exit)  # type: ignore[attr-defined]
+os.register_at_fork(after_in_child=_forked)

@@ -1,0 +1,245 @@
+"""Methods that a client and its views share: submitting calls and graphs with a set of options."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Any, TypeVar, overload
+
+from isthmus_bridge.references import Reference, are_possible, replaced
+
+from .._base import limits
+from .._batches import map_calls
+from .._engine.engine import Engine
+from .._graph.run import compute, start
+from .._map.feed import map_chunks
+from .._methods.actors import ActorMethods
+from .._methods.collections import CollectionMethods
+from .._methods.gangs import GangMethods
+from .._methods.streams import StreamMethods
+from .._outcomes import Limits
+from .._progress import shown
+from .._requests.put import put
+from .._signatures.calls import Calls
+from .._submitter import Submitter, makes_cached_calls
+from .._task import Node, TaskFunction, TaskMethod
+from ..errors import ForkedClientError
+from ..future import Future, keep, set_limits
+from ..options import SwiftFunction, TaskOptions
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from .._signatures.argument_types import DaskCollection
+    from ..options import Options
+
+T = TypeVar("T")
+
+
+class _Turn(threading.local):
+    """Measures how long submits have blocked this thread's event loop."""
+
+    since = 0.0
+    is_ending = False
+
+    def begin(self) -> None:
+        """The event loop has run other coroutines."""
+        self.since, self.is_ending = time.monotonic(), False
+
+    async def pause(self) -> None:
+        """If the event loop was blocked for too long, let other coroutines run first."""
+        while time.monotonic() - self.since > limits.LOOP_SECONDS:
+            if not self.is_ending:
+                self.is_ending = True
+                asyncio.get_running_loop().call_soon(self.begin)
+            await asyncio.sleep(0)
+
+
+_turn = _Turn()
+
+
+def _cached_calls(engine: Engine, submitter: Submitter) -> Any:
+    from .._cached_tasks.calls import CachedCalls
+
+    return CachedCalls(engine, submitter)
+
+
+makes_cached_calls.append(_cached_calls)
+
+
+class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
+    """Submits calls with one set of options."""
+
+    _engine: Engine
+    _submitter: Submitter
+    _task_options: TaskOptions
+    #: The number of this set of options in the session; 0 for the client itself.
+    _number: int
+    #: The options `timeout` and `deadline`, if one of them is set.
+    _time_limits: Limits | None = None
+    #: Whether the tasks run on another engine, which may already have values of their arguments.
+    _has_backend = False
+    #: See `TaskOptions.is_plain`.
+    _is_plain = True
+    #: The number of slots of an embedded cluster; None if it is not known.
+    _slots: int | None
+
+    def _leave_parent(self) -> None:
+        """In a forked child, replace the parent's session by a new one, if that is possible."""
+        raise NotImplementedError
+
+    if not TYPE_CHECKING:  # `Calls` has the signatures
+
+        def submit(self, fn: Callable[..., T] | SwiftFunction, /, *args: Any, **kwargs: Any) -> Future[T]:
+            """Call `fn(*args, **kwargs)` on the cluster. Returns a future immediately.
+
+            `fn` can be anything that pickle or cloudpickle supports, including lambdas and closures, or
+            `swift(name)`. A future of this client among the arguments, at any depth, represents its value:
+            the task waits for this value, which does not pass through this process. With the option `backend`
+            the same applies to a future of Dask or an object reference of Ray, if the task runs on the
+            cluster that has the value.
+
+            Blocks while the scheduler accepts no more work; use `submit_async` in an event loop. If an
+            argument cannot be pickled, the future gets the exception. Raises `LimitExceeded` if the arguments
+            exceed a limit, `RuntimeError` after `shutdown`, and the reason if the cluster has ended. If
+            `submit` is interrupted, the task is cancelled, because the caller did not receive its future.
+            """
+            number = self._number
+            if self._is_plain and type(fn) is not TaskFunction and type(fn) is not TaskMethod:
+                # Unlike a check, this costs the other calls nothing.
+                try:
+                    return self._submitter.submit(fn, args, kwargs, number)
+                except ForkedClientError:
+                    pass
+            if self._engine.is_inherited:
+                self._leave_parent()
+            found: list[Reference] = []
+            has_options = type(fn) is TaskFunction or type(fn) is TaskMethod
+            if (self._has_backend or has_options) and are_possible() and self._has_engine(fn):
+                args, kwargs = replaced((args, kwargs), found)
+            future: Future[T]
+            if has_options:
+                future = self._submitter.submit_task(fn, args, kwargs, number)
+            else:
+                submitter = self._submitter.cached() if self._task_options.cache else self._submitter
+                future = submitter.submit(fn, args, kwargs, number)
+                if self._time_limits is not None:
+                    set_limits(future, self._time_limits)
+            if found:
+                keep(future, found)
+            return future
+
+        async def submit_async(
+            self, fn: Callable[..., T] | SwiftFunction, /, *args: Any, **kwargs: Any
+        ) -> Future[T]:
+            """Like `submit`, but for event loops. Returns the future when the scheduler accepts the task.
+
+            Where `submit` would block, this waits without blocking the event loop. During many consecutive
+            calls, it lets other coroutines run from time to time. Use `future = await client.submit_async(fn,
+            x)`, then `await future`.
+            """
+            await _turn.pause()
+            engine = self._engine
+            if not engine.is_inherited and engine.ledger.has_credit(limits.COUNTED_PAYLOAD_BYTES_MAX):
+                return self.submit(fn, *args, **kwargs)
+            return await asyncio.to_thread(self.submit, fn, *args, **kwargs)
+
+        def map(
+            self,
+            fn: Callable[..., T] | SwiftFunction,
+            *iterables: Iterable[Any],
+            timeout: float | None = None,
+            chunksize: int | None = None,
+            buffersize: int | None = None,
+            progress: bool | str = False,
+        ) -> Iterator[T]:
+            """Like the built-in `map`, but many calls run on the cluster at once.
+
+            Results are returned in order. The iterables may be endless: they are read a limited way ahead of
+            the results that were taken, partly during this call and partly while results are taken. Elements
+            are sent in chunks. The size of the chunks depends on the run time of the elements, or is
+            `chunksize`. If a result is not available `timeout` seconds after the call of `map`, the iterator
+            raises `TimeoutError`; to limit each call, use the option `timeout`. If `buffersize` is given, at
+            most this many elements are read ahead. `progress` shows a progress bar for the results taken
+            (`pip install 'isthmus[progress]'`); a string is used as its title.
+
+            If the iterator is dropped before its end, calls that have not started are cancelled. If no result
+            was ever requested, all calls are made, with bounded memory. `shutdown`, and therefore the end of
+            a `with` block, also makes the remaining calls, and their results can be taken afterwards. There
+            are two exceptions: iterables without a length from which results were taken, since they may be
+            endless, and maps with `buffersize`. In these cases the iterator raises `RuntimeError` after the
+            elements that were read ahead.
+
+            A detached client submits all calls at once, each as a task of its own, and cancels none.
+            """
+            self._leave_parent()
+            if self._engine.ledger.detached:
+                results = map_calls(partial(self.submit, fn), iterables, timeout, buffersize)
+            else:
+                results = map_chunks(
+                    self, self._engine, self._submitter, self._task_options, self._slots,
+                    fn, iterables, timeout, chunksize, buffersize,
+                )  # fmt: skip
+            return shown(results, iterables, progress, fn) if progress else results
+
+    def put(self, value: T, /) -> Future[T]:
+        """Send a value to the cluster once. The future stands for it in the arguments of any number of calls.
+
+        The value is freed when the future and these calls are gone. It needs no slot, unless it contains
+        futures or the option `result` asks for another codec: then a task makes it. The option `replicas`
+        says how many copies of a large value are kept. Blocks and fails like `submit`.
+        """
+        self._leave_parent()
+        return put(self._engine, self._submitter, value, self._number)
+
+    def _has_engine(self, function: object) -> bool:
+        """Whether calls of this function run on another engine."""
+        if isinstance(function, TaskFunction):
+            return function.merged_options(self._task_options).has_engine
+        return self._has_backend
+
+    def get(self, graph: Mapping[Any, Any] | Any, keys: Any, *, callbacks: Any = None, **_: Any) -> Any:
+        """Compute a graph on the cluster, with each node as a task, and return the values of `keys`.
+
+        `graph` is a dict in Dask's format, with plain values or with Dask's objects; Dask need not be
+        installed. In the plain form, a tuple whose first item is callable is a call. A key among its
+        arguments represents the value of that node, and everything else is data. `keys` is a key, or a list
+        of keys and lists, for which a tuple is returned. The options apply to each task of the graph.
+
+        Only the values of `keys` are sent to this process. If a node raises an exception, it is raised here,
+        and unfinished tasks are cancelled. The same happens on Ctrl-C. If a key is not in the graph,
+        `KeyError` is raised.
+
+        This is a scheduler function for Dask: `dask.compute(x, scheduler=client.get)`. It is also available
+        as `dask_get`. It calls Dask's callbacks, either the given ones or the active ones. Other arguments,
+        which Dask passes on from `compute`, are ignored.
+        """
+        self._leave_parent()
+        return compute(self._engine, self._submitter, self._task_options, graph, keys, callbacks)
+
+    dask_get = get
+
+    @overload
+    def compute(self, nodes: Node[T], **options: Unpack[Options]) -> Future[T]: ...
+
+    @overload
+    def compute(self, nodes: DaskCollection, **options: Unpack[Options]) -> Future[Any]: ...
+
+    @overload
+    def compute(
+        self, nodes: Sequence[Node[Any]] | Sequence[DaskCollection], **options: Unpack[Options]
+    ) -> list[Future[Any]]: ...
+
+    def compute(self, nodes: Any, **options: Any) -> Any:
+        """Submit a graph built with `delayed`, or a Dask collection. Returns the future of its value.
+
+        For a list of nodes or collections, a list of futures is returned, and shared nodes run only once.
+        Values of inner nodes are not sent to this process. `options` are those of `Client.options`, for
+        example `backend="dask"`. They apply to each task and have precedence over those of its function.
+        """
+        asked = self._task_options.changed(options, "compute")
+        self._leave_parent()
+        return start(self._engine, self._submitter, asked, nodes)

@@ -1,0 +1,1 @@
+"""What a client sends beside calls: values, and questions to the scheduler."""

@@ -1,0 +1,70 @@
+"""Waits for answers of the scheduler that are no outcomes: reports, and the acceptance of tasks.
+
+They need no slot, so a task that waits for one does not lend its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from concurrent.futures import TimeoutError as FutureTimeoutError
+from typing import Any
+
+from .._engine.engine import Engine
+from .._engine.waiting import Condition
+from .._submitter import Submitter
+from ..errors import ClusterError, TaskRefused
+
+
+def ask(engine: Engine, submitter: Submitter, encode: Callable[[int], bytes], timeout: float | None) -> Any:
+    """Send the record that `encode` makes for the number of a request, and return the neutral answer.
+
+    Raises `ClusterError` if there is none within `timeout` seconds.
+    """
+    from isthmus_bridge import neutral
+
+    ledger = engine.ledger
+    reports, number = ledger.reports, next(ledger.requests)
+    try:
+        reports[number] = None
+        ledger.questions[number] = record = encode(number)
+        with ledger.outbox_lock:
+            if ledger.refusal is not None:
+                raise submitter.refusal()
+            engine.outbox.add(record)
+        engine.push()
+        answered = Condition(lambda: reports[number] is not None or ledger.has_failed)
+        if not engine.lead.wait_for(answered, timeout):
+            raise ClusterError(f"the scheduler did not answer within {timeout} seconds")
+        report = reports[number]
+    finally:
+        ledger.questions.pop(number, None)
+        reports.pop(number, None)
+    if report is None:
+        raise _why_ended(engine, submitter)
+    return neutral.unpack(report)
+
+
+def flush(engine: Engine, submitter: Submitter, timeout: float | None) -> None:
+    """See `Client.flush`."""
+    ledger = engine.ledger
+    last = ledger.sequence
+    if not ledger.has_failed:
+        engine.push()
+    if not engine.lead.wait_for(Condition(lambda: ledger.has_accepted(last) or ledger.has_failed), timeout):
+        raise FutureTimeoutError(
+            f"the scheduler has accepted {min(ledger.accepted, last)} of {last} tasks after {timeout} seconds"
+        )
+    if not ledger.has_accepted(last):
+        raise _why_ended(engine, submitter)
+    raise_if_batch_lacks_task(engine)
+
+
+def raise_if_batch_lacks_task(engine: Engine) -> None:
+    """Raise `TaskRefused` if a task of a detached client was refused since the last call."""
+    words, engine.ledger.lacking_task = engine.ledger.lacking_task, ""
+    if words:
+        raise TaskRefused(words)
+
+
+def _why_ended(engine: Engine, submitter: Submitter) -> BaseException:
+    return ClusterError("the client was shut down") if engine.ledger.refusal is None else submitter.refusal()
