@@ -1,53 +1,126 @@
 #!/usr/bin/env bash
-# Installs missing Debian packages (as root or with sudo) and creates the virtual environment .venv, in which
-# the Python package is installed from its sources. `--tests` adds what the tests and checks need, and
-# `--docs` what builds the manual.
+# Checks what the build needs, and creates the virtual environment .venv, in which the Python package is
+# installed from its sources. Where apt-get may be used, it installs what the system lacks.
+#
+#   --docs    adds what builds the manual
+#   --tests   adds what the tests and checks use. Tests/kit/needs.py leaves out the tests of what is missing
+#   --retry   is --tests, and repeats the downloads that failed before
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 say() { printf '\033[1m%s\033[0m\n' "$*"; }
 fail() { printf 'setup: %s\n' "$*" >&2; exit 1; }
+has() {
+    local program
+    for program; do PATH=$PATH:/usr/sbin:/sbin command -v "$program" >/dev/null || return 1; done
+}
 
-command -v swift >/dev/null ||
-    fail "no Swift toolchain on PATH. Install Swift 6.3 or later from https://swift.org/install."
-swift_version=$(swift --version 2>/dev/null | sed -nE 's/.*Swift version ([0-9]+\.[0-9]+).*/\1/p' | head -1)
-[ "$(printf '6.3\n%s\n' "$swift_version" | sort -V | head -1)" = 6.3 ] ||
-    fail "Swift $swift_version is too old. Install Swift 6.3 or later from https://swift.org/install."
+mode=${1:-}
+[[ $mode =~ ^(--docs|--tests|--retry)?$ ]] || fail "unknown option $mode. Use --docs, --tests or --retry."
 
-# libzmq is used for connections over TCP, and zlib by gRPC. python3-dev contains Debian's libpython, which
-# executors for /usr/bin/python3 need. iproute2 connects the two simulated hosts of a test, and nftables drops
-# their packets. Redis is Celery's broker.
-packages=(libzmq3-dev zlib1g-dev python3-dev python3-venv)
-[ "${1:-}" != --tests ] || packages+=(chromium iproute2 nftables redis-tools openssl shellcheck systemd)
-# Libraries of Slurm.
-[ "${1:-}" != --tests ] || packages+=(libhwloc15 libnuma1)
-missing=()
-for package in "${packages[@]}"; do
-    status=$(dpkg-query -W -f='${Status}' "$package" 2>/dev/null || true)
-    [ "$status" = "install ok installed" ] || missing+=("$package")
-done
-if [ "${#missing[@]}" -gt 0 ]; then
-    say "Installing Debian packages: ${missing[*]}"
-    command -v apt-get >/dev/null ||
-        fail "apt-get was not found. Install these packages, then run this command again: ${missing[*]}"
-    if [ "$(id -u)" = 0 ]; then root=(); elif command -v sudo >/dev/null; then root=(sudo); else
-        fail "root or sudo is required. Ask an administrator to run: apt-get install ${missing[*]}"
-    fi
-    "${root[@]}" apt-get update -qq
-    "${root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "${missing[@]}" >/dev/null ||
-        fail "apt-get could not install: ${missing[*]}"
-fi
+# What the build needs
+
+get_swift="Install Swift 6.3 or later from https://swift.org/install."
+swift=$(command -v swift) || fail "no Swift toolchain on PATH. $get_swift"
+[[ $(swift --version 2>&1) =~ Swift\ version\ ([0-9]+)\.([0-9]+) ]] ||
+    fail "$swift is not a working Swift compiler. $get_swift"
+((BASH_REMATCH[1] * 100 + BASH_REMATCH[2] >= 603)) || fail "${BASH_REMATCH[0]} is too old. $get_swift"
+# The toolchain's own compiler searches the same folders as the build.
+clang=$(PATH=$(dirname "$(readlink -f "$swift")"):${swift%/*}:$PATH command -v clang) ||
+    fail "the Swift toolchain has no clang. $get_swift"
+
+links() { "$clang" -x c - -include "$1" "-l$2" -o /dev/null <<<'int main(void) { return 0; }' 2>/dev/null; }
+
+# The conditions of a worker, in PythonEnvironment.swift. Py_ENABLE_SHARED does not tell: conda's Python is
+# linked statically, and has the shared library too.
+runs_tasks() {
+    "$1" -I - <<'PY'
+import os, sys, sysconfig
+get = sysconfig.get_config_var
+if sys.version_info < (3, 10) or sys.implementation.name != "cpython" or get("Py_GIL_DISABLED"):
+    sys.exit("CPython 3.10 or later is required, and not its free-threaded build. This is " + sys.version)
+names = [name for name in (get("INSTSONAME"), get("LDLIBRARY")) if name and ".so" in name]
+names.append("libpython%d.%d.so.1.0" % sys.version_info[:2])
+folders = [get("LIBDIR"), sys.base_prefix + "/lib", get("LIBPL"), "%s/%s" % (get("LIBDIR"), get("MULTIARCH"))]
+if not any(os.path.exists("%s/%s" % (folder, name)) for folder in folders for name in names):
+    sys.exit("This Python has no shared library. With pyenv: "
+             "PYTHON_CONFIGURE_OPTS=--enable-shared pyenv install 3.12")
+PY
+}
 
 python=${PYTHON:-python3}
-if [ ! -x .venv/bin/python ]; then
-    "$python" - <<'PY' || fail "$python cannot run tasks. Use another one: PYTHON=/path/to/python make setup"
-import sys, sysconfig
-if sys.version_info < (3, 10):
-    sys.exit(f"Python {sys.version.split()[0]} is too old. Python 3.10 or later is required.")
-if not sysconfig.get_config_var("Py_ENABLE_SHARED"):
-    sys.exit("This Python has no shared library. On Debian: apt-get install python3-dev. "
-             "With pyenv: PYTHON_CONFIGURE_OPTS=--enable-shared pyenv install 3.12")
-PY
+# A creation that failed leaves a Python without pip.
+has_venv() { [ -x .venv/bin/python ] && [ -e .venv/bin/pip ]; }
+
+# Packages help only the system's own Python, which Debian splits into parts.
+lacks_system_python() {
+    local path
+    path=$(command -v "$python") || { [ -z "${PYTHON:-}" ]; return; }
+    [ "$path" -ef /usr/bin/python3 ] && "$path" -c 'import sys; sys.exit(sys.version_info < (3, 10))' &&
+        ! { runs_tasks "$path" && "$path" -c 'import ensurepip'; } 2>/dev/null
+}
+
+# libzmq is used for connections over TCP, and zlib by gRPC. Swift fetches packages with git.
+find_missing() {
+    missing=()
+    links zmq.h zmq || missing+=(libzmq)
+    links zlib.h z || missing+=(zlib)
+    has git || missing+=(git)
+    if ! has_venv && lacks_system_python; then missing+=(Python); fi
+}
+
+packages_for() {
+    for thing in "${missing[@]}"; do
+        case $1:$thing in
+        apt-get:libzmq) echo libzmq3-dev ;;
+        apt-get:zlib) echo zlib1g-dev ;;
+        apt-get:Python) printf '%s\n' python3-dev python3-venv ;;
+        dnf:libzmq | zypper:libzmq) echo zeromq-devel ;;
+        dnf:zlib | zypper:zlib) echo zlib-devel ;;
+        dnf:Python | zypper:Python) echo python3-devel ;;
+        *:libzmq) echo zeromq ;;
+        *) echo "${thing,}" ;;
+        esac
+    done
+}
+
+remedies() {
+    local command
+    for command in "apt-get install" "dnf install" "pacman -S" "zypper install"; do
+        if has "${command% *}"; then echo "  as root: $command $(packages_for "${command% *}" | xargs)"; fi
+    done
+    echo "  with conda: conda install -c conda-forge $(packages_for conda | xargs)"
+    # shellcheck disable=SC2016  # The user's shell expands them.
+    echo '    export CPATH=$CONDA_PREFIX/include {LD_,}LIBRARY_PATH=$CONDA_PREFIX/lib'
+}
+
+as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo -n "$@"; fi; }
+may_install() { has apt-get && as_root true 2>/dev/null; }
+apt_update() {
+    # One source that is out of order makes it fail, and the others may have what is wanted.
+    [ -n "${is_updated:-}" ] || as_root apt-get update -qq || true
+    is_updated=1
+}
+apt_install() {
+    say "Installing Debian packages: $*"
+    apt_update
+    as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "$@" >/dev/null
+}
+
+find_missing
+if [ "${#missing[@]}" -gt 0 ]; then
+    mapfile -t packages < <(packages_for apt-get)
+    # Only the build is worth asking for a password, and only if somebody can type it.
+    if ! may_install && [ -t 0 ] && has apt-get sudo; then
+        sudo -v -p "Password of %p, to install ${packages[*]}: " || true
+    fi
+    if may_install && apt_install "${packages[@]}"; then find_missing; fi
+    [ "${#missing[@]}" = 0 ] ||
+        fail "the build lacks: ${missing[*]}. Install that with its development files:"$'\n'"$(remedies)"
+fi
+
+if ! has_venv; then
+    runs_tasks "$python" || fail "$python cannot run tasks. Use another: PYTHON=/path/to/python make setup"
     say "Creating .venv with $("$python" --version)"
     "$python" -m venv .venv
 fi
@@ -67,40 +140,16 @@ install_requirements() {
     local stamp=.venv/.$1-requirements-installed
     [ "$1/requirements.txt" -nt "$stamp" ] || return 0
     say "Installing $1/requirements.txt into .venv"
-    pip_install -r "$1/requirements.txt"
+    pip_install --no-compile -r "$1/requirements.txt"
+    # pip would use one core, and compile the packages' own tests too. Some files are for other Pythons.
+    .venv/bin/python -m compileall -qq -j0 -x 'site-packages/.*/tests/' .venv/lib 2>/dev/null || true
     touch "$stamp"
 }
-[ "${1:-}" != --docs ] || install_requirements docs
-[ "${1:-}" = --tests ] || exit 0
-
-install_requirements dev
-# Two tests need PyTorch. The usual build is for CUDA and takes gigabytes. Other tests do not see its folder.
-if [ ! -d .venv/torch/torch ]; then
-    say "Installing PyTorch for the CPU into .venv/torch"
-    pip_install --no-deps --no-compile --target .venv/torch torch==2.13.0+cpu 2>/dev/null ||
-        say "pip did not find it, so two tests cannot run. Set PIP_EXTRA_INDEX_URL to PyTorch's CPU builds."
-fi
-# A real conda environment, which is also the tests' Python 3.14. With icu, its sqlite3 needs a newer
-# libstdc++ than the system has.
-if [ ! -x .venv/conda/bin/python ]; then
-    say "Creating the conda environment .venv/conda"
-    conda=$(command -v micromamba || command -v mamba || command -v conda) &&
-        "$conda" create --yes --quiet --prefix "$PWD/.venv/conda" --override-channels --channel conda-forge \
-            python=3.14.8 libsqlite=3.54.1 icu=78.3 cloudpickle=3.1.2 pyzmq=27.2.0 >/dev/null ||
-        say "That needs micromamba, mamba or conda, and conda-forge. Without it, the tests of conda fail."
-fi
-dev/unpack-slurm.sh || say "Slurm was not found, so its tests fail. Run apt-get update, then this again."
-# Installing Debian's Prometheus would start a system service that listens on all addresses, so it is only
-# unpacked. Newer releases have promtool in a package of its own.
-unpack() (
-    mkdir -p .venv/prometheus && cd .venv/prometheus &&
-        apt-get download -qq "$1" 2>/dev/null && dpkg-deb --extract "$1"_*.deb . && rm "$1"_*.deb
-)
-for program in prometheus promtool; do
-    [ ! -x ".venv/prometheus/usr/bin/$program" ] || continue
-    say "Unpacking Debian's $program into .venv/prometheus"
-    unpack "$program" || { apt-get update -qq && unpack "$program"; } ||
-        say "apt-get could not download it, so its tests fail. Run this again after: sudo apt-get update"
-done
-# Debian's package redis-server consists of this link and a system service, which the tests do not need.
-ln -sf /usr/bin/redis-check-rdb .venv/bin/redis-server
+case $mode in
+--docs) install_requirements docs ;;
+--tests | --retry)
+    install_requirements dev
+    # shellcheck source=dev/setup-tests.sh
+    source dev/setup-tests.sh
+    ;;
+esac

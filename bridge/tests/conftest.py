@@ -12,17 +12,17 @@ HERE = Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE), str(HERE.parent / "src")]
 
 import executor_driver as driver  # noqa: E402
-from environments import environment_of  # noqa: E402
-from interpreters import MISSING, PYTHONS  # noqa: E402
+from kit.interpreters import EACH_PYTHON, PYTHONS  # noqa: E402
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-@pytest.fixture(scope="session", params=sorted(PYTHONS))
+@pytest.fixture(scope="session", params=EACH_PYTHON)
 def python(request: pytest.FixtureRequest) -> Path:
     """The `python` of a virtual environment, for each interpreter."""
-    return environment_of(request.param, PYTHONS[request.param])
+    assert request.param.exists(), f"{request.param} is missing: run `make setup-tests`"
+    return request.param
 
 
 @pytest.fixture(scope="session")
@@ -41,12 +41,5 @@ def executor(python: Path, library: str) -> Iterator[driver.Executor]:
 @pytest.fixture
 def one_python() -> Path:
     """The first available interpreter, for tests that do not depend on the version."""
-    name = min(PYTHONS)
-    return environment_of(name, PYTHONS[name])
-
-
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    if MISSING:
-        terminalreporter.write_line(
-            f"executor tests did not use: {', '.join(MISSING)} (set ISTHMUS_PYTHONS to select interpreters)"
-        )
+    assert PYTHONS, "there is no environment for the executors: run `make setup-tests`"
+    return next(iter(PYTHONS.values()))

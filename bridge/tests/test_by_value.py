@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from by_value_cases import CASES, NEWER
-from environments import cloudpickle_of
+from kit.interpreters import cloudpickle_of
 
 PROGRAM = Path(__file__).with_name("by_value_program.py")
 

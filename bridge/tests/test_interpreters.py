@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 import executor_driver as driver
 import pytest
-from interpreters import MISSING, PYTHONS
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -24,12 +23,6 @@ print(json.dumps({
     "sigterm": str(signal.getsignal(signal.SIGTERM)), "argv": sys.argv,
 }))
 """
-
-
-def test_every_interpreter_is_exercised_in_ci() -> None:
-    assert PYTHONS, "no Python with a shared library was found: set ISTHMUS_PYTHONS"
-    if os.environ.get("CI"):
-        assert not MISSING
 
 
 def test_interpreter_state_matches_that_of_the_environment(executor: driver.Executor, python: Path) -> None:
@@ -203,9 +196,10 @@ class TestRefusals:
             assert "wire version 99" in text
             assert "install them together" in text
 
-    def test_the_error_for_missing_cloudpickle_suggests_a_command(self, tmp_path: Path) -> None:
-        base = PYTHONS[min(PYTHONS)]
-        subprocess.run([str(base), "-m", "venv", "--without-pip", str(tmp_path / "bare")], check=True)
+    def test_the_error_for_missing_cloudpickle_suggests_a_command(
+        self, one_python: Path, tmp_path: Path
+    ) -> None:
+        subprocess.run([str(one_python), "-m", "venv", "--without-pip", str(tmp_path / "bare")], check=True)
         python = tmp_path / "bare" / "bin" / "python"
         with driver.Executor(python) as executor:
             assert f"{python} -m pip install cloudpickle" in executor.failed()

@@ -1,0 +1,36 @@
+"""The virtual environments of several Pythons, and the releases of cloudpickle, that dev/setup.sh makes."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from kit.needs import PYTHON_VERSIONS, VENV, has
+
+
+def _find() -> tuple[dict[str, Path], list[str]]:
+    """The `python` of each environment by name, oldest first, and the needs of those that are missing."""
+    folder = VENV / "pythons"
+    if named := os.environ.get("ISTHMUS_PYTHONS"):
+        return {path: folder / f"_{path.replace('/', '_')}/bin/python" for path in named.split(":")}, []
+    libraries = sorted(folder.glob("[!_]*/lib/python3.*"), key=lambda library: (library.name, library))
+    found = {library.parents[1].name: library.parents[1] / "bin/python" for library in libraries}
+    wanted = ["conda", "system-python", *(f"python{version}" for version in PYTHON_VERSIONS)]
+    return found, [need for need in wanted if not has(need)]
+
+
+PYTHONS, _MISSING = _find()
+#: The parameters of a test that runs with each Python. A missing one is among them, so that it is listed.
+EACH_PYTHON = [
+    *(pytest.param(python, id=name) for name, python in PYTHONS.items()),
+    *(pytest.param(None, id=need, marks=pytest.mark.needs(need)) for need in _MISSING),
+]
+
+
+def cloudpickle_of(release: str) -> str:
+    """A folder with this release of cloudpickle for `PYTHONPATH`, which works with every interpreter."""
+    folder = VENV / "cloudpickle" / release
+    assert folder.is_dir(), f"{folder} is missing: run `make setup-tests`"
+    return str(folder)
