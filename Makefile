@@ -1,7 +1,7 @@
 # The commands for working with this repository. `make` without arguments lists them.
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-tests demo build quick check test test-long docs fuzz simulate soak mutants bench \
-	setup-bench wheel proto clean
+	test-samples setup-bench wheel proto clean
 # Swift uses all cores by itself, and tests with real clocks should not compete with a build.
 .NOTPARALLEL:
 
@@ -28,18 +28,24 @@ check: setup-tests ## check formatting, lint and types
 	@dev/check.sh
 
 # Installing and checking use one core, so the build runs beside them. `env` lets Ctrl-C reach it.
-test: setup ## check, then run every kind of test
-	@env --default-signal=INT dev/build-products.sh --programs & \
-		$(MAKE) --no-print-directory check docs; checked=$$?; wait $$! && exit $$checked
+test: setup ## check, build, then run every kind of test (PART=cache: one part, without checks; SHUFFLE=7)
+	@dev/test.sh --check-part
+	@env --default-signal=INT dev/build-products.sh --all & \
+		$(MAKE) --no-print-directory $(if $(PART),setup-tests,check docs); checked=$$?; wait $$! && exit $$checked
 	@dev/test.sh
 
-test-long: fuzz soak mutants simulate ## run the four long campaigns below, and Dask's tests in full (three hours)
+# These need builds of their own. They come first, to show within minutes whether the campaigns can work.
+test-samples: setup-tests ## run the fuzzer and a few mutants briefly, from fixed seeds
+	@dev/fuzz.sh --runs 200000
+	@dev/mutants.sh --sample
+
+test-long: test-samples fuzz soak mutants simulate ## also the four campaigns below, and all of Dask's tests (three hours)
 	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 python/tests/dask/test_dask.py
 
 fuzz: setup-tests ## fuzz each decoder for one minute
 	@dev/fuzz.sh
 
-soak: setup-tests build ## run 100,000 tasks under random faults and check them (as root; SECONDS=300 TASKS=... SEED=...)
+soak: setup-tests build ## run 100,000 tasks under random faults and check them (SECONDS=300 TASKS=... SEED=...)
 	@.venv/bin/python -m benchmarks.soak $(SECONDS:%=--seconds %) $(TASKS:%=--tasks %) $(SEED:%=--seed %)
 
 mutants: setup-tests ## check that the simulator finds the bugs in Tests/Mutants

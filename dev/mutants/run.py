@@ -195,7 +195,7 @@ def main() -> int:
     parser.add_argument("names", nargs="*", help="mutants to test (default: all)")
     parser.add_argument("--minutes", type=float, default=30, help="time for the simulator")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="number of parallel processes")
-    parser.add_argument("--sample", action="store_true", help="the short run of `make test`")
+    parser.add_argument("--sample", action="store_true", help="the short run of `make test-samples`")
     arguments = parser.parse_args()
     every = {patch.stem: patch for patch in sorted((ROOT / "Tests/Mutants").glob("*.patch"))}
     if unknown := [name for name in arguments.names if name not in every]:

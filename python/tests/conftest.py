@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 import tempfile
 from collections.abc import Callable, Iterator
@@ -13,17 +12,10 @@ import pytest
 # Executors import `client_tasks` by name. The client passes its import path on to its embedded cluster.
 sys.path.insert(0, str(Path(__file__).resolve().with_name("support")))
 
-from client_support import ROOT, StandIns
+from client_support import StandIns
+from kit.clients import shared
 
 from isthmus import Client
-
-
-@pytest.fixture(scope="session", autouse=True)
-def binary() -> None:
-    """Use the executables of this checkout unless `ISTHMUS_BINARY` is set."""
-    built = ROOT / ".build" / "release" / "isthmus"
-    if "ISTHMUS_BINARY" not in os.environ and built.exists():
-        os.environ["ISTHMUS_BINARY"] = str(built)
 
 
 @pytest.fixture(scope="session")
@@ -40,7 +32,7 @@ def shared_clients(stand_ins: StandIns) -> Iterator[Callable[[str], Client]]:
 
     def get(kind: str) -> Client:
         if kind not in made:
-            made[kind] = Client(stand_ins.start()) if kind == "stand-in" else Client(slots=2)
+            made[kind] = shared(Client(stand_ins.start()) if kind == "stand-in" else Client(slots=2))
         return made[kind]
 
     yield get

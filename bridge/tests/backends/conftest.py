@@ -21,6 +21,9 @@ if TYPE_CHECKING:
 
     from isthmus.client import TaskView
 
+#: One runner has all tests of an engine, so that it starts only once.
+KINDS = [pytest.param(kind, marks=pytest.mark.xdist_group(kind)) for kind in sorted(engines.KINDS)]
+
 
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     """Apply the mark `engines`. With `parametrize`, pytest would start an engine several times."""
@@ -32,7 +35,7 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     items[:] = filter(applies, items)
 
 
-@pytest.fixture(scope="session", params=sorted(engines.KINDS))
+@pytest.fixture(scope="package", params=KINDS)
 def engine(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[engines.Engine]:
@@ -53,13 +56,13 @@ def engine(
         shutil.rmtree(folder, ignore_errors=True)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def cluster(engine: engines.Engine) -> Cluster:
     """The cluster that the engine belongs to."""
     return engine.cluster
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def client(cluster: Cluster, engine: engines.Engine) -> TaskView:
     """A client whose tasks run on the engine.
 

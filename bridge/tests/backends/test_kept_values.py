@@ -71,7 +71,7 @@ def value(outcome: base.Outcome) -> Any:
     return pickle.loads(data, buffers=buffers)
 
 
-@pytest.mark.parametrize("engine", ENGINES, indirect=True)
+@pytest.mark.engines(*ENGINES)
 def test_a_large_value_is_not_sent_to_the_engine_again(backend: Backend) -> None:
     made = backend.run(bytes, SIZE)
     assert value(backend.run(len, FirstValue(), kept=made.kept)) == SIZE
@@ -79,7 +79,7 @@ def test_a_large_value_is_not_sent_to_the_engine_again(backend: Backend) -> None
     assert value(backend.run(len, FirstValue(), kept=made.kept, attempt=2)) == len(b"other")
 
 
-@pytest.mark.parametrize("engine", ["dask"], indirect=True)
+@pytest.mark.engines("dask")
 def test_a_call_is_returned_unstarted_if_the_engine_has_lost_its_value(backend: Backend) -> None:
     made = backend.run(bytes, SIZE)
     made.kept.handle.cancel(force=True)
@@ -88,7 +88,7 @@ def test_a_call_is_returned_unstarted_if_the_engine_has_lost_its_value(backend: 
     assert not outcome.may_have_run
 
 
-@pytest.mark.parametrize("engine", ["dask"], indirect=True)
+@pytest.mark.engines("dask")
 def test_dask_passes_the_value_of_a_task_on(client: TaskView) -> None:
     def count_inputs(value: bytes) -> tuple[int, list[int]]:
         from distributed import get_worker

@@ -59,7 +59,7 @@ if __name__ == "__main__":
 """
 
 
-@pytest.mark.parametrize("engine", ["dask", "ray"], indirect=True)
+@pytest.mark.engines("dask", "ray")
 def test_values_of_the_engine_are_arguments(client: TaskView, engine: Engine, cluster: Cluster) -> None:
     begin = BEGIN[engine.name].format(**vars(engine)).strip().replace("\n", "\n    ")
     program = PROGRAM.format(begin=begin, address=cluster.address, name=engine.name, seconds=SECONDS)
@@ -72,7 +72,7 @@ def test_values_of_the_engine_are_arguments(client: TaskView, engine: Engine, cl
     assert told.stdout.splitlines() == ["(3, 1)", "7", "ValueError('no luck')", "11", "[4, 6]"]
 
 
-@pytest.mark.parametrize("engine", ["dask"], indirect=True)
+@pytest.mark.engines("dask")
 def test_values_of_another_cluster_are_refused(client: TaskView) -> None:
     import distributed
 
@@ -82,7 +82,7 @@ def test_values_of_another_cluster_are_refused(client: TaskView) -> None:
     assert "another Dask cluster" in str(error)
 
 
-@pytest.mark.parametrize("engine", ["futures"], indirect=True)
+@pytest.mark.engines("futures")
 def test_values_of_another_engine_are_refused(client: TaskView) -> None:
     import distributed
 

@@ -1,0 +1,57 @@
+"""The kit keeps tests apart: their clients and their ports."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+from kit.cluster import IMPORT_PATH
+from kit.ports import PORTS_PER_PROCESS, free_port
+
+TESTS = """
+import isthmus, pytest
+
+kept = []
+
+@pytest.fixture(scope="module")
+def client():
+    with isthmus.Client(slots=1) as client:
+        yield client
+
+def test_asks(client):
+    assert isthmus.get_client() is client
+
+def test_leaks(client):
+    kept.append(isthmus.Client(client.address))
+
+def test_does_not_ask():
+    with pytest.raises(isthmus.ClusterError, match="no client is current:"):
+        isthmus.get_client()
+
+def test_asks_again(client):
+    assert isthmus.get_client() is client
+"""
+
+
+def python(*arguments: str, folder: Path | None = None) -> str:
+    environment = os.environ | {"PYTHONPATH": IMPORT_PATH, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    command = [sys.executable, *arguments]
+    return subprocess.run(
+        command, cwd=folder, env=environment, stdout=subprocess.PIPE, text=True, check=False
+    ).stdout
+
+
+def test_only_the_test_that_leaves_a_client_open_fails(tmp_path: Path) -> None:
+    (tmp_path / "test_some.py").write_text(TESTS)
+    output = python("-m", "pytest", "-p", "kit.clients", "--color=no", folder=tmp_path)
+    assert re.findall(r"(?m)^(?:ERROR|FAILED) \S+::(\w+)", output) == ["test_leaks"], output
+    assert "has left clients open" in output
+    assert "4 passed" in output
+
+
+def test_another_process_gets_other_ports() -> None:
+    own = {free_port() for _ in range(PORTS_PER_PROCESS)}
+    assert int(python("-c", "from kit.ports import free_port; print(free_port())")) not in own
