@@ -10,7 +10,6 @@ raises a `NeutralError` that names the type and its place, and says what to do.
 
 from __future__ import annotations
 
-import importlib
 import struct
 import sys
 from typing import TYPE_CHECKING, Any
@@ -323,8 +322,10 @@ class _Packer:
 
 def _actor(form: dict[Any, Any]) -> Any:
     """The handle of an actor. It stays a map where only the bridge is installed."""
+    from isthmus_bridge.runtime import client_features
+
     try:
-        return importlib.import_module("isthmus._actors.handle").from_neutral(form)
+        return client_features.load().actor(form)
     except ModuleNotFoundError:
         return form
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import importlib
 import pickle
 from collections.abc import Iterator
 from typing import Final
 
 from isthmus_bridge.cached.entries import Entry
+from isthmus_bridge.runtime import client_features
 
 __all__ = ["NAME", "InCluster", "turn"]
 
@@ -20,7 +20,7 @@ class InCluster:
 
     def __init__(self, handle: bytes) -> None:
         self._cache = pickle.loads(handle)
-        self._unavailable = importlib.import_module("isthmus.errors").ClusterError
+        self._unavailable = client_features.load().unavailable
 
     def get(self, key: str) -> Entry | None:
         """The stored result; None if there is none, or the cache does not answer."""
@@ -51,10 +51,10 @@ def turn(key: str) -> Iterator[None]:
     """
     with contextlib.ExitStack() as stack:
         try:
-            isthmus = importlib.import_module("isthmus")
+            client = client_features.load()
         except ImportError:
             pass
         else:
-            with contextlib.suppress(isthmus.ClusterError):
-                stack.enter_context(isthmus.current().lock(f"{NAME}/{key}"))
+            with contextlib.suppress(client.unavailable):
+                stack.enter_context(client.lock(f"{NAME}/{key}"))
         yield

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import importlib
 import inspect
 import pickle
 import sys
@@ -11,6 +10,7 @@ import threading
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.pickles.pickling import dump_by_value
+from isthmus_bridge.runtime import client_features
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -25,8 +25,7 @@ class Checkpoints:
     def __init__(self, instance: Any, period: float) -> None:
         self._instance = instance
         self._period = period
-        # The bridge does not depend on the client; only actors with checkpoints need it.
-        self._store: Any = importlib.import_module("isthmus._actors.store").CheckpointStore()
+        self._store = client_features.load().checkpoint_store()
         #: Held during a call of a serial actor, so that no checkpoint has half of its changes.
         self._quiet: contextlib.AbstractContextManager[Any] = contextlib.nullcontext()
         #: Held from taking a state until it is sent, so that a newer state is never overtaken.

@@ -1,4 +1,4 @@
-"""How an actor reaches its checkpoint, which the scheduler keeps. The bridge imports this by its name."""
+"""How an actor reaches its checkpoint, which the scheduler keeps."""
 
 from __future__ import annotations
 
