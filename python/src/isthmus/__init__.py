@@ -85,7 +85,7 @@ if TYPE_CHECKING:
 
 _register_with_joblib()
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
 __all__ = [
     "ALL_COMPLETED",
