@@ -1,4 +1,4 @@
-// The Swift side of Tests/Cluster/test_redis_swift.py. Its arguments are a role, the address of a scheduler,
+// The Swift side of test_redis_swift.py. Its arguments are a role, the address of a scheduler,
 // the URL of Redis, and the name of a queue or a topic. It prints what it sees. Without a role, it is an
 // executor.
 

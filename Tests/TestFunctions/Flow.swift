@@ -1,7 +1,7 @@
 import Foundation
 import Isthmus
 
-/// A client for `Tests/Cluster/test_flow.py`. It sends a large argument, puts a large value and fetches it.
+/// A client for `test_flow.py`. It sends a large argument, puts a large value and fetches it.
 /// During each of these, it waits for a line of input and then runs small tasks. It prints what ends.
 func runFlowClient(address: String, keys: String, bytes: Int) async throws {
     let client = try await Client(connecting: address, keys: keys)

@@ -110,7 +110,7 @@ if CommandLine.arguments.dropFirst().first == "map" {
     // A client that prints the first byte of each large result of a map.
     let client = try await Client(connecting: CommandLine.arguments[2])
     let logs = repeatElement(CommandLine.arguments[3], count: 12)
-    let late = TaskFunction.python("store_kit:first_is_last")
+    let late = TaskFunction.python("kit.stores:first_is_last")
     for try await value in client.map(late, over: 0..., logs, as: Data.self, options: TaskOptions(retries: 1))
     {
         print(value.first ?? .max)
@@ -132,7 +132,7 @@ if CommandLine.arguments.dropFirst().first == "shutdown" {
 if CommandLine.arguments.dropFirst().first == "refetch" {
     // A client that awaits the same large value once for each line of its input.
     let client = try await Client(connecting: CommandLine.arguments[2])
-    let task = try await client.submit(.python("store_kit:once"), CommandLine.arguments[3], as: NDArray.self)
+    let task = try await client.submit(.python("kit.stores:once"), CommandLine.arguments[3], as: NDArray.self)
     var answer = "ended after attempt \(try await task.outcome.attempt)"
     while true {
         FileHandle.standardOutput.write(Data("\(answer)\n".utf8))

@@ -1,4 +1,4 @@
-// Prints the history of a simulated cache under faults, for the checkers in Tests/Cluster/histories:
+// Prints the history of a simulated cache under faults, for the checkers in Tests/kit/histories:
 //
 //     VirtualCache LEVEL REPLICAS SEED [lease | read-lease | epoch]
 //
