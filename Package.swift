@@ -23,7 +23,7 @@ let staticRuntimes: [LinkerSetting] = [
     // ICU, which has the time zones, must be followed by the library of C++.
     .unsafeFlags(["-lstdc++"]),
     // If the executor loaded the system's libstdc++, the newer one of a conda environment would be ignored.
-    .unsafeFlags(["-L", Context.packageDirectory + "/Sources/CStandalone/linker"]),
+    .unsafeFlags(["-L", Context.packageDirectory + "/Sources/Base/CStandalone/linker"]),
     .unsafeFlags(["-Xclang-linker", "-static-libgcc"]),
 ]
 
@@ -31,7 +31,7 @@ let staticRuntimes: [LinkerSetting] = [
 /// export those nor use the ones of the process.
 let loadableRuntimes: [LinkerSetting] = [
     .unsafeFlags(["-static-stdlib", "-Xclang-linker", "-static-libgcc"]),
-    .unsafeFlags(["-L", Context.packageDirectory + "/Sources/CStandalone/linker"]),
+    .unsafeFlags(["-L", Context.packageDirectory + "/Sources/Base/CStandalone/linker"]),
     .unsafeFlags(["-Xlinker", "--exclude-libs=ALL", "-Xlinker", "-Bsymbolic", "-Xlinker", "--no-undefined"]),
 ]
 
@@ -63,6 +63,12 @@ func tests(
         swiftSettings: settings + (computes ? [] : [.unsafeFlags(["-Onone"])]))
 }
 
+/// Adds targets, each of which has a folder of its name in `path`.
+@MainActor func folder(_ path: String, _ targets: [Target]) {
+    for target in targets { target.path = "\(path)/\(target.name)" }
+    package.targets += targets
+}
+
 let package = Package(
     name: "isthmus",
     products: [
@@ -92,23 +98,93 @@ let package = Package(
         .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1", traits: []),
         .package(url: "https://github.com/apple/swift-http-types.git", from: "1.8.0", traits: []),
         .package(url: "https://github.com/LebJe/TOMLKit.git", exact: "0.6.0"),
-    ],
-    targets: [
-        // MARK: The words
+    ]
+)
+
+let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
+let coreMetrics = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
+let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
+let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
+
+// MARK: The product. A folder imports only itself and those before it.
+
+folder(
+    "Sources/Base",
+    [
         inlined("TaskModel"),
         ours("Wire", ["TaskModel"]),
+        .target(name: "CPosix"),
+        ours("Posix", ["TaskModel", "CPosix"]),
+        .target(name: "CStandalone", exclude: ["linker"]),
+        ours("SettingsFile", ["Posix", "TaskModel", .product(name: "TOMLKit", package: "TOMLKit")]),
+        ours("MetricStore", ["TaskModel", coreMetrics]),
+        ours(
+            "MetricReports",
+            ["MetricStore", "Wire", "TaskModel", coreMetrics]),
+    ])
 
-        // MARK: Deciding
+folder(
+    "Sources/Transport",
+    [
+        .systemLibrary(name: "CZeroMQ", providers: [.apt(["libzmq3-dev"])]),
+        ours("ZeroMQ", ["CZeroMQ", "Posix"]),
         inlined("SessionCore", ["TaskModel"]),
-        ours("SchedulerCore", ["TaskModel"]),
-        ours("WorkerCore", ["TaskModel"]),
-        ours("ObjectCore", ["TaskModel"]),
-        ours("GossipCore", ["TaskModel"]),
-        ours("ScalingCore", ["TaskModel"]),
-        ours("CacheCore", ["TaskModel"]),
+        ours("SessionTransport", ["SessionCore", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
+    ])
 
-        // MARK: Serving beside the scheduler
+folder(
+    "Sources/Storage",
+    [
+        ours("ObjectCore", ["TaskModel"]),
+        ours("ObjectStore", ["ObjectCore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
+        ours("ChunkCipher", ["ObjectStore", "ZeroMQ", .product(name: "Crypto", package: "swift-crypto")]),
+        ours("StateStore", ["Wire", "TaskModel", "Posix"]),
+        ours(
+            "RedisStore",
+            [
+                "StateStore", "TaskModel", "Posix", logging,
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl"),
+            ]),
+    ])
+
+folder(
+    "Sources/Scheduler",
+    [
+        ours("SchedulerCore", ["TaskModel"]),
         ours("Services", ["Wire", "TaskModel", .product(name: "DequeModule", package: "swift-collections")]),
+        ours(
+            "SchedulerServer",
+            [
+                "SchedulerCore", "ObjectCore", "StateStore", "ObjectStore", "SessionTransport", "Wire",
+                "Services", "TaskModel", "ZeroMQ", "Posix", logging, lifecycle,
+                .product(name: "Metrics", package: "swift-metrics"),
+            ]),
+    ])
+
+folder(
+    "Sources/Worker",
+    [
+        ours("WorkerCore", ["TaskModel"]),
+        ours(
+            "WorkerServer",
+            [
+                "WorkerCore", "ObjectCore", "ObjectStore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ",
+                "Posix", logging, lifecycle,
+                .product(name: "Metrics", package: "swift-metrics"),
+            ]),
+        ours("ExecutorRuntime", ["Wire", "TaskModel", "Posix"]),
+        .target(name: "CPython"),
+        .target(name: "CProcessState"),
+        ours(
+            "PythonHost", ["CPython", "CProcessState", "ExecutorRuntime", "Wire", "TaskModel", "Posix"]),
+        ours("CommandHost", ["ExecutorRuntime", "Wire", "TaskModel", "Posix"]),
+    ])
+
+folder(
+    "Sources/Features",
+    [
         ours(
             "Broker",
             [
@@ -116,71 +192,123 @@ let package = Package(
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "HeapModule", package: "swift-collections"),
             ]),
-
+        ours("CacheCore", ["TaskModel"]),
         ours("CacheWire", ["CacheCore", "Wire", "TaskModel", "Posix"]),
         ours("CacheService", ["CacheCore", "CacheWire", "Services", "Wire", "TaskModel"]),
         ours(
             "CacheServer",
             [
                 "CacheCore", "CacheWire", "WorkerServer", "ObjectStore", "SessionTransport", "Wire",
-                "TaskModel",
-                "ZeroMQ", "Posix", .product(name: "Logging", package: "swift-log"),
+                "TaskModel", "ZeroMQ", "Posix", logging,
             ]),
-
-        ours("SettingsFile", ["Posix", "TaskModel", .product(name: "TOMLKit", package: "TOMLKit")]),
-
-        ours(
-            "Autoscaler",
-            [
-                "ScalingCore", "SchedulerServer", "SchedulerCore", "MetricStore", "Wire", "TaskModel",
-                "Posix",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ]),
-
-        // MARK: Watching
-        ours("MetricStore", ["TaskModel", .product(name: "CoreMetrics", package: "swift-metrics")]),
-        ours(
-            "MetricReports",
-            ["MetricStore", "Wire", "TaskModel", .product(name: "CoreMetrics", package: "swift-metrics")]),
         ours(
             "UserMetrics",
             [
-                "MetricReports", "MetricStore", "Services", "Wire", "TaskModel", "Posix",
-                .product(name: "Logging", package: "swift-log"),
+                "MetricReports", "MetricStore", "Services", "Wire", "TaskModel", "Posix", logging,
             ]),
+    ])
+
+folder(
+    "Sources/Operations",
+    [
         ours("Inspection", ["TaskModel"]),
+        .target(
+            name: "ControlAPI",
+            dependencies: [
+                .product(name: "GRPCCore", package: "grpc-swift-2"),
+                .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"),
+                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
+            ],
+            exclude: ["Protos", "Generated/protos.sha256"],
+            swiftSettings: generatedSettings),
+        ours(
+            "ControlServer",
+            [
+                "ControlAPI", "SchedulerServer", "WorkerServer", "Wire", "TaskModel", "Posix", "MetricStore",
+                "Inspection", logging, coreMetrics, lifecycle,
+                .product(name: "GRPCCore", package: "grpc-swift-2"),
+                .product(name: "GRPCNIOTransportHTTP2", package: "grpc-swift-nio-transport"),
+                .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"),
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOTLS", package: "swift-nio"),
+                .product(name: "NIOHPACK", package: "swift-nio-http2"),
+                .product(name: "NIOHTTP2", package: "swift-nio-http2"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl"),
+                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
+            ]),
         ours("MonitorState", ["MetricStore", "SettingsFile", "TaskModel"]),
         ours(
             "Monitor",
             [
                 "MonitorState", "MetricStore", "Inspection", "SettingsFile", "SchedulerServer",
-                "SchedulerCore",
-                "StateStore", "Wire", "TaskModel", "Posix",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "CoreMetrics", package: "swift-metrics"),
+                "SchedulerCore", "StateStore", "Wire", "TaskModel", "Posix", logging, coreMetrics, lifecycle,
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOSSL", package: "swift-nio-ssl"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ]),
         .target(name: "CDashboardPage"),
         .target(
             name: "Dashboard",
             dependencies: [
-                "CDashboardPage", "Inspection", "TaskModel",
-                .product(name: "Logging", package: "swift-log"),
+                "CDashboardPage", "Inspection", "TaskModel", logging, lifecycle,
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOSSL", package: "swift-nio-ssl"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
                 .product(name: "HummingbirdCore", package: "hummingbird"),
                 .product(name: "HummingbirdTLS", package: "hummingbird"),
                 .product(name: "HTTPTypes", package: "swift-http-types"),
             ], exclude: ["Page"], swiftSettings: settings),
+        ours("ScalingCore", ["TaskModel"]),
+        ours(
+            "Autoscaler",
+            [
+                "ScalingCore", "SchedulerServer", "SchedulerCore", "MetricStore", "Wire", "TaskModel",
+                "Posix", logging, lifecycle,
+            ]),
+        ours("GossipCore", ["TaskModel"]),
+        ours(
+            "Membership",
+            [
+                "GossipCore", "SchedulerServer", "SessionTransport", "Inspection", "MetricStore", "Wire",
+                "TaskModel", "Posix", logging, lifecycle,
+                .product(name: "Crypto", package: "swift-crypto"),
+            ]),
+    ])
 
-        // MARK: Proving
+folder(
+    "Sources/Libraries",
+    [
+        ours(
+            "Isthmus",
+            [
+                "SessionTransport", "ExecutorRuntime", "Wire", "TaskModel", "ZeroMQ", "Posix", "CacheCore",
+                "CacheWire", "MetricReports", coreMetrics, logging,
+            ]),
+        ours("IsthmusRedis", ["Isthmus", "RedisStore", "TaskModel"]),
+        ours("GraphKernels"),
+        .target(
+            name: "KernelLibrary", dependencies: ["GraphKernels", "CStandalone"], swiftSettings: settings,
+            linkerSettings: loadableRuntimes),
+        ours("IsthmusGraph", ["Isthmus", "GraphKernels"]),
+    ])
+
+folder(
+    "Sources/Programs",
+    [
+        standalone(
+            "IsthmusCommand",
+            [
+                "SchedulerServer", "WorkerServer", "ControlServer", "ControlAPI", "SessionTransport",
+                "ObjectStore", "StateStore", "RedisStore", "TaskModel", "ZeroMQ", "Posix", "Isthmus", "Wire",
+                "GossipCore", "Membership", "Autoscaler", "ScalingCore", "Services", "Broker", "SettingsFile",
+                "MetricStore", "Inspection", "MonitorState", "Monitor", "Dashboard", "UserMetrics",
+                "CacheService", "CacheServer", "ChunkCipher", argumentParser, logging, coreMetrics, lifecycle,
+                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+                .product(name: "GRPCCore", package: "grpc-swift-2"),
+                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
+            ]),
+        standalone("ExecutorCommand", ["PythonHost", "CommandHost", "ExecutorRuntime", "Posix"]),
         ours(
             "Simulation",
             [
@@ -191,248 +319,166 @@ let package = Package(
         standalone(
             "SimulatorCommand",
             [
-                "Simulation", "TaskModel", "Posix",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
+                "Simulation", "TaskModel", "Posix", argumentParser,
             ]),
-
-        // MARK: Doing
-        ours(
-            "Membership",
-            [
-                "GossipCore", "SchedulerServer", "SessionTransport", "Inspection", "MetricStore", "Wire",
-                "TaskModel", "Posix",
-                .product(name: "Crypto", package: "swift-crypto"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ]),
-        ours("SessionTransport", ["SessionCore", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
-        ours("StateStore", ["Wire", "TaskModel", "Posix"]),
-        ours(
-            "RedisStore",
-            [
-                "StateStore", "TaskModel", "Posix",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
-            ]),
-        ours("ObjectStore", ["ObjectCore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
-        ours("ChunkCipher", ["ObjectStore", "ZeroMQ", .product(name: "Crypto", package: "swift-crypto")]),
-        ours(
-            "SchedulerServer",
-            [
-                "SchedulerCore", "ObjectCore", "StateStore", "ObjectStore", "SessionTransport", "Wire",
-                "Services", "TaskModel", "ZeroMQ", "Posix",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "Metrics", package: "swift-metrics"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ]),
-        ours(
-            "WorkerServer",
-            [
-                "WorkerCore", "ObjectCore", "ObjectStore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ",
-                "Posix",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "Metrics", package: "swift-metrics"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ]),
-        ours(
-            "ControlServer",
-            [
-                "ControlAPI", "SchedulerServer", "WorkerServer", "Wire", "TaskModel", "Posix",
-                "MetricStore", "Inspection",
-                .product(name: "GRPCCore", package: "grpc-swift-2"),
-                .product(name: "GRPCNIOTransportHTTP2", package: "grpc-swift-nio-transport"),
-                .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "CoreMetrics", package: "swift-metrics"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOTLS", package: "swift-nio"),
-                .product(name: "NIOHPACK", package: "swift-nio-http2"),
-                .product(name: "NIOHTTP2", package: "swift-nio-http2"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
-                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ]),
-        .target(
-            name: "ControlAPI",
-            dependencies: [
-                .product(name: "GRPCCore", package: "grpc-swift-2"),
-                .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"),
-                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
-            ],
-            exclude: ["Protos", "Generated/protos.sha256"],
-            swiftSettings: generatedSettings),
-
-        // MARK: Running tasks
-        ours("ExecutorRuntime", ["Wire", "TaskModel", "Posix"]),
-        ours("CommandHost", ["ExecutorRuntime", "Wire", "TaskModel", "Posix"]),
-        ours(
-            "PythonHost", ["CPython", "CProcessState", "ExecutorRuntime", "Wire", "TaskModel", "Posix"]),
-
-        // MARK: Graphs
-        ours("GraphKernels"),
-        .target(
-            name: "KernelLibrary", dependencies: ["GraphKernels", "CStandalone"], swiftSettings: settings,
-            linkerSettings: loadableRuntimes),
-
-        // MARK: What a user touches
-        ours(
-            "Isthmus",
-            [
-                "SessionTransport", "ExecutorRuntime", "Wire", "TaskModel", "ZeroMQ", "Posix",
-                "CacheCore", "CacheWire",
-                "MetricReports", .product(name: "CoreMetrics", package: "swift-metrics"),
-                .product(name: "Logging", package: "swift-log"),
-            ]),
-        ours("IsthmusRedis", ["Isthmus", "RedisStore", "TaskModel"]),
-        ours("IsthmusGraph", ["Isthmus", "GraphKernels"]),
         .executableTarget(name: "DemoFunctions", dependencies: ["Isthmus"], swiftSettings: settings),
-        standalone(
-            "IsthmusCommand",
-            [
-                "SchedulerServer", "WorkerServer", "ControlServer", "ControlAPI", "SessionTransport",
-                "ObjectStore", "StateStore", "RedisStore", "TaskModel", "ZeroMQ", "Posix", "Isthmus", "Wire",
-                "GossipCore", "Membership",
-                "Autoscaler", "ScalingCore",
-                "Services", "Broker", "SettingsFile", "MetricStore", "Inspection", "MonitorState", "Monitor",
-                "Dashboard", "UserMetrics", "CacheService", "CacheServer", "ChunkCipher",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "CoreMetrics", package: "swift-metrics"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
-                .product(name: "GRPCCore", package: "grpc-swift-2"),
-                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
-            ]),
-        standalone("ExecutorCommand", ["PythonHost", "CommandHost", "ExecutorRuntime", "Posix"]),
+    ])
 
-        // MARK: C, as it is
-        ours("ZeroMQ", ["CZeroMQ", "Posix"]),
-        .systemLibrary(name: "CZeroMQ", providers: [.apt(["libzmq3-dev"])]),
-        ours("Posix", ["TaskModel", "CPosix"]),
-        .target(name: "CPosix"),
-        .target(name: "CStandalone", exclude: ["linker"]),
-        .target(name: "CPython"),
-        .target(name: "CProcessState"),
+// MARK: Tests, in the same order
 
-        // MARK: Measuring
-        .executableTarget(
-            name: "SchedulerCoreBenchmark", dependencies: ["SchedulerCore", "TaskModel", "CAllocationCount"],
-            path: "benchmarks/SchedulerCoreBenchmark", swiftSettings: settings),
-        .executableTarget(
-            name: "PlacementBenchmark", dependencies: ["SchedulerCore", "TaskModel", "VirtualCluster"],
-            path: "benchmarks/PlacementBenchmark", swiftSettings: settings),
-        .executableTarget(
-            name: "ScalingBenchmark", dependencies: ["ScalingCore", "VirtualCloud"],
-            path: "benchmarks/ScalingBenchmark", swiftSettings: settings),
-        .executableTarget(
-            name: "GossipBenchmark", dependencies: ["GossipCore", "VirtualGossip"],
-            path: "benchmarks/GossipBenchmark", swiftSettings: settings),
-        .target(name: "CAllocationCount", path: "benchmarks/CAllocationCount"),
-        .executableTarget(
-            name: "SchedulerServerBenchmark",
-            dependencies: [
-                "SchedulerServer", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix",
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            path: "benchmarks/SchedulerServerBenchmark", swiftSettings: settings),
-
-        // MARK: Tests
-        .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: settings),
+folder(
+    "Tests/Support",
+    [
+        .target(name: "TestSupport", swiftSettings: settings),
         .target(
             name: "VirtualCluster", dependencies: ["SchedulerCore", "ObjectCore", "TaskModel"],
-            path: "Tests/VirtualCluster", swiftSettings: settings),
-        .target(
-            name: "VirtualCloud", dependencies: ["ScalingCore", "TaskModel"], path: "Tests/VirtualCloud",
             swiftSettings: settings),
-        tests("ScalingCoreTests", ["ScalingCore", "TaskModel", "VirtualCloud"]),
         .target(
-            name: "VirtualGossip", dependencies: ["GossipCore", "TaskModel"], path: "Tests/VirtualGossip",
+            name: "VirtualCloud", dependencies: ["ScalingCore", "TaskModel"],
             swiftSettings: settings),
-        tests("GossipCoreTests", ["GossipCore", "TaskModel", "VirtualGossip"]),
+        .target(
+            name: "VirtualGossip", dependencies: ["GossipCore", "TaskModel"],
+            swiftSettings: settings),
         .executableTarget(
-            name: "VirtualCache", dependencies: ["CacheCore", "TaskModel"], path: "Tests/VirtualCache",
+            name: "VirtualCache", dependencies: ["CacheCore", "TaskModel"],
             swiftSettings: settings),
-        tests("CacheCoreTests", ["CacheCore", "CacheWire", "TaskModel"]),
-        tests("PosixTests", ["Posix"]),
-        tests("ZeroMQTests", ["ZeroMQ", "Posix", "TaskModel", "TestSupport"]),
-        tests(
-            "SessionTransportTests", ["SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"],
-            computes: true),
-        tests("SessionCoreTests", ["SessionCore", "TaskModel"], exclude: ["Scenarios"], computes: true),
-        tests("ObjectStoreTests", ["ObjectCore", "ObjectStore", "TaskModel"]),
-        tests("BrokerTests", ["Broker", "Services", "Wire", "TaskModel"]),
-        tests("MonitorStateTests", ["MonitorState", "MetricStore", "SettingsFile", "TaskModel"]),
-        tests("WorkerCoreTests", ["WorkerCore", "TaskModel"], exclude: ["Scenarios"]),
-        tests(
-            "WorkerServerTests",
-            [
-                "TestSupport", "WorkerServer", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ], exclude: ["Executors"]),
+        .executableTarget(
+            name: "TestFunctions",
+            dependencies: [
+                "Isthmus", "IsthmusGraph", "TestSupport", coreMetrics,
+            ], swiftSettings: settings),
+        .executableTarget(
+            name: "RedisPeer", dependencies: ["Isthmus", "IsthmusRedis"],
+            swiftSettings: settings),
+        .executableTarget(
+            name: "NextRelease",
+            dependencies: [
+                "SchedulerServer", "WorkerServer", "StateStore", "Wire", "TaskModel", "ZeroMQ", "Posix",
+                logging, lifecycle,
+                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+            ], swiftSettings: settings),
+    ])
+
+folder(
+    "Tests/Swift/Base",
+    [
         tests(
             "WireTests", ["Wire", "TaskModel"],
             exclude: [
                 "Vectors", "assign_vectors.py", "column_vectors.py", "make_vectors.py",
                 "malformed_vectors.py", "service_vectors.py", "store_vectors.py", "vector_bytes.py",
             ]),
+        tests("PosixTests", ["Posix"]),
+    ])
+
+folder(
+    "Tests/Swift/Transport",
+    [
+        tests("ZeroMQTests", ["ZeroMQ", "Posix", "TaskModel", "TestSupport"]),
+        tests("SessionCoreTests", ["SessionCore", "TaskModel"], exclude: ["Scenarios"], computes: true),
         tests(
-            "IsthmusTests",
-            [
-                "Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ]),
-        .executableTarget(
-            name: "TestFunctions",
-            dependencies: [
-                "Isthmus", "IsthmusGraph", "TestSupport",
-                .product(name: "CoreMetrics", package: "swift-metrics"),
-            ],
-            path: "Tests/TestFunctions", swiftSettings: settings),
-        .executableTarget(
-            name: "RedisPeer", dependencies: ["Isthmus", "IsthmusRedis"], path: "Tests/RedisPeer",
-            swiftSettings: settings),
-        .executableTarget(
-            name: "NextRelease",
-            dependencies: [
-                "SchedulerServer", "WorkerServer", "StateStore", "Wire", "TaskModel", "ZeroMQ", "Posix",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
-            ],
-            path: "Tests/NextRelease", swiftSettings: settings),
-        tests("ExecutorRuntimeTests", ["ExecutorRuntime", "Wire", "TaskModel", "Posix", "TestSupport"]),
-        tests("PythonHostTests", ["PythonHost", "ExecutorRuntime", "Posix"]),
-        tests("SimulationTests", ["Simulation"], exclude: ["trace-hashes.txt"]),
+            "SessionTransportTests", ["SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"],
+            computes: true),
+    ])
+
+folder(
+    "Tests/Swift/Storage",
+    [
+        tests("ObjectStoreTests", ["ObjectCore", "ObjectStore", "TaskModel"]),
         tests(
             "StateStoreTests",
             [
-                "StateStore", "RedisStore", "TaskModel", "Posix", "TestSupport",
-                .product(name: "Logging", package: "swift-log"),
+                "StateStore", "RedisStore", "TaskModel", "Posix", "TestSupport", logging,
             ]),
+    ])
+
+folder(
+    "Tests/Swift/Scheduler",
+    [
         tests(
             "SchedulerCoreTests", ["SchedulerCore", "TaskModel", "VirtualCluster"], exclude: ["Scenarios"]),
         tests(
             "SchedulerServerTests",
             [
                 "TestSupport", "SchedulerServer", "ObjectStore", "SessionTransport", "Wire", "TaskModel",
-                "SchedulerCore", "StateStore", "ZeroMQ", "Posix",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                "SchedulerCore", "StateStore", "ZeroMQ", "Posix", logging, lifecycle,
                 .product(name: "ServiceLifecycleTestKit", package: "swift-service-lifecycle"),
             ]),
+    ])
+
+folder(
+    "Tests/Swift/Worker",
+    [
+        tests("WorkerCoreTests", ["WorkerCore", "TaskModel"], exclude: ["Scenarios"]),
+        tests(
+            "WorkerServerTests",
+            [
+                "TestSupport", "WorkerServer", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix",
+                logging, lifecycle,
+            ], exclude: ["Executors"]),
+        tests("ExecutorRuntimeTests", ["ExecutorRuntime", "Wire", "TaskModel", "Posix", "TestSupport"]),
+        tests("PythonHostTests", ["PythonHost", "ExecutorRuntime", "Posix"]),
+    ])
+
+folder(
+    "Tests/Swift/Features",
+    [
+        tests("BrokerTests", ["Broker", "Services", "Wire", "TaskModel"]),
+        tests("CacheCoreTests", ["CacheCore", "CacheWire", "TaskModel"]),
+    ])
+
+folder(
+    "Tests/Swift/Operations",
+    [
         tests(
             "ControlServerTests",
             [
-                "ControlServer", "ControlAPI", "SchedulerServer", "MetricStore", "TaskModel",
+                "ControlServer", "ControlAPI", "SchedulerServer", "MetricStore", "TaskModel", logging,
+                coreMetrics, lifecycle,
                 .product(name: "GRPCCore", package: "grpc-swift-2"),
                 .product(name: "SwiftProtobuf", package: "swift-protobuf"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "CoreMetrics", package: "swift-metrics"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ],
             exclude: ["Certificates"]),
-    ]
-)
+        tests("MonitorStateTests", ["MonitorState", "MetricStore", "SettingsFile", "TaskModel"]),
+        tests("ScalingCoreTests", ["ScalingCore", "TaskModel", "VirtualCloud"]),
+        tests("GossipCoreTests", ["GossipCore", "TaskModel", "VirtualGossip"]),
+    ])
+
+folder(
+    "Tests/Swift/Libraries",
+    [
+        tests(
+            "IsthmusTests",
+            [
+                "Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport", argumentParser,
+            ])
+    ])
+
+folder(
+    "Tests/Swift/Programs",
+    [
+        tests("SimulationTests", ["Simulation"], exclude: ["trace-hashes.txt"])
+    ])
+
+// MARK: Benchmarks
+
+folder(
+    "benchmarks",
+    [
+        .executableTarget(
+            name: "SchedulerCoreBenchmark", dependencies: ["SchedulerCore", "TaskModel", "CAllocationCount"],
+            swiftSettings: settings),
+        .executableTarget(
+            name: "PlacementBenchmark", dependencies: ["SchedulerCore", "TaskModel", "VirtualCluster"],
+            swiftSettings: settings),
+        .executableTarget(
+            name: "ScalingBenchmark", dependencies: ["ScalingCore", "VirtualCloud"], swiftSettings: settings),
+        .executableTarget(
+            name: "GossipBenchmark", dependencies: ["GossipCore", "VirtualGossip"], swiftSettings: settings),
+        .target(name: "CAllocationCount"),
+        .executableTarget(
+            name: "SchedulerServerBenchmark",
+            dependencies: [
+                "SchedulerServer", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix", logging,
+            ], swiftSettings: settings),
+    ])

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Fuzzes the decoders of Sources/Wire with libFuzzer and AddressSanitizer. Both are part of Swift's toolchain.
+# Fuzzes the decoders of Wire with libFuzzer and AddressSanitizer. Both are part of Swift's toolchain.
 #
 #   dev/fuzz.sh [--seconds N] [--runs N] [--keep] [DECODER...]
 #
@@ -43,21 +43,21 @@ compile() {
     swiftc "${rules[@]}" -emit-module -emit-module-path "$out/$module.swiftmodule" -emit-object \
         -module-name "$module" -o "$out/$module.o" "$@"
 }
-sources=(Sources/TaskModel/*.swift Sources/Wire/*/*.swift Tests/WireTests/RoundTrips.swift
-    Tests/Fuzz/{Harness.swift,Meter.h,Meter.c})
-journal=(Sources/StateStore/Journal/SegmentFormat.swift Tests/Fuzz/JournalHarness.swift)
-resp=(Sources/RedisStore/RESP.swift Tests/Fuzz/RESPHarness.swift)
-gossip=(Sources/Membership/PacketFormat.swift Tests/Fuzz/GossipHarness.swift)
-packets=(Sources/GossipCore/{Member,Packet}.swift)
+sources=(Sources/Base/TaskModel/*.swift Sources/Base/Wire/*/*.swift
+    Tests/Swift/Base/WireTests/RoundTrips.swift Tests/Fuzz/{Harness.swift,Meter.h,Meter.c})
+journal=(Sources/Storage/StateStore/Journal/SegmentFormat.swift Tests/Fuzz/JournalHarness.swift)
+resp=(Sources/Storage/RedisStore/RESP.swift Tests/Fuzz/RESPHarness.swift)
+gossip=(Sources/Operations/Membership/PacketFormat.swift Tests/Fuzz/GossipHarness.swift)
+packets=(Sources/Operations/GossipCore/{Member,Packet}.swift)
 sources+=("${journal[@]}" "${resp[@]}" "${gossip[@]}" "${packets[@]}")
 stamp=$(swiftc --version 2>/dev/null | cat - "${sources[@]}" "$0" | sha256sum)
 if [ "$stamp" != "$(cat "$out/stamp" 2>/dev/null)" ]; then
-    compile TaskModel Sources/TaskModel/*.swift
-    compile Wire Sources/Wire/*/*.swift
+    compile TaskModel Sources/Base/TaskModel/*.swift
+    compile Wire Sources/Base/Wire/*/*.swift
     clang -O1 -fsanitize=address -c Tests/Fuzz/Meter.c -o "$out/Meter.o"
     swiftc "${rules[@]}" -module-name Fuzz -import-objc-header Tests/Fuzz/Meter.h \
         -Xclang-linker -fuse-ld=lld -o "$out/fuzz" \
-        Tests/Fuzz/Harness.swift Tests/WireTests/RoundTrips.swift "$out"/{TaskModel,Wire,Meter}.o
+        Tests/Fuzz/Harness.swift Tests/Swift/Base/WireTests/RoundTrips.swift "$out"/{TaskModel,Wire,Meter}.o
     for decoder in handshake frame record neutral column store; do ln -sf fuzz "$out/$decoder"; done
     swiftc "${rules[@]}" -module-name Fuzz -Xclang-linker -fuse-ld=lld -o "$out/journal" "${journal[@]}"
     swiftc "${rules[@]}" -module-name Fuzz -Xclang-linker -fuse-ld=lld -o "$out/resp" "${resp[@]}"

@@ -11,7 +11,7 @@ for generator in protoc-gen-swift protoc-gen-grpc-swift-2; do
 done
 binaries=$(swift build -c debug --show-bin-path)
 
-cd Sources/ControlAPI/Protos
+cd Sources/Operations/ControlAPI/Protos
 mapfile -t protos < <(find . -name '*.proto' -printf '%P\n' | LC_ALL=C sort)
 protoc -I. "${protos[@]}" \
     --plugin="$binaries/protoc-gen-swift" --swift_opt=Visibility=Package --swift_out=../Generated \

@@ -9,12 +9,13 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if [ $# = 0 ]; then
-    mapfile -t cores < <(cd Tests && printf '%s\n' ./*CoreTests)
-    set -- "${cores[@]#./}" ObjectStoreTests BrokerTests
+    mapfile -t cores < <(basename -a Tests/Swift/*/*CoreTests)
+    set -- "${cores[@]}" ObjectStoreTests BrokerTests
 fi
 for target in "$@"; do
     grep -q "\"$target\"" Package.swift && [[ $target = *Tests ]] && continue
-    echo "dev/quick.sh: there is no test target $target. These exist: $(cd Tests && echo ./*Tests)" >&2
+    echo "dev/quick.sh: there is no test target $target. These exist:" >&2
+    basename -a Tests/Swift/*/* >&2
     exit 2
 done
 

@@ -7,7 +7,7 @@ import textwrap
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
-TARGET = ROOT / "Sources/IsthmusRedis/Generated/BrokerScripts.swift"
+TARGET = ROOT / "Sources/Libraries/IsthmusRedis/Generated/BrokerScripts.swift"
 
 
 def swift() -> str:

@@ -38,30 +38,30 @@ keepOnly([{targets}])
 def write_package(patches: list[Path], targets: list[str]) -> None:
     """Write the package: links to the unchanged folders, and copies of the others."""
     changed = combine(ROOT, patches)
-    mutated = {path.parts[1] for path in changed}
-    PACKAGE.mkdir(parents=True, exist_ok=True)
-    for folder in ("Sources", "Tests"):
-        (PACKAGE / folder).mkdir(exist_ok=True)
-        for old in (PACKAGE / folder).iterdir():
-            if old.is_symlink():
-                old.unlink()
-            elif old.name not in mutated:
-                shutil.rmtree(old)
-        for module in (ROOT / folder).iterdir():
-            if folder == "Tests" or module.name not in mutated:
-                (PACKAGE / folder / module.name).symlink_to(module)
-    sources = {
-        path.relative_to(ROOT): path.read_text()
-        for module in mutated
-        for path in (ROOT / "Sources" / module).rglob("*.swift")
-    }
-    for path in [path for module in mutated for path in (PACKAGE / "Sources" / module).rglob("*.swift")]:
-        if path.relative_to(PACKAGE) not in sources:
-            path.unlink()
+    mutated = {path.parts[2] for path in changed}
+    # In a package of another layout, the links would lead the next step into the real sources.
+    if (PACKAGE / "Tests").is_dir() and not (PACKAGE / "Tests").is_symlink():
+        shutil.rmtree(PACKAGE)
+    for old in list(PACKAGE.glob("Sources/*/*")):
+        if old.is_symlink():
+            old.unlink()
+        elif old.name not in mutated:
+            shutil.rmtree(old)
+    sources: dict[Path, str] = {}
+    for module in ROOT.glob("Sources/*/*"):
+        copy = PACKAGE / module.relative_to(ROOT)
+        if module.name not in mutated:
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            copy.symlink_to(module)
+            continue
+        sources |= {path.relative_to(ROOT): path.read_text() for path in module.rglob("*.swift")}
+        for path in list(copy.rglob("*.swift")):
+            if path.relative_to(PACKAGE) not in sources:
+                path.unlink()
     for path, text in (sources | changed).items():
         write(PACKAGE / path, text)
     # A test compares a page with the code, and others start Redis.
-    for name in ("docs", ".venv"):
+    for name in ("Tests", "docs", ".venv"):
         if not (PACKAGE / name).is_symlink():
             (PACKAGE / name).symlink_to(ROOT / name)
     if (ROOT / "Package.resolved").exists():

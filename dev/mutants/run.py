@@ -94,7 +94,7 @@ class Programs:
         """Run the unit tests of the changed modules."""
         command = [str(self.tests), "--testing-library", "swift-testing", "--no-parallel"]
         if mutant:
-            modules = {Path(file).parts[1] for file in self.files(mutant)}
+            modules = {Path(file).parts[2] for file in self.files(mutant)}
             targets = [target for target, tested in TESTS.items() if tested & modules]
             # A filter that matches no test makes the program fail, as if it had found the mutant.
             if not targets:

@@ -14,12 +14,12 @@ from dataclasses import dataclass
 FIRST_WORLD = ""
 #: The worlds that run a file, by the first pattern that matches its path. The one that is made for it leads.
 WORLDS = {
-    r"Sources/(ObjectCore|ObjectStore)/": ["objects"],
-    r"Sources/\w+/Objects/|.*/(Lineage|Recomputation|Uploads)\.swift": ["objects"],
-    r"Sources/StateStore/Journal/": ["journal"],
-    r"Sources/StateStore/|.*/AttachedTasks\.swift": ["failover"],
-    r"Sources/(SchedulerServer/(State|Batches)|SchedulerCore/Facts)/": ["failover", FIRST_WORLD, "objects"],
-    r"Sources/WorkerCore/|.*/Backends/": [FIRST_WORLD],
+    r"Sources/Storage/(ObjectCore|ObjectStore)/": ["objects"],
+    r"Sources/\w+/\w+/Objects/|.*/(Lineage|Recomputation|Uploads)\.swift": ["objects"],
+    r"Sources/Storage/StateStore/Journal/": ["journal"],
+    r"Sources/Storage/StateStore/|.*/AttachedTasks\.swift": ["failover"],
+    r".*/(SchedulerServer/(State|Batches)|SchedulerCore/Facts)/": ["failover", FIRST_WORLD, "objects"],
+    r"Sources/Worker/WorkerCore/|.*/Backends/": [FIRST_WORLD],
     r"": [FIRST_WORLD, "failover", "objects"],
 }
 #: The time of a world that does not lead counts so many times.

@@ -6,7 +6,7 @@ import Testing
 /// diagram.
 @Suite struct LifecycleTests {
     private static let page = URL(filePath: #filePath).deletingLastPathComponent()
-        .appending(path: "../../docs/concepts/task-lifecycle.md").standardizedFileURL
+        .appending(path: "../../../../docs/concepts/task-lifecycle.md").standardizedFileURL
 
     @Test func theDocumentedTransitionsAreThoseOfTheCode() throws {
         let text = try String(contentsOf: Self.page, encoding: .utf8)

@@ -10,13 +10,13 @@ enum Build {
         return folder.appendingPathComponent(name).path
     }
 
+    static let repository = URL(filePath: #filePath).appending(path: "../../../../..").standardized
+
     static var binary: String? { ProcessInfo.processInfo.environment["ISTHMUS_BINARY"] }
 
     /// The Python for tasks, from the virtual environment of the checkout.
     static var python: String? {
-        let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-            .deletingLastPathComponent().deletingLastPathComponent()
-        let path = root.appendingPathComponent(".venv/bin/python").path
+        let path = repository.appending(path: ".venv/bin/python").path
         return FileManager.default.isExecutableFile(atPath: path) ? path : nil
     }
 

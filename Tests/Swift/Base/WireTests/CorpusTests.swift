@@ -21,7 +21,7 @@ import Wire
 
     private func corpus(_ decoder: RoundTrip) throws -> [String] {
         let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-            .appendingPathComponent("../Fuzz/Corpus/\(decoder.rawValue).txt")
+            .appendingPathComponent("../../../Fuzz/Corpus/\(decoder.rawValue).txt")
         return try String(contentsOf: file, encoding: .utf8).split(separator: "\n").map(String.init)
     }
 }

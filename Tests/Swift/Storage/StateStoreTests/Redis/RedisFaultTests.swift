@@ -204,7 +204,7 @@ import Testing
     }
 
     @Test func tlsAndPasswordsAreChecked() throws {
-        let files = repository + "/Tests/ControlServerTests/Certificates/server"
+        let files = repository + "/Tests/Swift/Operations/ControlServerTests/Certificates/server"
         let redis = try RedisServer(
             [
                 "--port", "0", "--tls-port", "PORT", "--tls-cert-file", files + ".crt", "--tls-key-file",

@@ -7,7 +7,7 @@ import Synchronization
 import TaskModel
 import TestSupport
 
-let repository = URL(filePath: #filePath).appending(path: "../../../..").standardized.path
+let repository = URL(filePath: #filePath).appending(path: "../../../../../..").standardized.path
 
 /// A real Redis server with a folder of its own. Tests command it through a Unix socket.
 final class RedisServer: StoreFixture {

@@ -1,4 +1,4 @@
-// The files of Sources/Dashboard/Page, compiled into the executable. SwiftPM's own `embedInCode` makes an
+// The files of ../Dashboard/Page, compiled into the executable. SwiftPM's own `embedInCode` makes an
 // array literal of each, which takes long to compile. The page loads whatever is listed under panels/.
 
 #include "CDashboardPage.h"

@@ -38,7 +38,7 @@ private final class Programs {
 
     /// Returns the address of the server.
     func startRedis() async throws -> String {
-        let program = URL(filePath: #filePath).appending(path: "../../../.venv/bin/redis-server").standardized
+        let program = Build.repository.appending(path: ".venv/bin/redis-server")
         var port = 0
         // These ports are below those that the system gives out. If one is taken, the server ends.
         try await eventually("a free port") {

@@ -3,7 +3,7 @@
 This script shares no code with the Swift and Python implementations, so that the vectors reveal errors in
 both. After adding a frame or record, add a case here and run:
 
-    python3 Tests/WireTests/make_vectors.py
+    python3 Tests/Swift/Base/WireTests/make_vectors.py
 
 Each file contains a list of cases with `name`, `hex` (the bytes) and `value` (the decoded value). The bytes
 of a record are its header and body. In `neutral.json` and `column.json`, values that JSON lacks are written
