@@ -77,6 +77,7 @@ let package = Package(
         .library(name: "IsthmusGraph", targets: ["IsthmusGraph"]),
         .library(name: "isthmus-kernels", type: .dynamic, targets: ["KernelLibrary"]),
         .executable(name: "isthmus", targets: ["IsthmusCommand"]),
+        .executable(name: "isthmus-local", targets: ["LocalCommand"]),
         .executable(name: "isthmus-executor", targets: ["ExecutorCommand"]),
         .executable(name: "isthmus-simulator", targets: ["SimulatorCommand"]),
     ],
@@ -291,6 +292,14 @@ folder(
             name: "KernelLibrary", dependencies: ["GraphKernels", "CStandalone"], swiftSettings: settings,
             linkerSettings: loadableRuntimes),
         ours("IsthmusGraph", ["Isthmus", "GraphKernels"]),
+        ours(
+            "LocalCluster",
+            [
+                "SchedulerServer", "WorkerServer", "Broker", "CacheService", "CacheServer", "UserMetrics",
+                "MetricStore", "ObjectStore", "SessionTransport", "TaskModel", "ZeroMQ", "Posix",
+                argumentParser, logging, coreMetrics, lifecycle,
+                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+            ]),
     ])
 
 folder(
@@ -299,15 +308,15 @@ folder(
         standalone(
             "IsthmusCommand",
             [
-                "SchedulerServer", "WorkerServer", "ControlServer", "ControlAPI", "SessionTransport",
-                "ObjectStore", "StateStore", "RedisStore", "TaskModel", "ZeroMQ", "Posix", "Isthmus", "Wire",
-                "GossipCore", "Membership", "Autoscaler", "ScalingCore", "Services", "Broker", "SettingsFile",
-                "MetricStore", "Inspection", "MonitorState", "Monitor", "Dashboard", "UserMetrics",
-                "CacheService", "CacheServer", "ChunkCipher", argumentParser, logging, coreMetrics, lifecycle,
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+                "LocalCluster", "SchedulerServer", "WorkerServer", "ControlServer", "ControlAPI",
+                "SessionTransport", "ObjectStore", "StateStore", "RedisStore", "TaskModel", "ZeroMQ", "Posix",
+                "Isthmus", "Wire", "GossipCore", "Membership", "Autoscaler", "ScalingCore",
+                "SettingsFile", "MetricStore", "Inspection", "MonitorState", "Monitor", "Dashboard",
+                "ChunkCipher", argumentParser, logging, coreMetrics, lifecycle,
                 .product(name: "GRPCCore", package: "grpc-swift-2"),
                 .product(name: "SwiftProtobuf", package: "swift-protobuf"),
             ]),
+        standalone("LocalCommand", ["LocalCluster", argumentParser]),
         standalone("ExecutorCommand", ["PythonHost", "CommandHost", "ExecutorRuntime", "Posix"]),
         ours(
             "Simulation",

@@ -3,7 +3,8 @@ import Posix
 /// Finds the `isthmus` executable.
 enum Installation {
     /// Looks in `ISTHMUS_BINARY`, next to this executable, in `.build/release` of the folders above it, in
-    /// the active virtual environment and on the `PATH`, in this order.
+    /// the active virtual environment and on the `PATH`, in this order. A checkout in which only `make demo`
+    /// has run has `isthmus-local` in its place.
     static func findBinary() throws(IsthmusError) -> String {
         if let named = environmentVariable("ISTHMUS_BINARY"), !named.isEmpty {
             guard isExecutable(named) else {
@@ -17,7 +18,7 @@ enum Installation {
             while let slash = folder.lastIndex(of: "/") {
                 folder = folder[..<slash]
                 if candidates.isEmpty { candidates.append("\(folder)/isthmus") }
-                candidates.append("\(folder)/.build/release/isthmus")
+                candidates += ["isthmus", "isthmus-local"].map { "\(folder)/.build/release/\($0)" }
             }
         }
         if let environment = environmentVariable("VIRTUAL_ENV") {

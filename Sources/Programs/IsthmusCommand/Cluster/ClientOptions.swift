@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import Isthmus
+internal import LocalCluster
 
 /// Options of the commands that ask the scheduler as a client does, instead of through the control API.
 struct ClientOptions: ParsableArguments {

@@ -3,6 +3,7 @@ internal import ControlAPI
 internal import ControlServer
 internal import FoundationEssentials
 internal import GRPCCore
+internal import LocalCluster
 internal import Posix
 
 /// Options that select the cluster for a command.
@@ -142,16 +143,4 @@ struct ClusterCalls: Sendable {
     let services: ControlClient.ServiceCalls
     let metadata: Metadata
     var options: CallOptions { ControlClient.options }
-}
-
-/// Parses `HOST:PORT`, with an IPv6 host in brackets.
-enum HostAndPort {
-    static func parse(_ text: String) -> (host: String, port: Int)? {
-        guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: colon)...]) else {
-            return nil
-        }
-        var host = String(text[..<colon])
-        if host.hasPrefix("[") && host.hasSuffix("]") { host = String(host.dropFirst().dropLast()) }
-        return host.isEmpty ? nil : (host, Int(port))
-    }
 }

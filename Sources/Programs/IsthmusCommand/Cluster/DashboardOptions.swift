@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import Dashboard
+internal import LocalCluster
 
 struct DashboardOptions: ParsableArguments {
     static let usualPort = 7080

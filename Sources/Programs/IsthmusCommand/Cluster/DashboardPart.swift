@@ -1,6 +1,7 @@
 internal import ControlServer
 internal import Dashboard
 internal import Inspection
+internal import LocalCluster
 internal import Logging
 internal import Monitor
 internal import Synchronization

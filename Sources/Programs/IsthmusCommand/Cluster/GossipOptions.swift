@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import GossipCore
+internal import LocalCluster
 internal import Membership
 internal import SchedulerServer
 internal import SessionTransport

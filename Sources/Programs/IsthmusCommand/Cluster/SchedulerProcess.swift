@@ -1,9 +1,9 @@
 internal import ArgumentParser
 internal import Autoscaler
 internal import ControlServer
-internal import CoreMetrics
 internal import Dashboard
 internal import Inspection
+internal import LocalCluster
 internal import Logging
 internal import Membership
 internal import MetricStore
@@ -12,7 +12,6 @@ internal import SchedulerServer
 internal import ServiceLifecycle
 internal import SettingsFile
 internal import StateStore
-internal import UserMetrics
 internal import WorkerServer
 internal import ZeroMQ
 
@@ -25,7 +24,7 @@ struct PartOptions: ParsableArguments {
 }
 
 /// A scheduler with the parts that stand beside it.
-struct SchedulerProcess: Sendable {
+struct SchedulerProcess: SchedulerGroup {
     let scheduler: SchedulerService
     /// They are stopped in reverse order.
     private(set) var services: [ServiceGroupConfiguration.ServiceConfiguration]
@@ -33,25 +32,17 @@ struct SchedulerProcess: Sendable {
     private let control: ControlService<SchedulerControl>
     private let dashboard: DashboardPart?
 
-    init(
-        _ configuration: SchedulerConfiguration, endpoint: ControlEndpoint, context: Context,
-        state: StateOptions, parts: PartOptions, isEmbedded: Bool = false, worker: WorkerConfiguration? = nil
-    ) throws {
-        let metrics = MetricsRegistry()
-        MetricsSystem.bootstrap(metrics)
-        var configuration = configuration
-        try state.apply(to: &configuration)
-        let collector = UserMetricCollector(metrics, logger: Logger(label: "metrics"))
-        configuration.services = { [others = configuration.services] in others() + [collector.service()] }
-        configuration.takeMetrics = collector.take
-        let scaling = try parts.scaling.apply(to: &configuration, state: state, worker: worker)
+    init(_ plan: SchedulerPlan, endpoint: ControlEndpoint, state: StateOptions, parts: PartOptions) throws {
+        let (metrics, isEmbedded) = (plan.metrics, plan.isEmbedded)
+        var configuration = plan.configuration
+        let scaling = try parts.scaling.apply(to: &configuration, state: state, worker: plan.worker)
 
         let alerts = try parts.monitor.alertsFile()
         configuration.isWatched = !isEmbedded || parts.monitor.alerts != nil || parts.dashboard.isWanted
         let (meter, openStore) = (StateMeter(journal: state.journalFolder), try state.opener())
 
         scheduler = SchedulerService(
-            configuration: configuration, context: context, logger: Logger(label: "scheduler"),
+            configuration: configuration, context: plan.context, logger: Logger(label: "scheduler"),
             openStore: { meter.wrap(try openStore()) })
         let monitor = ClusterMonitor(
             scheduler.control, cluster: configuration.name, registry: metrics, state: meter, alerts: alerts,
@@ -86,7 +77,7 @@ struct SchedulerProcess: Sendable {
     }
 
     /// Waits until all parts serve.
-    func readyLine(slots: Int? = nil) async throws -> String {
+    func readyLine(slots: Int?) async throws -> String {
         let addresses = try await scheduler.listening()
         var line = ReadyLine(addresses: addresses, control: try await control.listening(), slots: slots)
         try await dashboard?.announce(in: &line)

@@ -1,6 +1,5 @@
 internal import ArgumentParser
-internal import Broker
-internal import CacheService
+internal import LocalCluster
 internal import Logging
 internal import Posix
 internal import RedisStore
@@ -99,17 +98,14 @@ struct StateOptions: ParsableArguments {
         }
     }
 
-    func apply(to configuration: inout SchedulerConfiguration) throws {
+    func apply(to configuration: inout SchedulerConfiguration) {
         configuration.repairsState = stateRepair
-        configuration.services = { brokerServices() + [cacheService(newID: randomUInt64)] }
         if let brokerMemory { configuration.serviceBytesMax = Int(clamping: brokerMemory.bytes) }
         if let resultsRetention { configuration.resultsRetention = resultsRetention }
         if let resultsMax { configuration.resultsBytesMax = Int(clamping: resultsMax.bytes) }
         if let resultsExpiry { configuration.resultsExpiry = resultsExpiry.interval }
         configuration.askedLeftSessionsMax = resultsSessions
-        let memory =
-            try schedulerMemory ?? StoreOptions.variable("ISTHMUS_SCHEDULER_MEMORY", StoreOptions.memorySize)
-        configuration.askedKeptBytesMax = memory.map { Int(clamping: $0.bytes) }
+        configuration.askedKeptBytesMax = schedulerMemory.map { Int(clamping: $0.bytes) }
     }
 
     /// Makes the store, when it is called on the scheduler's thread.

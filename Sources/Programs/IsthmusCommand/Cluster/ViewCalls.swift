@@ -2,6 +2,7 @@ internal import ControlAPI
 internal import ControlServer
 internal import GRPCCore
 internal import Inspection
+internal import LocalCluster
 internal import SwiftProtobuf
 
 extension ClusterCalls {

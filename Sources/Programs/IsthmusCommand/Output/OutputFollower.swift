@@ -1,4 +1,5 @@
 internal import ControlAPI
+internal import LocalCluster
 internal import Posix
 internal import SwiftProtobuf
 

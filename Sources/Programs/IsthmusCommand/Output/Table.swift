@@ -1,3 +1,5 @@
+internal import LocalCluster
+
 /// A table with aligned columns.
 struct Table {
     struct Column {

@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import LocalCluster
 internal import Posix
 
 /// The option `--watch`, which repeats the output until Ctrl-C.

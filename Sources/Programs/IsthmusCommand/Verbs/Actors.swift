@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import LocalCluster
 
 /// `isthmus actors`
 struct Actors: AsyncParsableCommand {

@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import LocalCluster
 internal import Monitor
 internal import MonitorState
 

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import ControlAPI
+internal import LocalCluster
 
 /// `isthmus backends`
 struct Backends: AsyncParsableCommand {

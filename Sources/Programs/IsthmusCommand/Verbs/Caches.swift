@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import LocalCluster
 
 /// `isthmus caches`
 struct Caches: AsyncParsableCommand {

@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import LocalCluster
 
 /// `isthmus locks`
 struct Locks: AsyncParsableCommand {

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import ControlAPI
+internal import LocalCluster
 internal import Posix
 internal import SwiftProtobuf
 

@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import ControlAPI
 internal import ControlServer
+internal import LocalCluster
 internal import Wire
 
 /// `isthmus queues`

@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import Isthmus
+internal import LocalCluster
 internal import Wire
 
 /// `isthmus results`

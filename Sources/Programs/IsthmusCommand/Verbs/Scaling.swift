@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import Autoscaler
+internal import LocalCluster
 internal import Posix
 
 /// `isthmus scaling`

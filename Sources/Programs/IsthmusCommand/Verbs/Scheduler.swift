@@ -1,8 +1,5 @@
 internal import ArgumentParser
-internal import Logging
-internal import SchedulerServer
-internal import ServiceLifecycle
-internal import ZeroMQ
+internal import LocalCluster
 
 /// `isthmus scheduler`
 struct Scheduler: AsyncParsableCommand {
@@ -21,14 +18,7 @@ struct Scheduler: AsyncParsableCommand {
 
     func run() async throws {
         log.bootstrap()
-        let directory = try scheduler.makeDirectory()
-        var configuration = scheduler.configuration(directory: directory)
-        configuration.objects = try store.settings()
-        let process = try SchedulerProcess(
-            configuration, endpoint: try scheduler.endpoint(directory: directory), context: Context(),
-            state: state, parts: parts)
-        try await ServiceRunner(logger: Logger(label: "isthmus")).run(process.services) {
-            try await process.readyLine()
-        }
+        let parts = AllParts(scheduler: scheduler, state: state, options: parts)
+        try await Assembly(scheduler: scheduler, store: store, parts: parts).runScheduler()
     }
 }

@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import LocalCluster
 internal import Posix
 
 /// `isthmus simulate`. The simulator is an executable of its own, so that a cluster neither waits for its

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import ControlAPI
+internal import LocalCluster
 
 /// `isthmus status`
 struct Status: AsyncParsableCommand {

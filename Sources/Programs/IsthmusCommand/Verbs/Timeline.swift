@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import FoundationEssentials
+internal import LocalCluster
 internal import Monitor
 internal import MonitorState
 internal import Posix

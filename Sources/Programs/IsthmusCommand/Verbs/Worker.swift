@@ -1,6 +1,8 @@
 internal import ArgumentParser
+internal import ChunkCipher
 internal import CoreMetrics
 internal import FoundationEssentials
+internal import LocalCluster
 internal import Logging
 internal import Membership
 internal import MetricStore
@@ -76,7 +78,7 @@ struct Worker: AsyncParsableCommand {
         if !backends.isEmpty { return try await serve(backends, name, member) }
         var configuration = try worker.configuration(scheduler: connect, name: name)
         configuration.keys = keys.map(ClusterPlaces.absolute)
-        configuration.objects = try store.settings()
+        configuration.objects = try store.settings(cipher: GCMCipher.self)
         try worker.addParts(to: &configuration)
         (configuration.schedulerList, configuration.processToken) = (member?.schedulers, member?.processToken)
         let service = WorkerService(
@@ -142,4 +144,15 @@ struct Worker: AsyncParsableCommand {
             tasks.cancelAll()
         }
     }
+}
+
+/// The line that a worker prints to standard output when it is ready.
+struct WorkerReadyLine: Encodable {
+    let scheduler: String
+    let name: String
+    let slots: Int
+    let gossip: String?
+    let pid = ProcessInfo.processInfo.processIdentifier
+
+    func text() throws -> String { try JSONOutput.text(self, on: .one) }
 }

@@ -2,7 +2,7 @@ internal import ArgumentParser
 internal import Logging
 
 /// Options for the log of a long-running process, which is written to standard error.
-struct LogOptions: ParsableArguments {
+package struct LogOptions: ParsableArguments {
     enum Format: String, ExpressibleByArgument, CaseIterable {
         case text, json
     }
@@ -15,7 +15,9 @@ struct LogOptions: ParsableArguments {
 
     @Option(help: "text, or json for one object on each line.") var logFormat = Format.text
 
-    func validate() throws {
+    package init() {}
+
+    package func validate() throws {
         if let text = logLevel ?? ClusterPlaces.environment("ISTHMUS_LOG"),
             Logger.Level(rawValue: text) == nil
         {
@@ -26,7 +28,7 @@ struct LogOptions: ParsableArguments {
     }
 
     /// Call it once, before the first logger is created.
-    func bootstrap(isEmbedded: Bool = false) {
+    package func bootstrap(isEmbedded: Bool = false) {
         let text = logLevel ?? ClusterPlaces.environment("ISTHMUS_LOG")
         let level = text.flatMap(Logger.Level.init(rawValue:)) ?? (isEmbedded ? .warning : .info)
         let format = logFormat

@@ -1,6 +1,6 @@
-internal import Logging
+package import Logging
 internal import Posix
-internal import ServiceLifecycle
+package import ServiceLifecycle
 internal import Synchronization
 internal import TaskModel
 internal import UnixSignals
@@ -11,7 +11,7 @@ internal import UnixSignals
 /// needs. A second signal stops immediately. An embedded cluster also stops immediately when its standard
 /// input ends, because its client is gone. It ignores SIGINT, which a terminal sends to both the client and
 /// the cluster.
-struct ServiceRunner {
+package struct ServiceRunner {
     private enum Request {
         case drain, stopNow
     }
@@ -24,12 +24,17 @@ struct ServiceRunner {
         let wasAsked = Atomic(false)
     }
 
-    var isEmbedded = false
+    let isEmbedded: Bool
     let logger: Logger
+
+    package init(isEmbedded: Bool = false, logger: Logger) {
+        self.isEmbedded = isEmbedded
+        self.logger = logger
+    }
 
     /// - Parameter ready: waits until the services are ready, and returns the line to print to standard
     ///   output. It runs concurrently with the services.
-    func run(
+    package func run(
         _ services: [ServiceGroupConfiguration.ServiceConfiguration],
         ready: @Sendable @escaping () async throws -> String
     ) async throws {

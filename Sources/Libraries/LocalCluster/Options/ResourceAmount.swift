@@ -3,18 +3,18 @@ internal import TaskModel
 
 /// An amount such as "gpu=2", "cpu=7.5" or "memory=16GB". Memory is stored in bytes, everything else in
 /// thousandths.
-struct ResourceAmount: Hashable {
-    let name: String
-    let amount: UInt64
+package struct ResourceAmount: Hashable {
+    package let name: String
+    package let amount: UInt64
     /// The original text.
-    let text: String
+    package let text: String
 
     /// Common misspellings. No task asks for these names, so a worker would offer the resource in vain.
     private static let misspelt = [
         "cpus": "cpu", "core": "cpu", "cores": "cpu", "gpus": "gpu", "mem": "memory", "ram": "memory",
     ]
 
-    static func parse(_ text: String) throws -> ResourceAmount {
+    package static func parse(_ text: String) throws -> ResourceAmount {
         let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2, !parts[0].isEmpty, !parts[1].isEmpty else {
             throw ValidationError("give name=amount, for example gpu=2, cpu=7.5 or memory=16GB")
@@ -56,15 +56,15 @@ struct ResourceAmount: Hashable {
 
 /// A size such as "500MB", "2 gb", "2G", "2Gi" or "2GiB", or a plain number of bytes.
 /// `python/src/isthmus/_requirements.py` accepts the same.
-struct ByteCount: Hashable {
-    let bytes: UInt64
+package struct ByteCount: Hashable {
+    package let bytes: UInt64
 
     private static let units: [(String, UInt64)] = [
         ("KI", 1 << 10), ("MI", 1 << 20), ("GI", 1 << 30), ("TI", 1 << 40),
         ("K", 1_000), ("M", 1_000_000), ("G", 1_000_000_000), ("T", 1_000_000_000_000),
     ]
 
-    static func parse(_ text: String) throws -> ByteCount {
+    package static func parse(_ text: String) throws -> ByteCount {
         var words = text.uppercased().filter { $0 != " " }
         if words.hasSuffix("B") { words.removeLast() }
         let unit = units.first { words.hasSuffix($0.0) }

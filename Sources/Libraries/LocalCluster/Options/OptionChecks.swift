@@ -1,12 +1,12 @@
 internal import ArgumentParser
-internal import TaskModel
+package import TaskModel
 
 /// Checks the text values of options. Rejecting an unclear value is better than misinterpreting it.
-enum OptionChecks {
+package enum OptionChecks {
     /// The maximum length of a name, which is shown in listings and logs.
     private static let nameBytesMax = 255
 
-    static func name(_ value: String?, _ option: String) throws {
+    package static func name(_ value: String?, _ option: String) throws {
         guard let value else { return }
         let isBlank = value.allSatisfy(\.isWhitespace)
         guard !isBlank, value.utf8.count <= nameBytesMax, !value.unicodeScalars.contains(where: isControl)
@@ -18,7 +18,7 @@ enum OptionChecks {
     }
 
     /// Checks a file, folder, address or id, which must only not be empty.
-    static func text(_ value: String?, _ option: String, _ what: String) throws {
+    package static func text(_ value: String?, _ option: String, _ what: String) throws {
         guard let value, value.allSatisfy(\.isWhitespace) else { return }
         throw ValidationError("\(option) \(quoted(value)) is empty: give \(what)")
     }
@@ -42,7 +42,7 @@ enum OptionChecks {
         "a name has letters, digits and _ . - / and at most \(Limits.fieldNameBytesMax - 9) of them"
     }
 
-    static func label(_ word: String, _ option: String) throws -> (key: String, value: String) {
+    package static func label(_ word: String, _ option: String) throws -> (key: String, value: String) {
         let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2, !parts[0].isEmpty else {
             throw ValidationError("\(option) \(quoted(word)) is not key=value")
@@ -56,7 +56,7 @@ enum OptionChecks {
     }
 
     /// The value in quotes, with control characters made visible.
-    static func quoted(_ value: some StringProtocol) -> String {
+    package static func quoted(_ value: some StringProtocol) -> String {
         "\"" + value.unicodeScalars.map { isControl($0) ? $0.escaped(asASCII: true) : String($0) }.joined()
             + "\""
     }
@@ -67,8 +67,8 @@ enum OptionChecks {
 }
 
 /// Parses durations, which are given as a number of seconds. Units such as "500 ms" are not supported.
-enum Seconds {
-    static func parse(_ text: String, least: Double, most: Double = 1e9) throws -> Interval {
+package enum Seconds {
+    package static func parse(_ text: String, least: Double, most: Double = 1e9) throws -> Interval {
         guard let seconds = Double(text), seconds >= least, seconds < most else {
             throw ValidationError("give a number of seconds from \(decimal(least)) to \(decimal(most))")
         }
@@ -87,7 +87,7 @@ enum Seconds {
         try parse(text, least: Double((Limits.heartbeatInterval * 3).nanoseconds) / 1e9, most: 1e6)
     }
 
-    static func decimal(_ number: Double) -> String {
+    package static func decimal(_ number: Double) -> String {
         Int64(exactly: number).map(String.init) ?? String(number)
     }
 
@@ -97,16 +97,28 @@ enum Seconds {
 }
 
 /// A number of seconds, or "never".
-struct Grace {
+package struct Grace {
     /// Nil for "never".
-    let interval: Interval?
+    package let interval: Interval?
 
-    static func parse(_ text: String) throws -> Grace {
+    package static func parse(_ text: String) throws -> Grace {
         if text == "never" { return Grace(interval: nil) }
         if Double(text) == 0 { return Grace(interval: .zero) }
         guard let interval = try? Seconds.positive(text) else {
             throw ValidationError("give 0, a number of seconds from 0.001 to 1000000000, or never")
         }
         return Grace(interval: interval)
+    }
+}
+
+/// Parses `HOST:PORT`, with an IPv6 host in brackets.
+package enum HostAndPort {
+    package static func parse(_ text: String) -> (host: String, port: Int)? {
+        guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: colon)...]) else {
+            return nil
+        }
+        var host = String(text[..<colon])
+        if host.hasPrefix("[") && host.hasSuffix("]") { host = String(host.dropFirst().dropLast()) }
+        return host.isEmpty ? nil : (host, Int(port))
     }
 }

@@ -2,15 +2,17 @@ internal import FoundationEssentials
 
 /// The output of `--json`. Names are in snake_case as in the control API, times are in microseconds, and all
 /// fields are included.
-enum JSONOutput {
+package enum JSONOutput {
     /// - Parameter keepsKeys: whether the value contains data of users, whose keys must not be changed.
-    static func show(_ value: some Encodable, keepsKeys: Bool = false) throws {
+    package static func show(_ value: some Encodable, keepsKeys: Bool = false) throws {
         try Screen.show(text(value, on: .many, keepsKeys: keepsKeys) + "\n")
     }
 
-    enum Lines { case one, many }
+    package enum Lines { case one, many }
 
-    static func text(_ value: some Encodable, on lines: Lines, keepsKeys: Bool = false) throws -> String {
+    package static func text(_ value: some Encodable, on lines: Lines, keepsKeys: Bool = false) throws
+        -> String
+    {
         let encoder = JSONEncoder()
         if !keepsKeys { encoder.keyEncodingStrategy = .convertToSnakeCase }
         encoder.dateEncodingStrategy = .iso8601

@@ -1,11 +1,10 @@
 internal import ArgumentParser
-internal import ChunkCipher
-internal import ObjectStore
+package import ObjectStore
 internal import Posix
 internal import TaskModel
 
 /// Options of the object store, which a worker and a scheduler each have.
-struct StoreOptions: ParsableArguments {
+package struct StoreOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
@@ -49,9 +48,11 @@ struct StoreOptions: ParsableArguments {
         return ChunkPort(number: UInt16(text))
     }
 
-    func validate() throws { try OptionChecks.text(spill, "--spill", "a folder") }
+    package init() {}
 
-    static func memorySize(_ text: String) throws -> ByteCount {
+    package func validate() throws { try OptionChecks.text(spill, "--spill", "a folder") }
+
+    package static func memorySize(_ text: String) throws -> ByteCount {
         let size = try ByteCount.parse(text)
         guard size.bytes >= Limits.objectMemoryMin else {
             throw ValidationError("give at least \(Limits.objectMemoryMin >> 20)MiB")
@@ -87,7 +88,8 @@ struct StoreOptions: ParsableArguments {
     }
 
     /// Also lets the process have the descriptors that its objects need.
-    func settings() throws -> StoreSettings {
+    /// - Parameter cipher: seals the chunks that go over tcp; without one, there is no chunk port.
+    package func settings(cipher: (any TransferCipher.Type)?) throws -> StoreSettings {
         let objectMemory = try objectMemory ?? Self.variable("ISTHMUS_OBJECT_MEMORY", Self.memorySize)
         let spillMax = try spillMax ?? Self.variable("ISTHMUS_SPILL_MAX", Self.diskSize)
         let spill = try spill ?? Self.variable("ISTHMUS_SPILL") { $0 }
@@ -98,7 +100,7 @@ struct StoreOptions: ParsableArguments {
             memoryMax: objectMemory.map { Int($0.bytes) }, spillFolder: folder,
             spillMax: spillMax.map { Int($0.bytes) })
         settings.sharesWithNeighbours = !noTransferSharing
-        settings.sealing = chunkPort.number.map { Sealing(port: $0, cipher: GCMCipher.self) }
+        if let cipher, let port = chunkPort.number { settings.sealing = Sealing(port: port, cipher: cipher) }
         return settings
     }
 }

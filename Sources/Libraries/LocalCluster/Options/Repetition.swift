@@ -1,5 +1,5 @@
 /// Rejects options that are given twice. The parser would silently use the last value.
-enum Repetition {
+package enum Repetition {
     /// Options that may be repeated according to their help text.
     private static let repeatable: Set = [
         "--listen", "--expect", "--label", "--resource", "--stream", "--backend", "--join",
@@ -12,7 +12,7 @@ enum Repetition {
         "--dashboard", "--add-gossip", "--commands",
     ]
 
-    static func check(_ arguments: [String]) throws {
+    package static func check(_ arguments: [String]) throws {
         var given: [String: String] = [:]
         var index = 0
         while index < arguments.count, arguments[index] != "--" {

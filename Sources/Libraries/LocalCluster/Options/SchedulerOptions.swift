@@ -1,5 +1,4 @@
-internal import ArgumentParser
-internal import ControlServer
+package import ArgumentParser
 internal import FoundationEssentials
 internal import Posix
 internal import SchedulerServer
@@ -7,7 +6,7 @@ internal import SessionTransport
 internal import TaskModel
 
 /// Options of a scheduler, shared by `up` and `scheduler`.
-struct SchedulerOptions: ParsableArguments {
+package struct SchedulerOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "Folder of the cluster's sockets, made with mode 0700 if missing.",
@@ -17,7 +16,7 @@ struct SchedulerOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "Serve tcp://HOST:PORT as well; needs --keys. May be repeated.", valueName: "address"))
-    var listen: [String] = []
+    package var listen: [String] = []
 
     @Option(help: ArgumentHelp("Folder made by `isthmus keys`.", valueName: "dir")) var keys: String?
     @Option(help: "Name of the cluster in listings. Default: the name of this machine.") var name: String?
@@ -26,16 +25,16 @@ struct SchedulerOptions: ParsableArguments {
         help: ArgumentHelp(
             "Serve the control API on TCP instead of the socket in the directory; needs "
                 + "--control-certificate, --control-key and --control-tokens.", valueName: "host:port"))
-    var controlListen: String?
+    package var controlListen: String?
 
     @Option(help: ArgumentHelp("PEM file with the certificate chain of --control-listen.", valueName: "file"))
-    var controlCertificate: String?
+    package var controlCertificate: String?
     @Option(help: ArgumentHelp("PEM file with the private key of --control-listen.", valueName: "file"))
-    var controlKey: String?
+    package var controlKey: String?
     @Option(
         help: ArgumentHelp(
             "File of mode 0600 with one valid token, or two on two lines.", valueName: "file"))
-    var controlTokens: String?
+    package var controlTokens: String?
 
     @Option(
         help: ArgumentHelp(
@@ -82,7 +81,9 @@ struct SchedulerOptions: ParsableArguments {
         transform: Seconds.clientLease)
     var clientLeaseMax: Interval?
 
-    func validate() throws {
+    package init() {}
+
+    package func validate() throws {
         try checkTexts()
         try checkLeases()
         guard SchedulerConfiguration.placements.contains(placement) else {
@@ -185,18 +186,5 @@ struct SchedulerOptions: ParsableArguments {
             configuration.unservableGrace = .zero
         }
         return configuration
-    }
-
-    func endpoint(directory: String) throws -> ControlEndpoint {
-        guard let controlListen, let (host, port) = HostAndPort.parse(controlListen),
-            let certificate = controlCertificate, let key = controlKey, let tokens = controlTokens
-        else { return .unix(path: ClusterPlaces.controlSocket(in: directory)) }
-        do throws(BearerTokens.Problem) {
-            return .tcp(
-                host: host, port: port, certificate: ClusterPlaces.absolute(certificate),
-                key: ClusterPlaces.absolute(key), tokens: try BearerTokens(path: tokens))
-        } catch {
-            throw CommandFailure("\(error)")
-        }
     }
 }

@@ -2,29 +2,31 @@ internal import FoundationEssentials
 internal import Posix
 
 /// The directories and sockets of this user's clusters on this machine.
-enum ClusterPlaces {
+package enum ClusterPlaces {
     /// The directory that `isthmus up` uses without `--directory`.
-    static var defaultDirectory: String { ClusterFolder.path + "/default" }
+    package static var defaultDirectory: String { ClusterFolder.path + "/default" }
 
-    static func controlSocket(in directory: String) -> String { directory + "/control.sock" }
-    static func schedulerAddress(in directory: String) -> String { "ipc://\(directory)/scheduler.ipc" }
+    package static func controlSocket(in directory: String) -> String { directory + "/control.sock" }
+    package static func schedulerAddress(in directory: String) -> String {
+        "ipc://\(directory)/scheduler.ipc"
+    }
 
     /// The control sockets under the base directory that a scheduler is serving, sorted by name.
-    static func liveControlSockets() -> [String] {
+    package static func liveControlSockets() -> [String] {
         let base = ClusterFolder.path
         let names = (try? FileManager.default.contentsOfDirectory(atPath: base)) ?? []
         return names.sorted().map { controlSocket(in: "\(base)/\($0)") }.filter(UnixListener.isServed(path:))
     }
 
     /// Converts a path from the command line to an absolute path.
-    static func absolute(_ path: String) -> String {
+    package static func absolute(_ path: String) -> String {
         var path = CurrentUser.expandingHome(in: path)
         if !path.hasPrefix("/") { path = FileManager.default.currentDirectoryPath + "/" + path }
         while path.count > 1 && path.hasSuffix("/") { path.removeLast() }
         return path
     }
 
-    static func isFolder(_ path: String) -> Bool {
+    package static func isFolder(_ path: String) -> Bool {
         var isFolder = false
         return FileManager.default.fileExists(atPath: path, isDirectory: &isFolder) && isFolder
     }
@@ -35,7 +37,7 @@ enum ClusterPlaces {
     }
 
     /// An environment variable; nil if it is missing or empty.
-    static func environment(_ name: String) -> String? {
+    package static func environment(_ name: String) -> String? {
         ProcessInfo.processInfo.environment[name].flatMap { $0.isEmpty ? nil : $0 }
     }
 }

@@ -3,12 +3,12 @@ internal import CacheServer
 internal import FoundationEssentials
 internal import Logging
 internal import Posix
-internal import SessionTransport
+package import SessionTransport
 internal import TaskModel
-internal import WorkerServer
+package import WorkerServer
 
 /// Options of a worker, shared by `up` and `worker`.
-struct WorkerOptions: ParsableArguments {
+package struct WorkerOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: "How many tasks run at once. Default: the number of cores, or a container's cpu quota.")
@@ -158,7 +158,9 @@ struct WorkerOptions: ParsableArguments {
         }
     }
 
-    func validate() throws {
+    package init() {}
+
+    package func validate() throws {
         if let slots, !(1...Limits.slotsPerWorkerMax).contains(slots) {
             throw ValidationError(
                 "--slots \(slots): it must be at least 1 and at most \(Limits.slotsPerWorkerMax)")
@@ -198,7 +200,7 @@ struct WorkerOptions: ParsableArguments {
         return names.first { !seen.insert($0).inserted }
     }
 
-    func configuration(scheduler: String, name: String) throws -> WorkerConfiguration {
+    package func configuration(scheduler: String, name: String) throws -> WorkerConfiguration {
         let place = try WorkerService.locateInstallation()
         if let swift, !ClusterPlaces.isProgram(swift) {
             throw CommandFailure(
@@ -245,7 +247,7 @@ struct WorkerOptions: ParsableArguments {
     }
 
     /// Call it when the rest of the configuration is complete.
-    func addParts(to configuration: inout WorkerConfiguration) throws {
+    package func addParts(to configuration: inout WorkerConfiguration) throws {
         let memory = try cacheMemory ?? StoreOptions.variable("ISTHMUS_CACHE_MEMORY", ByteCount.parse)
         let bytesMax = memory.map { Int($0.bytes) } ?? Machine.memoryBytes / 100 * Limits.cacheMemoryPercent
         configuration.parts = [
@@ -254,12 +256,12 @@ struct WorkerOptions: ParsableArguments {
     }
 
     /// The names by which tasks select the engines: the part of each address before the colon.
-    var backendNames: Set<String> {
+    package var backendNames: Set<String> {
         Set(backend.map { String($0.prefix { $0 != ":" && $0 != "?" }) })
     }
 
     /// Creates a service for each engine.
-    func backends(
+    package func backends(
         scheduler: String, keys: String? = nil, name: String, list: SchedulerList? = nil
     ) throws -> [BackendService] {
         if backend.isEmpty { return [] }

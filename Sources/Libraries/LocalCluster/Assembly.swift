@@ -1,0 +1,120 @@
+internal import Broker
+internal import CacheService
+internal import CoreMetrics
+internal import Logging
+internal import MetricStore
+internal import ObjectStore
+internal import Posix
+internal import SchedulerServer
+internal import ServiceLifecycle
+internal import UserMetrics
+internal import WorkerServer
+internal import ZeroMQ
+
+/// Puts scheduler, worker, broker and cache together, and runs them until the process is told to stop. It
+/// takes the signals and the metrics system of the process, so a process runs only one.
+package struct Assembly {
+    private let scheduler: SchedulerOptions
+    private let store: StoreOptions
+    private let parts: any ClusterParts
+
+    package init(scheduler: SchedulerOptions, store: StoreOptions, parts: any ClusterParts) {
+        self.scheduler = scheduler
+        self.store = store
+        self.parts = parts
+    }
+
+    /// Runs a scheduler that workers of other processes join.
+    package func runScheduler() async throws {
+        let directory = try scheduler.makeDirectory()
+        var configuration = scheduler.configuration(directory: directory)
+        configuration.objects = try store.settings(cipher: parts.cipher)
+        let process = try group(configuration, in: directory, Context())
+        try await ServiceRunner(logger: Logger(label: "isthmus")).run(process.services) {
+            try await process.readyLine(slots: nil)
+        }
+    }
+
+    /// Runs a scheduler and a worker.
+    /// - Parameter isEmbedded: whether to stop when standard input ends, and then remove the directory.
+    package func run(with worker: WorkerOptions, isEmbedded: Bool) async throws {
+        let inproc = "inproc://scheduler"
+        var workerConfiguration = try worker.configuration(scheduler: inproc, name: scheduler.clusterName)
+        let scaledMax = parts.scaledWorkersMax
+        if scaledMax != nil { workerConfiguration.slots = worker.slots ?? 1 }
+        let directory = try scheduler.makeDirectory()
+        workerConfiguration.clientAddress = ClusterPlaces.schedulerAddress(in: directory)
+        let context = Context()
+        var configuration = scheduler.configuration(directory: directory, inproc: inproc)
+        configuration.objects = try store.settings(cipher: parts.cipher)
+        workerConfiguration.objects = configuration.objects
+        if configuration.addresses.contains(where: { $0.hasPrefix("tcp://") }) {
+            // A port that was named is the scheduler's.
+            workerConfiguration.objects.sealing = configuration.objects.sealing?.onFreePort
+        }
+        try worker.addParts(to: &workerConfiguration)
+        configuration.expectedBackends = worker.backendNames
+        let process = try group(
+            configuration, in: directory, context, isEmbedded: isEmbedded, worker: workerConfiguration)
+        let workerService =
+            scaledMax != nil
+            ? nil
+            : WorkerService(
+                configuration: workerConfiguration, context: context, logger: Logger(label: "worker"))
+        let backends = try worker.backends(
+            scheduler: ClusterPlaces.schedulerAddress(in: directory), name: scheduler.clusterName)
+        // A backend that gives up later must not take the cluster with it.
+        let backendServices = backends.map {
+            ServiceGroupConfiguration.ServiceConfiguration(
+                service: $0, successTerminationBehavior: .ignore, failureTerminationBehavior: .ignore)
+        }
+        // If the worker was drained by an operator, the scheduler keeps running for other workers.
+        let own: [ServiceGroupConfiguration.ServiceConfiguration] =
+            workerService.map { [.init(service: $0, successTerminationBehavior: .ignore)] } ?? []
+        let slots = workerConfiguration.slots * (scaledMax ?? 1)
+        defer { if isEmbedded { removeDirectory(directory) } }
+        // The services are stopped in reverse order, so the control API still works while the worker drains.
+        try await ServiceRunner(isEmbedded: isEmbedded, logger: Logger(label: "isthmus")).run(
+            process.services + own + backendServices
+        ) {
+            let line = try await process.readyLine(slots: slots)
+            try await workerService?.joined()
+            do {
+                for backend in backends { try await backend.accepted() }
+            } catch let error as WorkerError {
+                throw CommandFailure("\(error)")
+            }
+            return line
+        }
+    }
+
+    private func group(
+        _ configuration: SchedulerConfiguration, in directory: String, _ context: Context,
+        isEmbedded: Bool = false, worker: WorkerConfiguration? = nil
+    ) throws -> any SchedulerGroup {
+        let metrics = MetricsRegistry()
+        MetricsSystem.bootstrap(metrics)
+        let collector = UserMetricCollector(metrics, logger: Logger(label: "metrics"))
+        var configuration = configuration
+        configuration.services = {
+            brokerServices() + [cacheService(newID: randomUInt64), collector.service()]
+        }
+        configuration.takeMetrics = collector.take
+        parts.apply(to: &configuration)
+        if configuration.askedKeptBytesMax == nil {
+            let memory = try StoreOptions.variable("ISTHMUS_SCHEDULER_MEMORY", StoreOptions.memorySize)
+            configuration.askedKeptBytesMax = memory.map { Int(clamping: $0.bytes) }
+        }
+        return try parts.group(
+            for: SchedulerPlan(
+                configuration: configuration, directory: directory, context: context, metrics: metrics,
+                isEmbedded: isEmbedded, worker: worker))
+    }
+
+    private func removeDirectory(_ directory: String) {
+        removeFile(directory + "/scheduler.ipc")
+        removeFile(directory + "/scheduler.ipc.lock")
+        removeFile(ClusterPlaces.controlSocket(in: directory))
+        removeEmptyFolder(directory)
+    }
+}

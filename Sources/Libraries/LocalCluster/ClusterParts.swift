@@ -1,0 +1,69 @@
+internal import Logging
+package import MetricStore
+package import ObjectStore
+package import SchedulerServer
+package import ServiceLifecycle
+package import WorkerServer
+package import ZeroMQ
+
+/// What a program adds to scheduler, worker, broker and cache.
+///
+/// Such parts need gRPC, NIO or BoringSSL, which take longer to compile than all the rest. They are passed to
+/// this module, so that a program without them does not wait for these packages.
+package protocol ClusterParts {
+    /// Seals the chunks of large values between machines.
+    var cipher: (any TransferCipher.Type)? { get }
+    /// The most workers that a part starts in place of the process's own worker; nil if that one runs.
+    var scaledWorkersMax: Int? { get }
+
+    /// What is set here wins over environment variables.
+    func apply(to configuration: inout SchedulerConfiguration)
+    /// Creates the scheduler, and what stands beside it.
+    func group(for plan: SchedulerPlan) throws -> any SchedulerGroup
+}
+
+/// What a scheduler is created from. Broker, cache and users' metrics are already in its configuration.
+package struct SchedulerPlan {
+    package let configuration: SchedulerConfiguration
+    package let directory: String
+    package let context: Context
+    package let metrics: MetricsRegistry
+    package let isEmbedded: Bool
+    /// Of the worker in the same process, if there is one.
+    package let worker: WorkerConfiguration?
+}
+
+/// A scheduler, and the services that stand beside it.
+package protocol SchedulerGroup: Sendable {
+    /// They are stopped in reverse order.
+    var services: [ServiceGroupConfiguration.ServiceConfiguration] { get }
+
+    /// Waits until all of them serve.
+    func readyLine(slots: Int?) async throws -> String
+}
+
+/// Adds nothing: the scheduler stands alone, with its state in memory.
+package struct NoParts: ClusterParts {
+    private struct Group: SchedulerGroup {
+        let scheduler: SchedulerService
+
+        var services: [ServiceGroupConfiguration.ServiceConfiguration] { [.init(service: scheduler)] }
+
+        func readyLine(slots: Int?) async throws -> String {
+            try ReadyLine(addresses: await scheduler.listening(), control: "", slots: slots).text()
+        }
+    }
+
+    package init() {}
+
+    package var cipher: (any TransferCipher.Type)? { nil }
+    package var scaledWorkersMax: Int? { nil }
+
+    package func apply(to configuration: inout SchedulerConfiguration) {}
+
+    package func group(for plan: SchedulerPlan) -> any SchedulerGroup {
+        Group(
+            scheduler: SchedulerService(
+                configuration: plan.configuration, context: plan.context, logger: Logger(label: "scheduler")))
+    }
+}
