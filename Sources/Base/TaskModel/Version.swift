@@ -1,4 +1,4 @@
 /// The version of this product, as shown by `isthmus version`, `isthmus status` and the Python package.
 package enum ProductVersion {
-    package static let text = "0.1.0"
+    package static let text = "0.2.0"
 }
