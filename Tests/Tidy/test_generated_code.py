@@ -8,7 +8,7 @@ from __future__ import annotations
 import hashlib
 from pathlib import Path
 
-API = Path(__file__).resolve().parents[2] / "Sources" / "ControlAPI"
+API = Path(__file__).resolve().parents[2] / "Sources" / "Operations" / "ControlAPI"
 
 
 def test_generated_code_matches_the_protos() -> None:

@@ -16,7 +16,7 @@ GUIDE_BYTES_MAX = 8 << 10
 
 def constants() -> set[str]:
     """The names of the limits in Swift and Python."""
-    swift = "".join(path.read_text() for path in (ROOT / "Sources/TaskModel").glob("*Limits.swift"))
+    swift = "".join(path.read_text() for path in (ROOT / "Sources/Base/TaskModel").glob("*Limits.swift"))
     files = ("python/src/isthmus/_base/limits.py", "bridge/src/isthmus_bridge/_limits.py")
     python = "".join((ROOT / file).read_text() for file in files)
     return {*re.findall(r"static let (\w+)", swift), *re.findall(r"^([A-Z_]+)\b[: ]", python, re.MULTILINE)}

@@ -11,7 +11,7 @@ from isthmus.options import Options, TaskOptions
 
 ROOT = Path(__file__).resolve().parents[2]
 REFERENCE = ROOT / "docs/reference/options.md"
-(SWIFT_OPTIONS,) = (ROOT / "Sources/Isthmus").rglob("TaskOptions.swift")
+(SWIFT_OPTIONS,) = (ROOT / "Sources/Libraries/Isthmus").rglob("TaskOptions.swift")
 RESOURCE = "resource.NAME"
 #: These are in docs/internals/shared-executors.md, and no user gives them as options.
 OF_ACTORS = {"actor", "actor_about", "actor_call", "restarts"}
@@ -29,7 +29,7 @@ def declared() -> set[str]:
 
 
 def test_the_scheduler_reads_all_options() -> None:
-    text = (ROOT / "Sources/SchedulerServer/Tables/OptionTable.swift").read_text()
+    text = (ROOT / "Sources/Scheduler/SchedulerServer/Tables/OptionTable.swift").read_text()
     cases = text.split("switch field.name {")[1].split("default:")[0]
     assert {*re.findall(r'^ +case "(\w+)":', cases, re.MULTILINE), RESOURCE} == declared()
 

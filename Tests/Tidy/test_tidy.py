@@ -126,9 +126,9 @@ def test_core_files_open_with_their_model(path: Path) -> None:
 
 
 def test_the_table_of_executor_kinds_has_an_element_for_each() -> None:
-    vocabulary = (ROOT / "Sources/TaskModel/Vocabulary.swift").read_text()
+    vocabulary = (ROOT / "Sources/Base/TaskModel/Vocabulary.swift").read_text()
     kinds = re.findall(r"case (\w+)", vocabulary.split("enum ExecutorKind")[1].split("}")[0])
-    table = (ROOT / "Sources/WorkerCore/ExecutorKinds.swift").read_text()
+    table = (ROOT / "Sources/Worker/WorkerCore/ExecutorKinds.swift").read_text()
     assert f"InlineArray<{len(kinds)}, Element>" in table
     assert all(f"case .{kind}: {position}\n" in table for position, kind in enumerate(kinds))
 
@@ -159,7 +159,7 @@ def test_the_graph_kernels_are_safe_and_need_no_other_module() -> None:
     for path in SWIFT:
         if swift_target(path) in {"GraphKernels", "KernelLibrary", "IsthmusGraph"}:
             is_unsafe = re.search(r"\bunsafe\b", code_without_comments(path.read_text()))
-            assert not is_unsafe or relative(path) == "Sources/KernelLibrary/Call.swift", relative(path)
+            assert not is_unsafe or relative(path) == "Sources/Libraries/KernelLibrary/Call.swift", relative(path)
 
 
 def test_each_c_module_has_one_wrapper() -> None:

@@ -26,7 +26,7 @@ SUPPORT = ROOT / "Tests" / "Cluster" / "support"
 STORED = ROOT / "Tests" / "Cluster" / "stored"
 #: With this `PYTHONPATH`, another process finds the kit and the tasks.
 IMPORT_PATH = os.pathsep.join([str(ROOT / "Tests"), str(SUPPORT)])
-CERTIFICATES = ROOT / "Tests" / "ControlServerTests" / "Certificates"
+CERTIFICATES = ROOT / "Tests" / "Swift/Operations/ControlServerTests" / "Certificates"
 DEADLINE_SECONDS = 60.0
 
 

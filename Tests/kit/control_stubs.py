@@ -10,7 +10,7 @@ from typing import Any
 
 from kit.cluster import ROOT
 
-PROTO = ROOT / "Sources" / "ControlAPI" / "Protos" / "isthmus/control/v1/control.proto"
+PROTO = ROOT / "Sources" / "Operations" / "ControlAPI" / "Protos" / "isthmus/control/v1/control.proto"
 
 
 class Generated:

@@ -17,7 +17,7 @@ from typing import Any
 
 import grpc
 
-PROTOS = Path(__file__).resolve().parents[2] / "Sources" / "ControlAPI" / "Protos"
+PROTOS = Path(__file__).resolve().parents[2] / "Sources" / "Operations" / "ControlAPI" / "Protos"
 SECONDS = 60.0
 #: By default, grpcio refuses responses of more than 4 MiB.
 OPTIONS = [("grpc.max_receive_message_length", -1)]

@@ -22,7 +22,7 @@ from hypothesis import strategies as st
 from isthmus_bridge import neutral
 from isthmus_bridge.neutral import NeutralArray, NeutralError, pack, unpack
 
-VECTORS = Path(__file__).resolve().parents[2] / "Tests" / "WireTests" / "Vectors"
+VECTORS = Path(__file__).resolve().parents[2] / "Tests" / "Swift/Base/WireTests" / "Vectors"
 MALFORMED = [case for case in json.loads((VECTORS / "malformed.json").read_text()) if case["of"] == "neutral"]
 INTEGERS = [
     0,

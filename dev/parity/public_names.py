@@ -13,7 +13,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PYTHON = ROOT / "python" / "src" / "isthmus"
-SWIFT = ROOT / "Sources" / "Isthmus"
+SWIFT = ROOT / "Sources" / "Libraries" / "Isthmus"
 
 #: Names of the standard library that the package re-exports.
 PASSED_ON = {"ALL_COMPLETED", "FIRST_COMPLETED", "FIRST_EXCEPTION"}

@@ -7,7 +7,7 @@ package enum ClusterFolder {
 
     /// `$XDG_RUNTIME_DIR/isthmus`, or `/tmp/isthmus-UID` if that cannot be used.
     ///
-    /// `base_directory` in `python/src/isthmus/_embedded.py` has the same rule, so that the command finds the
+    /// `base_directory` in `isthmus/_client/embedded.py` has the same rule, so that the command finds the
     /// clusters of Python programs.
     package static var path: String {
         if let runtime = environmentVariable("XDG_RUNTIME_DIR"), !runtime.isEmpty {

@@ -1,4 +1,4 @@
-"""Schedules with real processes. Tests/BrokerTests has their rules."""
+"""Schedules with real processes. Tests/Swift/Features/BrokerTests has their rules."""
 
 from __future__ import annotations
 

@@ -13,7 +13,7 @@ import pytest
 from kit.cluster import BINARY, ROOT, Cluster, eventually
 from kit.control_stubs import Generated
 
-CERTIFICATES = ROOT / "Tests" / "ControlServerTests" / "Certificates"
+CERTIFICATES = ROOT / "Tests" / "Swift/Operations/ControlServerTests" / "Certificates"
 
 
 @pytest.fixture(scope="module")

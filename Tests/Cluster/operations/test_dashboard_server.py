@@ -91,7 +91,7 @@ def test_wrong_requests_are_told_why(dashboard):
 
 
 def test_every_file_of_the_page_is_served_as_it_is(dashboard):
-    page = ROOT / "Sources/Dashboard/Page"
+    page = ROOT / "Sources/Operations/Dashboard/Page"
     for file in page.rglob("*.*"):
         with dashboard.open(f"/{file.relative_to(page)}".removesuffix("index.html"), token="") as response:
             assert response.read() == file.read_bytes(), f"list {file.name} in CDashboardPage.c"

@@ -1,4 +1,4 @@
-"""The built-in module of an executor, written in Swift (Sources/PythonHost/BuiltinFunctions.swift).
+"""The built-in module of an executor, written in Swift (Sources/Worker/PythonHost/BuiltinFunctions.swift).
 
 It exists only inside `isthmus-executor`. This file is for type checkers and readers.
 """

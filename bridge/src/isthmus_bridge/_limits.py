@@ -99,7 +99,7 @@ EXCEPTION_BYTES_MAX = 1 << 20
 METRIC_NAMES_MAX = 500
 METRIC_SERIES_PER_NAME_MAX = 500
 METRIC_SERIES_MAX = 5_000
-"""Users' metrics in one process. The scheduler has the same limits, in `Sources/MetricReports`."""
+"""Users' metrics in one process. The scheduler has the same limits, in `Sources/Base/MetricReports`."""
 
 METRIC_NAME_BYTES_MAX = 128
 METRIC_LABELS_MAX = 8

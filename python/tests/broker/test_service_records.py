@@ -1,4 +1,4 @@
-"""The records of services, checked with the vectors of Tests/WireTests."""
+"""The records of services, checked with the vectors of Tests/Swift/Base/WireTests."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ CODECS = {"pickle": wire.PICKLE, "neutral": wire.NEUTRAL, "raw": wire.RAW}
 
 
 def cases(name):
-    read = json.loads((ROOT / "Tests/WireTests/Vectors" / f"{name}.json").read_text())
+    read = json.loads((ROOT / "Tests/Swift/Base/WireTests/Vectors" / f"{name}.json").read_text())
     return [pytest.param(bytes.fromhex(one["hex"]), one["value"], id=one["name"]) for one in read]
 
 

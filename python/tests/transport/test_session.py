@@ -13,7 +13,7 @@ import pytest
 from isthmus import Client
 from isthmus._protocol.session import MILLISECOND, Session, SessionPolicy
 
-FOLDER = Path(__file__).resolve().parents[3] / "Tests" / "SessionCoreTests" / "Scenarios"
+FOLDER = Path(__file__).resolve().parents[3] / "Tests" / "Swift/Transport/SessionCoreTests" / "Scenarios"
 
 
 class InterruptedLock:

@@ -18,7 +18,7 @@ from isthmus._protocol import wire
 from isthmus._protocol.small_submit import linked_submit, pack_submit
 from isthmus._transport.pieces import split
 
-FOLDER = Path(__file__).resolve().parents[3] / "Tests" / "WireTests" / "Vectors"
+FOLDER = Path(__file__).resolve().parents[3] / "Tests" / "Swift/Base/WireTests" / "Vectors"
 Case = dict[str, Any]
 CODECS = {"pickle": wire.PICKLE, "neutral": wire.NEUTRAL, "raw": wire.RAW}
 KINDS = {"python": wire.KIND_PYTHON, "swift": wire.KIND_SWIFT}

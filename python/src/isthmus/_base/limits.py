@@ -348,7 +348,7 @@ ANSWER_OVERHEAD_BYTES: Final = 200
 #: How long `submit` waits to learn whether these results are still valid. After that, it submits a task.
 ANSWER_CHECK_SECONDS: Final = 0.05
 
-#: The limits of the cache; `Sources/CacheCore/Model/CacheLimits.swift` has their reasons.
+#: The limits of the cache; `Sources/Features/CacheCore/Model/CacheLimits.swift` has their reasons.
 CACHES_MAX: Final = 256
 CACHE_KEY_BYTES_MAX: Final = 1024
 CACHE_VALUE_BYTES_MAX: Final = 2 << 30

@@ -1,6 +1,6 @@
 """Loads the kernel library and calls its entry points.
 
-`Sources/KernelLibrary/Call.swift` describes the calling convention.
+`Sources/Libraries/KernelLibrary/Call.swift` describes the calling convention.
 """
 
 from __future__ import annotations
