@@ -60,7 +60,7 @@ private final class Programs {
     }
 }
 
-@Suite(.timeLimit(.minutes(3))) struct FailoverTests {
+@Suite(.timeLimit(.minutes(3)), .enabled(if: Needs.redis)) struct FailoverTests {
     /// Notes each start in a file, and returns 7 when the gate exists.
     private static let gated = TaskFunction.python(
         source: """

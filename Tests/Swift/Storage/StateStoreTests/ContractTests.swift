@@ -5,7 +5,7 @@ import Testing
 
 /// What every store promises to its scheduler.
 @Suite struct ContractTests {
-    @Test(arguments: StoreKind.allCases)
+    @Test(arguments: StoreKind.available)
     func aNewStateIsEmptyAndConfirmsCommits(_ kind: StoreKind) throws {
         let fixture = try kind.makeFixture()
         defer { withExtendedLifetime(fixture) {} }
@@ -18,7 +18,7 @@ import Testing
         #expect(leader.written == 1_000)
     }
 
-    @Test(arguments: StoreKind.allCases)
+    @Test(arguments: StoreKind.available)
     func aSnapshotIsNotCounted(_ kind: StoreKind) throws {
         let fixture = try kind.makeFixture()
         defer { withExtendedLifetime(fixture) {} }

@@ -15,7 +15,8 @@ enum StoreKind: CaseIterable, Sendable {
     case journal
     case redis
 
-    static let durable = allCases.filter { $0 != .memory }
+    static let available = allCases.filter { $0 != .redis || Needs.redis }
+    static let durable = available.filter { $0 != .memory }
 
     /// An empty state, whose stores want a snapshot after a few KiB.
     func makeFixture() throws -> any StoreFixture {

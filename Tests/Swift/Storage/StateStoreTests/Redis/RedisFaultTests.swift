@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// The rows of the table in docs/concepts/durability.md: what happens when Redis fails.
-@Suite struct RedisFaultTests {
+@Suite(.enabled(if: Needs.redis)) struct RedisFaultTests {
     @Test func aRestartWithFsyncLosesNothing() throws {
         let redis = try RedisServer(RedisServer.durable)
         let leader = try Follower.leader(redis)

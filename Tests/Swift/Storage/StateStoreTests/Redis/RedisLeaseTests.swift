@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// Several stores with one state: who leads, who may write, and what standbys see.
-@Suite struct RedisLeaseTests {
+@Suite(.enabled(if: Needs.redis)) struct RedisLeaseTests {
     @Test func oneStandbyTakesOverFromADeadLeader() throws {
         let redis = try RedisServer()
         redis.lease = .seconds(1)
