@@ -14,9 +14,13 @@ setup: ## install missing system packages, and create .venv with the Python pack
 setup-tests: ## also install what the tests need: engines, linters and Redis
 	@dev/setup.sh --tests
 
+# Clients prefer `isthmus` once it is built, so then that one has to be up to date.
 demo: setup ## run an example with Python and Swift tasks on the source files of the standard library
-	@dev/build-products.sh isthmus isthmus-executor DemoFunctions
+	@dev/build-products.sh $(if $(wildcard .build/release/isthmus),isthmus,isthmus-local) \
+		isthmus-executor DemoFunctions
 	@.venv/bin/python examples/stdlib-report/main.py
+	@[ -e .build/release/isthmus ] || \
+		echo '`make build` adds the rest: the command isthmus, the dashboard, scaling and graph analytics.'
 
 build: setup ## build the executables, which .venv then uses
 	@dev/build-products.sh

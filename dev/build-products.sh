@@ -15,15 +15,18 @@ export SWIFT_DETERMINISTIC_HASHING=1
 read -ra flags <<<"${ISTHMUS_BUILD_FLAGS:-}"
 build() { swift build -c release -debug-info-format "${DEBUG_INFO:-none}" "${flags[@]}" "$@"; }
 
-if [ ! -e .build/release/isthmus ]; then
-    echo "First build: with the dependencies, it takes about 20 minutes on two cores."
-fi
 installed=(isthmus isthmus-executor isthmus-simulator isthmus-kernels)
 [ $# -gt 0 ] || set -- "${installed[@]}"
 if [ "$1" = --all ] || [ "$1" = --programs ]; then
     mapfile -d '' others < <(grep -Pzo '\.executableTarget\(\s*name: "\K\w+' Package.swift)
     [ "$1" = --programs ] || others+=(isthmusPackageTests)
-    set -- "${installed[@]}" "${others[@]}"
+    set -- "${installed[@]}" isthmus-local "${others[@]}"
+fi
+if [ ! -e ".build/release/$1" ]; then
+    case $1 in
+        isthmus-local) echo "First build: it takes about 6 minutes on two cores." ;;
+        isthmus) echo "First build: with the dependencies, it takes up to 20 minutes on two cores." ;;
+    esac
 fi
 # Without --product, Swift also builds the tools of all plugins of the dependencies, among them protoc.
 for product in "$@"; do build --product "$product"; done

@@ -28,9 +28,12 @@ Report = dict[str, Any]
 
 
 def source_files(limit: int | None) -> list[str]:
-    """The source files of the standard library in a fixed order, without installed packages."""
+    """The source files of the standard library in a fixed order, without its tests and installed packages."""
     library = Path(sysconfig.get_path("stdlib"))
-    files = sorted(str(path) for path in library.rglob("*.py") if "site-packages" not in path.parts)
+    left_out = {"site-packages", "test"}
+    files = sorted(
+        str(path) for path in library.rglob("*.py") if left_out.isdisjoint(path.relative_to(library).parts)
+    )
     return files[:limit]
 
 
@@ -100,8 +103,9 @@ def arguments() -> argparse.Namespace:
 def main() -> None:
     options = arguments()
     files = source_files(options.files)
-    print(f"{len(files):,} files of Python {sys.version.split()[0]}'s standard library\n")
     with Client(slots=options.slots, swift=options.program) as client:
+        print(f"A first task: pow(2, 10) = {client.submit(pow, 2, 10).result()}\n", flush=True)
+        print(f"{len(files):,} files of Python {sys.version.split()[0]}'s standard library\n")
         print("submitted from Python, as one graph")
         report, python_seconds = from_python(client, files)
         print("submitted from Swift, the same graph on the same cluster")

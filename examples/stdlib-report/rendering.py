@@ -21,7 +21,7 @@ def table(report: dict[str, Any]) -> str:
     lines = [
         f"{report['files']:,} files, {totals['lines']:,} lines, {totals['tokens']:,} tokens, "
         f"{totals['functions']:,} functions, {totals['classes']:,} classes "
-        f"({report['unparsable']} files do not parse on purpose)",
+        f"({report['unparsable']} files do not parse)",
         "",
         f"  {'package':<18}{'files':>7}{'lines':>10}{'functions':>11}{'documented':>12}{'complexity':>12}",
     ]

@@ -171,6 +171,7 @@ class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
         self.address: str = address
         #: The control socket of an embedded cluster, for `isthmus status --control`; otherwise empty.
         self.control: str = cluster.control if cluster is not None else ""
+        self._is_embedded = cluster is not None
         #: The URL of the page of `dashboard=True`, with its token; otherwise empty.
         self.dashboard_url: str = cluster.dashboard_url if cluster is not None else ""
         #: Its name in listings, and that of its batch.
@@ -214,7 +215,7 @@ class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
         self._folder = folder
         if folder is not None and not self._shipment.has_working_dir:
             engine.outbox.folder = FolderWatch(folder, engine.later)
-        self._stale = StaleWatch(engine, self._shipment, is_embedded=bool(self.control))
+        self._stale = StaleWatch(engine, self._shipment, is_embedded=self._is_embedded)
 
     def _start(self, engine: Engine) -> None:
         _process_events.live.add(engine)

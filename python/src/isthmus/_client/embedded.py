@@ -38,7 +38,10 @@ _PIDFD_OPEN: Final = 434
 
 
 def find_binary() -> Path:
-    """The path of the executable `isthmus`: from ISTHMUS_BINARY, else in this package, else on PATH."""
+    """The path of the executable `isthmus`: from ISTHMUS_BINARY, else in this package, else on PATH.
+
+    A checkout in which only `make demo` has run has `isthmus-local` in its place.
+    """
     named = os.environ.get("ISTHMUS_BINARY")
     if named:
         if not os.access(named, os.X_OK):
@@ -47,6 +50,10 @@ def find_binary() -> Path:
     packaged = Path(__file__).parent.with_name("bin") / "isthmus"
     if os.access(packaged, os.X_OK):
         return packaged
+    # In an editable install, this is a link into the build.
+    local = packaged.resolve().with_name("isthmus-local")
+    if os.access(local, os.X_OK):
+        return local
     on_path = shutil.which("isthmus")
     # Skip this package's console script: it would search for the executable in the same way.
     if on_path and Path(on_path).resolve() != Path(sys.prefix, "bin", "isthmus").resolve():

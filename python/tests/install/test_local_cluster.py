@@ -1,0 +1,74 @@
+"""A checkout in which only `make demo` has run has `isthmus-local`, but no `isthmus`."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+from kit.cluster import RELEASE, ROOT
+
+from isthmus import Client, ClusterError
+from isthmus._client import embedded
+
+LOCAL = RELEASE / "isthmus-local"
+
+
+@pytest.fixture
+def build(tmp_path, monkeypatch):
+    """The build folder of such a checkout, which this process then uses."""
+    build, package = tmp_path / "release", tmp_path / "isthmus"
+    build.mkdir()
+    (build / LOCAL.name).symlink_to(LOCAL)
+    (package / "bin").mkdir(parents=True)
+    (package / "bin/isthmus").symlink_to(build / "isthmus")
+    monkeypatch.setattr(embedded, "__file__", str(package / "_client/embedded.py"))
+    monkeypatch.delenv("ISTHMUS_BINARY", raising=False)
+    return build
+
+
+def test_it_stands_in_until_isthmus_is_built(build):
+    assert embedded.find_binary().resolve() == LOCAL.resolve()
+    (build / "isthmus").symlink_to(RELEASE / "isthmus")
+    assert embedded.find_binary().resolve() == (RELEASE / "isthmus").resolve()
+
+
+def test_it_has_tasks_large_values_actors_queues_and_the_cache(build):
+    with Client(slots=2) as client:
+        assert client.control == ""
+        assert client.submit(len, client.submit(bytes, 5_000_000)).result() == 5_000_000
+        assert client.actor(list, "aba").count("a").result() == 2
+        client.queue("jobs").put("first")
+        assert client.queue("jobs").get().value == "first"
+        client.cache("prices").put("tea", 4.2)
+        assert client.cache("prices").get("tea") == 4.2
+
+
+@pytest.mark.parametrize(("name", "value"), [("dashboard", True), ("autoscale", (0, 2))])
+def test_a_client_is_told_what_it_lacks(build, name, value):
+    with pytest.raises(ClusterError, match=f"--{name} is not part of .* run `make build`"):
+        Client(**{name: value})
+
+
+@pytest.mark.parametrize(
+    ("arguments", "missing"),
+    [
+        ("status --json", "status"),
+        ("up", "up without --embedded"),
+        ("up --embedded --state journal", "--state"),
+        ("up --embedded --listen tcp://127.0.0.1:0 --keys keys", "--listen"),
+    ],
+)
+def test_other_command_lines_are_refused(arguments, missing):
+    done = subprocess.run([LOCAL, *arguments.split()], input="", capture_output=True, text=True, check=False)
+    assert done.returncode == 2
+    assert done.stderr.startswith(f"isthmus: {missing} is not part of")
+    assert "run `make build`" in done.stderr
+
+
+def test_the_demo_runs_on_it(tmp_path):
+    demo = [sys.executable, ROOT / "examples/stdlib-report/main.py", "--files", "20"]
+    output = subprocess.check_output(
+        [*demo, "--html", tmp_path / "report.html"], env=os.environ | {"ISTHMUS_BINARY": LOCAL}, text=True
+    )
+    assert output.startswith("A first task: pow(2, 10) = 1024")
+    assert "The three reports are equal" in output
