@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-VECTORS = HERE.parent / "WireTests" / "Vectors"
+VECTORS = HERE.parent / "Swift/Base/WireTests" / "Vectors"
 DECODERS = ("handshake", "frame", "record", "neutral", "column", "store", "journal", "resp", "gossip")
 RECORD_HEADER_BYTES = 8
 DECODER_OF_FILE = {

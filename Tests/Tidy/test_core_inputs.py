@@ -37,7 +37,7 @@ WITHOUT_RESULT = {"Scheduler": "refine expect replay finish"}
 
 def members(core: str) -> str:
     """The declaration of the type and its extensions."""
-    text = "\n".join(path.read_text() for path in sorted((SOURCES / CORES[core]).rglob("*.swift")))
+    text = "\n".join(path.read_text() for path in sorted(SOURCES.glob(f"*/{CORES[core]}/**/*.swift")))
     return "\n".join(
         re.findall(rf"^(?:\w+ )?(?:struct|extension) {core}\b.*?^}}", text, re.MULTILINE | re.DOTALL)
     )

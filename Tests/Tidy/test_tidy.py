@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import re
 import subprocess
 from pathlib import Path
-
-import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -55,15 +54,35 @@ def tracked(*patterns: str) -> list[Path]:
 
 CODE = tracked("*.swift", "*.py", "*.c", "*.h", "*.sh")
 SWIFT = [path for path in CODE if path.suffix == ".swift"]
+MODULES = {path.name: path for path in ROOT.glob("Sources/*/*")}
 
 
 def relative(path: Path) -> str:
     return str(path.relative_to(ROOT))
 
 
+def for_each(paths):
+    """Makes one test of a check of one file. Thousands of tests would take longer than their checks."""
+
+    def make_test(check):
+        def test():
+            problems = []
+            for path in paths:
+                try:
+                    check(path)
+                except AssertionError as error:
+                    problems.append(f"{relative(path)}: {error}")
+            assert paths
+            assert not problems, "\n".join(problems)
+
+        return test
+
+    return make_test
+
+
 def swift_target(path: Path) -> str | None:
     parts = path.relative_to(ROOT).parts
-    return parts[1] if parts[0] == "Sources" and len(parts) > 2 else None
+    return parts[2] if parts[0] == "Sources" and len(parts) > 3 else None
 
 
 def code_without_comments(text: str) -> str:
@@ -72,7 +91,7 @@ def code_without_comments(text: str) -> str:
     return re.sub(r"//[^\n]*", "", text)
 
 
-@pytest.mark.parametrize("path", CODE, ids=relative)
+@for_each(CODE)
 def test_file_and_line_lengths(path: Path) -> None:
     lines = path.read_text().splitlines()
     assert len(lines) <= LINES_PER_FILE_MAX, f"{len(lines)} lines: split it by concern"
@@ -99,13 +118,13 @@ def function_lengths(text: str) -> list[tuple[str, int]]:
     return found
 
 
-@pytest.mark.parametrize("path", SWIFT, ids=relative)
+@for_each(SWIFT)
 def test_function_lengths(path: Path) -> None:
     long = [pair for pair in function_lengths(path.read_text()) if pair[1] > LINES_PER_FUNCTION_MAX]
     assert not long
 
 
-@pytest.mark.parametrize("path", [p for p in SWIFT if swift_target(p) in CORES], ids=relative)
+@for_each([p for p in SWIFT if swift_target(p) in CORES])
 def test_cores_are_pure(path: Path) -> None:
     code = code_without_comments(path.read_text())
     if path.name == "InPlace.swift":
@@ -116,7 +135,7 @@ def test_cores_are_pure(path: Path) -> None:
         assert not match, f"{match.group(0)!r}: {reason}"
 
 
-@pytest.mark.parametrize("path", [p for p in SWIFT if swift_target(p) in CORES], ids=relative)
+@for_each([p for p in SWIFT if swift_target(p) in CORES])
 def test_core_files_open_with_their_model(path: Path) -> None:
     text = path.read_text().lstrip()
     body = re.sub(r"^(?:(?:package|internal|public)? ?import \S+\n|\n)*", "", text)
@@ -135,13 +154,41 @@ def test_the_table_of_executor_kinds_has_an_element_for_each() -> None:
 
 def imports_of(target: str) -> set[str]:
     found: set[str] = set()
-    for path in (ROOT / "Sources" / target).rglob("*.swift"):
+    for path in MODULES[target].rglob("*.swift"):
         found |= set(re.findall(r"^(?:\w+ )?import (?:\w+ )?(\w+)", path.read_text(), re.MULTILINE))
     return found
 
 
 def targets() -> set[str]:
-    return {path.name for path in (ROOT / "Sources").iterdir() if path.is_dir()}
+    return set(MODULES)
+
+
+def test_a_folder_imports_only_itself_and_those_before_it() -> None:
+    order = re.findall(r'^folder\(\s*"Sources/(\w+)"', (ROOT / "Package.swift").read_text(), re.MULTILINE)
+    assert sorted(order) == sorted(path.name for path in (ROOT / "Sources").iterdir())
+    layer = {name: order.index(path.parent.name) for name, path in MODULES.items()}
+    upwards = [
+        f"{name} imports {other}"
+        for name in MODULES
+        for other in imports_of(name) & targets()
+        if layer[other] > layer[name]
+    ]
+    assert not upwards
+
+
+def test_the_demo_needs_no_package_that_takes_long_to_compile(tmp_path: Path) -> None:
+    command = ["swift", "package", "--scratch-path", tmp_path, "dump-package"]
+    manifest = json.loads(subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE).stdout)
+    dependencies = {target["name"]: target["dependencies"] for target in manifest["targets"]}
+    packages, pending = set(), ["LocalCommand", "ExecutorCommand", "DemoFunctions"]
+    while pending:
+        for dependency in dependencies.pop(pending.pop(), ()):
+            if "product" in dependency:
+                packages.add(dependency["product"][1])
+            else:
+                pending.append(dependency["byName"][0])
+    small = ("argument-parser", "collections", "log", "metrics", "service-lifecycle")
+    assert packages == {f"swift-{name}" for name in small}, "pass the part to LocalCluster as ClusterParts"
 
 
 def test_task_model_imports_nothing() -> None:
@@ -159,7 +206,7 @@ def test_the_graph_kernels_are_safe_and_need_no_other_module() -> None:
     for path in SWIFT:
         if swift_target(path) in {"GraphKernels", "KernelLibrary", "IsthmusGraph"}:
             is_unsafe = re.search(r"\bunsafe\b", code_without_comments(path.read_text()))
-            assert not is_unsafe or relative(path) == "Sources/Libraries/KernelLibrary/Call.swift", relative(path)
+            assert not is_unsafe or path == MODULES["KernelLibrary"] / "Call.swift", relative(path)
 
 
 def test_each_c_module_has_one_wrapper() -> None:
@@ -177,7 +224,7 @@ def test_the_executor_links_only_its_own_modules() -> None:
 
 def test_no_type_carries_its_modules_name() -> None:
     for target in sorted(targets()):
-        for path in (ROOT / "Sources" / target).rglob("*.swift"):
+        for path in MODULES[target].rglob("*.swift"):
             clash = re.search(rf"\b(?:struct|class|enum|actor|protocol) {target}\b", path.read_text())
             assert not clash, relative(path)
 
@@ -185,7 +232,7 @@ def test_no_type_carries_its_modules_name() -> None:
 TEXT = tracked("*.swift", "*.py", "*.c", "*.h", "*.sh", "*.md", "*.toml", "*.proto", "Makefile", ".ci/run")
 
 
-@pytest.mark.parametrize("path", TEXT, ids=relative)
+@for_each(TEXT)
 def test_no_forbidden_words(path: Path) -> None:
     text = path.read_text()
     for word in FORBIDDEN_WORDS:
@@ -208,7 +255,7 @@ THROUGH_OPTIONAL = re.compile(r"(?<!\])[!?]\.[A-Za-z_.]+\s*=(?![=])[^\n]*")
 PROOF = ROOT / "Tests" / "Tidy" / "compiler_fault.swift"
 
 
-@pytest.mark.parametrize("path", [path for path in SWIFT if path != PROOF], ids=relative)
+@for_each([path for path in SWIFT if path != PROOF])
 def test_no_value_is_overwritten_through_an_optional(path: Path) -> None:
     match = THROUGH_OPTIONAL.search(code_without_comments(path.read_text()))
     assert not match, f"{match.group(0)!r}: the old value is never released; use take() or another field"

@@ -13,7 +13,8 @@ from cluster_tasks import wait_for_file
 from kit.cluster import ROOT, eventually
 
 CERTIFICATE, KEY = (
-    str(ROOT / f"Tests/Swift/Operations/ControlServerTests/Certificates/server.{end}") for end in ("crt", "key")
+    str(ROOT / f"Tests/Swift/Operations/ControlServerTests/Certificates/server.{end}")
+    for end in ("crt", "key")
 )
 TLS = ("--dashboard-certificate", CERTIFICATE, "--dashboard-key", KEY)
 

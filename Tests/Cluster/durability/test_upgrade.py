@@ -1,6 +1,7 @@
 """A scheduler goes on from the journal of another release.
 
-`ISTHMUS_NEXT_BINARY` names the `isthmus` that takes over. By default, `Tests/Support/NextRelease` stands in for it.
+`ISTHMUS_NEXT_BINARY` names the `isthmus` that takes over. By default, `Tests/Support/NextRelease` stands in
+for it.
 """
 
 from __future__ import annotations

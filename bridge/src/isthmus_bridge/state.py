@@ -1,8 +1,9 @@
 """Restores the process state that a task may change, before the next task runs.
 
 After each task, the executor checks whether anything has changed. Changes to the process are recorded by
-replacements of libc functions (`Sources/Worker/CProcessState`), so this check costs almost nothing. The few relevant
-values inside Python are compared. Only if something has changed is the complete state checked and restored.
+replacements of libc functions (`Sources/Worker/CProcessState`), so this check costs almost nothing. The few
+relevant values inside Python are compared. Only if something has changed is the complete state checked and
+restored.
 
 Changes made by a session's initializer are intended for the session's tasks, so they become the session's
 baseline.

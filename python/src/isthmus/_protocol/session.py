@@ -3,8 +3,8 @@
 ZeroMQ silently drops messages when a peer disappears, and a connection may end in the middle of a burst. This
 state machine provides an ordered stream of frames without gaps in each direction, which survives reconnects.
 It has no sockets, no data and no clock. Its methods report what has happened, and it appends the required
-steps to `actions`. It corresponds to the connecting side of Sources/Transport/SessionCore and passes the same scenarios
-in Tests/Swift/Transport/SessionCoreTests.
+steps to `actions`. It corresponds to the connecting side of Sources/Transport/SessionCore and passes the same
+scenarios in Tests/Swift/Transport/SessionCoreTests.
 
     idle -> waiting -> greeting -> established -> waiting (connection lost) ...
     any  -> ended
