@@ -32,8 +32,10 @@ DEADLINE_SECONDS = 60.0
 
 def eventually(condition: Callable[[], Any], what: str, seconds: float = DEADLINE_SECONDS) -> Any:
     """The first true value of `condition`; fails when it stays false until the deadline."""
-    deadline = time.monotonic() + seconds
+    began = time.monotonic()
+    deadline = began + seconds
     while True:
+        asked = time.monotonic()
         value = condition()
         if value:
             return value
@@ -42,7 +44,9 @@ def eventually(condition: Callable[[], Any], what: str, seconds: float = DEADLIN
             import pytest
 
             pytest.fail(f"not within {seconds:.0f} s: {what}")
-        time.sleep(0.01)
+        # A condition that starts a process would fill a core, so a long wait asks it less often.
+        now = time.monotonic()
+        time.sleep(max(0.01, min(4 * (now - asked), (now - began) / 2, 0.25)))
 
 
 def children_of(pid: int) -> list[int]:
@@ -131,7 +135,7 @@ class Cluster:
         self, *arguments: str, name: str = "worker", slots: int = 1, address: str | None = None
     ) -> subprocess.Popen[bytes]:
         # Counting would not do: the lease of a killed worker may end while this one joins.
-        before = {node["id"] for node in self.nodes()}
+        before = {node["id"] for node in self.nodes()} if name in self.processes else set()
         process = self.start(
             name,
             "worker",
@@ -145,6 +149,12 @@ class Cluster:
             name,
             *arguments,
         )
+        # The log comes first, because each listing starts a process.
+        eventually(
+            lambda: f'"pid":{process.pid},' in self.log(name) or process.poll() is not None,
+            f"{name} is ready",
+        )
+        assert process.poll() is None, self.log(name)
         eventually(
             lambda: any(node["name"] == name and node["id"] not in before for node in self.nodes()),
             f"{name} joins",

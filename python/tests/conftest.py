@@ -18,7 +18,7 @@ from kit.clients import shared
 from isthmus import Client
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def stand_ins() -> Iterator[StandIns]:
     with tempfile.TemporaryDirectory(prefix="isthmus-") as folder:
         made = StandIns(Path(folder))
@@ -26,8 +26,9 @@ def stand_ins() -> Iterator[StandIns]:
         made.stop()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def shared_clients(stand_ins: StandIns) -> Iterator[Callable[[str], Client]]:
+    """For one file only: a client notices what other tests do to this process, such as reloading a module."""
     made: dict[str, Client] = {}
 
     def get(kind: str) -> Client:
