@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-import os
-import shutil
 import subprocess
 from collections.abc import Iterator
 
 import pytest
+from benchmarks.soak.hosts import Host, network
+
+from kit.cluster import Cluster
+from kit.needs import require
+
+#: Each test has a network of its own, so all can use the same addresses.
+FIRST_ADDRESS = "10.199.8.1"
 
 
 def run(*command: str) -> None:
@@ -15,22 +20,10 @@ def run(*command: str) -> None:
 
 
 @pytest.fixture
-def second_host() -> Iterator[str]:
-    """A network namespace with its own address, which is connected to this one by a virtual cable."""
-    if os.geteuid() != 0 or shutil.which("ip") is None:
-        if os.environ.get("CI"):
-            pytest.fail("network namespaces need root and iproute2")
-        pytest.skip("network namespaces need root and iproute2: this test runs in CI")
-    name = f"isthmus{os.getpid() % 10_000}"
-    run("ip", "netns", "add", name)
-    try:
-        run("ip", "link", "add", f"{name}a", "type", "veth", "peer", "name", "eth0", "netns", name)
-        run("ip", "addr", "add", "10.199.7.1/24", "dev", f"{name}a")
-        run("ip", "link", "set", f"{name}a", "up")
-        run("ip", "-n", name, "addr", "add", "10.199.7.2/24", "dev", "eth0")
-        run("ip", "-n", name, "link", "set", "eth0", "up")
-        run("ip", "-n", name, "link", "set", "lo", "up")
-        yield name
-    finally:
-        subprocess.run(["ip", "link", "del", f"{name}a"], check=False, capture_output=True)
-        run("ip", "netns", "del", name)
+def second_host(cluster: Cluster) -> Iterator[Host]:
+    """One of two connected hosts. The cluster starts its processes on the other, at `FIRST_ADDRESS`."""
+    require("namespaces", "iproute2")
+    with network(["first", "second"]) as hosts:
+        assert hosts["first"].address == FIRST_ADDRESS
+        cluster.prefix = tuple(hosts["first"].prefix)
+        yield hosts["second"]

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import sys
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from kit.cluster import Cluster, eventually
 from kit.ports import free_port
+
+if TYPE_CHECKING:
+    from kit.hosts import Host
 
 
 @dataclass
@@ -44,13 +48,13 @@ class Network:
         self.cluster.kill("scheduler")
         self.cluster.scheduler(*self.own, *self.common)
 
-    def workers(self, *names: str, arguments: tuple[str, ...] = (), host: str = "") -> None:
+    def workers(self, *names: str, arguments: tuple[str, ...] = (), host: Host | None = None) -> None:
         for name in names:
             key = str(self.cluster.directory / "keys" / "worker.key")
             self.cluster.start(
                 name,
                 *("worker", "--connect", self.address, "--keys", key, "--slots", "1", "--name", name),
                 *("--python", sys.executable, "--label", f"name={name}", *self.common, *arguments),
-                prefix=("ip", "netns", "exec", host) if host else (),
+                prefix=tuple(host.prefix) if host else (),
             )
         eventually(lambda: set(names) <= {node["name"] for node in self.cluster.nodes()}, "the workers join")

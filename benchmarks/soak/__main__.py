@@ -29,12 +29,12 @@ def main() -> None:
     parser.add_argument(
         "--fault-seconds", type=float, default=8, help="the longest fault; a worker's lease is 5 s"
     )
-    parser.add_argument("--no-network", action="store_true", help="no faults of the network; needs no root")
+    parser.add_argument("--no-network", action="store_true", help="no namespaces, so no network faults")
     parser.add_argument("--keep", action="store_true", help="keep the logs of a good run too")
     options = parser.parse_args()
-    if os.geteuid() != 0 and not options.no_network:
-        parser.error("network namespaces need root; --no-network leaves out the faults of the network")
-    # The namespaces have to be removed.
+    # Debian has nft there, and gives only root this folder.
+    os.environ["PATH"] += ":/usr/sbin"
+    # The processes have to be stopped.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     folder = Path(tempfile.mkdtemp(prefix="isthmus-soak-"))
     print(f"seed {options.seed}, {options.seconds:g} s, logs in {folder}", flush=True)

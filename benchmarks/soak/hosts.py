@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -18,12 +17,14 @@ class Host:
     """Where a process runs. The default is this machine's own network."""
 
     address: str = "127.0.0.1"
+    #: The id of the process that keeps its namespace.
     namespace: str = ""
 
     @property
     def prefix(self) -> list[str]:
         """The beginning of a command that runs on this host."""
-        return ["ip", "netns", "exec", self.namespace] if self.namespace else []
+        enter = ["nsenter", f"--target={self.namespace}", "--user", "--preserve-credentials", "--net"]
+        return enter if self.namespace else []
 
     def add_filter(self, table: str, rule: str) -> None:
         """Apply a rule of nftables to the packets that arrive from other hosts."""
@@ -36,22 +37,27 @@ class Host:
 
 @contextlib.contextmanager
 def network(names: list[str]) -> Iterator[dict[str, Host]]:
-    """A host for each name. Needs root, iproute2 and nftables."""
+    """A host for each name. Needs user namespaces and iproute2, and nftables for filters."""
     with contextlib.ExitStack() as stack:
 
-        def namespace(name: str) -> str:
-            name = f"isthmus{os.getpid()}-{name}"
-            _run("ip", "netns", "add", name)
-            stack.callback(_run, "ip", "netns", "del", name)
-            return name
+        def namespace(*unshare: str) -> str:
+            # `cat` ends with this process, so nothing stays behind even after a kill.
+            command, pipe = [*unshare, "--net", "sh", "-c", "echo && exec cat"], subprocess.PIPE
+            keeper = subprocess.Popen(command, stdin=pipe, stdout=pipe, start_new_session=True)
+            stack.enter_context(keeper)
+            stack.callback(keeper.kill)
+            if not (keeper.stdout and keeper.stdout.readline()):
+                raise subprocess.CalledProcessError(keeper.wait(), command)
+            return str(keeper.pid)
 
-        switch, hosts = ("ip", "-n", namespace("switch"), "link"), {}
-        _run(*switch, "add", "bridge0", "up", "type", "bridge")
+        # All share the user namespace of the switch, in which any user may connect them.
+        switch, hosts = Host(namespace=namespace("unshare", "--map-root-user")).prefix, {}
+        _run(*switch, "ip", "link", "add", "bridge0", "up", "type", "bridge")
         for number, name in enumerate(names, 1):
-            host = hosts[name] = Host(f"10.199.8.{number}", namespace(name))
+            host = hosts[name] = Host(f"10.199.8.{number}", namespace(*switch, "unshare"))
             cable = ("type", "veth", "peer", "name", "eth0", "netns", host.namespace)
-            _run(*switch, "add", f"port{number}", "up", "master", "bridge0", *cable)
-            _run("ip", "-n", host.namespace, "addr", "add", f"{host.address}/24", "dev", "eth0")
+            _run(*switch, "ip", "link", "add", f"port{number}", "up", "master", "bridge0", *cable)
+            _run(*host.prefix, "ip", "addr", "add", f"{host.address}/24", "dev", "eth0")
             for device in ("eth0", "lo"):
-                _run("ip", "-n", host.namespace, "link", "set", device, "up")
+                _run(*host.prefix, "ip", "link", "set", device, "up")
         yield hosts

@@ -12,16 +12,22 @@ from typing import Any
 import pytest
 from benchmarks.soak import checker, faults, records
 from kit.cluster import BINARY, ROOT
+from kit.needs import has, require
 
 
+@pytest.mark.needs("redis")
+@pytest.mark.timing
 def test_a_short_soak_keeps_the_promises() -> None:
+    network = ("namespaces", "iproute2", "nftables")
     # After the kill of the leader, this seed begins with faults of a client, of Redis and of the network.
     command = [sys.executable, "-m", "benchmarks.soak", "--seed", "10211", "--seconds", "7", "--tasks", "700"]
-    command += ["--fault-seconds", "3", *([] if os.geteuid() == 0 else ["--no-network"])]
+    command += ["--fault-seconds", "3", *([] if all(map(has, network)) else ["--no-network"])]
     environment = os.environ | {"ISTHMUS_BINARY": str(BINARY)}
     done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     assert checker.LEADER_KILL in done.stdout
+    # A run without the faults of the network is listed as left out.
+    require(*network)
 
 
 def record(event: str, key: str = "c/0", **fields: Any) -> records.Record:

@@ -16,7 +16,9 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+import pytest
 from kit.cluster import DEADLINE_SECONDS, Cluster, eventually
+from kit.hosts import FIRST_ADDRESS, Host
 from kit.network import Network
 from kit.stores import (
     MEBIBYTE,
@@ -97,8 +99,13 @@ def offered(cluster: Cluster, client: isthmus.Client) -> Iterator[tuple[str, ist
     cluster.processes["user"].send_signal(signal.SIGCONT)
 
 
-def unix_socket() -> socket.socket:
-    made = socket.socket(socket.AF_UNIX)
+def unix_socket(cluster: Cluster) -> socket.socket:
+    """A socket on the host of the cluster, because each network namespace has its own abstract names."""
+    code = "from socket import *; made = socket(AF_UNIX); send_fds(socket(fileno=0), [b'.'], [made.fileno()])"
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        subprocess.run([*cluster.prefix, sys.executable, "-c", code], stdin=theirs, check=True)
+        made = socket.socket(fileno=socket.recv_fds(ours, 1, 1)[1][0])
     made.settimeout(DEADLINE_SECONDS)
     return made
 
@@ -126,11 +133,13 @@ def until_closed(connection: socket.socket) -> bytes:
         received += data
 
 
-def test_strangers_get_nothing_from_a_holder(cluster: Cluster, second_host: str) -> None:
-    network = Network.start(cluster, "10.199.7.1", shares=True)
+@pytest.mark.needs("root")
+def test_strangers_get_nothing_from_a_holder(cluster: Cluster, second_host: Host) -> None:
+    network = Network.start(cluster, FIRST_ADDRESS, shares=True)
     network.workers("maker")
     network.workers("user", host=second_host)
-    with offered(cluster, cluster.client()) as (name, number), unix_socket() as other, unix_socket() as own:
+    other, own = unix_socket(cluster), unix_socket(cluster)
+    with offered(cluster, cluster.client()) as (name, number), other, own:
         as_another_user(other, f"connect({name!r})")
         assert until_closed(other) == b""
         own.connect(name)
@@ -140,8 +149,9 @@ def test_strangers_get_nothing_from_a_holder(cluster: Cluster, second_host: str)
     assert number.result(60) == 5
 
 
-def test_a_receiver_that_meets_an_impostor_uses_tcp(cluster: Cluster, second_host: str) -> None:
-    network = Network.start(cluster, "10.199.7.1", shares=True)
+@pytest.mark.needs("root")
+def test_a_receiver_that_meets_an_impostor_uses_tcp(cluster: Cluster, second_host: Host) -> None:
+    network = Network.start(cluster, FIRST_ADDRESS, shares=True)
     network.workers("maker", host=second_host)
     network.workers("user")
     client = cluster.client()
@@ -152,7 +162,7 @@ def test_a_receiver_that_meets_an_impostor_uses_tcp(cluster: Cluster, second_hos
         "other sizes": handshake(b"ROUTER") + b"\x01\x01x\x00\x01y",
     }
     for fault, answer in answers.items():
-        with unix_socket() as impostor:
+        with unix_socket(cluster) as impostor:
             with offered(cluster, client) as (name, number):
                 impostor.bind(name)
                 if fault == "another user":

@@ -6,14 +6,13 @@ import concurrent.futures
 import contextlib
 import re
 import struct
-import subprocess
 from pathlib import Path
 from typing import Any
 
 import pytest
 import zmq
 from kit.cluster import Cluster, eventually
-from kit.hosts import run
+from kit.hosts import FIRST_ADDRESS, Host, run
 from kit.network import Network
 from kit.stores import MEBIBYTE, block, lose, number_of, on, runs, stores, wait_for, wait_until_empty
 
@@ -43,14 +42,15 @@ def test_new_holders_serve_a_broadcast(cluster: Cluster) -> None:
     assert stores(client)["maker"].sent_bytes < 6 * 32 * MEBIBYTE
 
 
-def slow_down(host: str) -> None:
+def slow_down(cluster: Cluster) -> None:
     """Limit what the other host receives to 12 MB/s."""
     run(
+        *cluster.prefix,
         "tc",
         "qdisc",
         "add",
         "dev",
-        f"{host}a",
+        "eth0",
         "root",
         "tbf",
         "rate",
@@ -65,12 +65,12 @@ def slow_down(host: str) -> None:
 @pytest.mark.parametrize("victim", ["maker", "user"])
 def test_a_worker_dies_during_a_transfer(
     cluster: Cluster,
-    second_host: str,
+    second_host: Host,
     tmp_path: Path,
     victim: str,
 ) -> None:
-    network, log = Network.start(cluster, "10.199.7.1"), tmp_path / "log"
-    slow_down(second_host)
+    network, log = Network.start(cluster, FIRST_ADDRESS), tmp_path / "log"
+    slow_down(cluster)
     network.workers("maker", arguments=("--label", "can=make"))
     network.workers("user", arguments=("--label", "can=use"), host=second_host)
     client = cluster.client()
@@ -116,14 +116,10 @@ def test_a_stranger_gets_nothing_from_a_store(cluster: Cluster) -> None:
     assert on(client, "user").submit(number_of, value).result(60) == 5
 
 
-def filter_packets(host: str, rule: str) -> None:
-    rules = f"table inet test {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}"
-    subprocess.run(["ip", "netns", "exec", host, "nft", rules], check=True)
-
-
-def test_a_value_behind_a_firewall_is_relayed(cluster: Cluster, second_host: str) -> None:
-    network = Network.start(cluster, "10.199.7.1")
-    filter_packets(second_host, "tcp flags & (syn | ack) == syn drop")
+@pytest.mark.needs("nftables")
+def test_a_value_behind_a_firewall_is_relayed(cluster: Cluster, second_host: Host) -> None:
+    network = Network.start(cluster, FIRST_ADDRESS)
+    second_host.add_filter("test", "tcp flags & (syn | ack) == syn drop")
     network.workers("maker", host=second_host)
     network.workers("user")
     client = cluster.client()
@@ -146,14 +142,15 @@ def test_what_a_holder_without_a_port_sends_counts_as_relayed(cluster: Cluster) 
 
 
 @pytest.mark.parametrize("route", ["direct", "relayed"])
+@pytest.mark.needs("nftables")
 def test_small_tasks_pass_a_transfer_on_a_slow_link_with_loss(
     cluster: Cluster,
-    second_host: str,
+    second_host: Host,
     route: str,
 ) -> None:
-    network = Network.start(cluster, "10.199.7.1")
-    filter_packets(second_host, "numgen random mod 200 0 drop")
-    slow_down(second_host)
+    network = Network.start(cluster, FIRST_ADDRESS)
+    second_host.add_filter("test", "numgen random mod 200 0 drop")
+    slow_down(cluster)
     network.workers("maker", arguments=("--transfer-listen", "none") if route == "relayed" else ())
     network.workers("user", host=second_host)
     client = cluster.client()

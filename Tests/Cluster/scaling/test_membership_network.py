@@ -13,9 +13,10 @@ from benchmarks.soak.hosts import network
 from kit.cluster import DEADLINE_SECONDS, Cluster, eventually
 from kit.gossip import Members
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can make network namespaces")
+pytestmark = [pytest.mark.timing, pytest.mark.needs("namespaces", "iproute2")]
 
 
+@pytest.mark.needs("nftables")
 def test_sixteen_members_with_loss_kills_and_a_partition(cluster: Cluster) -> None:
     east, west = ([side, *(f"{side}{number}" for number in range(1, 8))] for side in ("east", "west"))
     members = Members(cluster)
@@ -61,6 +62,7 @@ def test_sixteen_members_with_loss_kills_and_a_partition(cluster: Cluster) -> No
             cluster.kill(name)
 
 
+@pytest.mark.needs("nftables")
 def test_a_suspected_worker_gets_tasks_only_while_its_session_answers(cluster: Cluster) -> None:
     members = Members(cluster)
     with network(["head", "one", "two"]) as hosts:
@@ -102,7 +104,7 @@ def test_a_worker_leaves_the_port_to_the_scheduler_of_its_machine(cluster: Clust
         cluster.kill("far")
 
 
-@pytest.mark.parametrize("is_ipv6", [False, True])
+@pytest.mark.parametrize("is_ipv6", [False, pytest.param(True, marks=pytest.mark.needs("ipv6"))])
 def test_a_name_with_several_addresses(cluster: Cluster, tmp_path: Path, is_ipv6: bool) -> None:
     members = Members(cluster)
     with network(["off", "head", "spare", "one"]) as hosts:

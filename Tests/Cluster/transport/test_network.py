@@ -10,7 +10,7 @@ from pathlib import Path
 import cluster_tasks as tasks
 import pytest
 from kit.cluster import Cluster, eventually
-from kit.hosts import run
+from kit.hosts import FIRST_ADDRESS, Host, run
 from kit.ports import free_port
 from kit.proxy import Proxy
 from kit.state import line_count
@@ -49,6 +49,7 @@ def test_interrupted_connections_neither_lose_nor_repeat_tasks(
     assert sorted(lines, key=int) == [str(n) for n in range(2_000)]
 
 
+@pytest.mark.timing
 def test_a_disconnected_worker_does_not_count_against_its_task(cluster: Cluster, tmp_path: Path) -> None:
     keys = cluster.make_keys()
     port = free_port()
@@ -73,6 +74,7 @@ def test_a_disconnected_worker_does_not_count_against_its_task(cluster: Cluster,
     proxy.close()
 
 
+@pytest.mark.timing
 def test_large_values_cross_a_slow_network(cluster: Cluster) -> None:
     """A worker that is busy receiving or sending for longer than its lease is alive."""
     keys = cluster.make_keys()
@@ -89,9 +91,9 @@ def test_large_values_cross_a_slow_network(cluster: Cluster) -> None:
     proxy.close()
 
 
-def test_a_network_outage_between_two_hosts(cluster: Cluster, second_host: str, tmp_path: Path) -> None:
+def test_a_network_outage_between_two_hosts(cluster: Cluster, second_host: Host, tmp_path: Path) -> None:
     keys = cluster.make_keys()
-    address = f"tcp://10.199.7.1:{free_port()}"
+    address = f"tcp://{FIRST_ADDRESS}:{free_port()}"
     cluster.scheduler("--listen", address, "--keys", str(keys))
     cluster.start(
         "remote",
@@ -106,7 +108,7 @@ def test_a_network_outage_between_two_hosts(cluster: Cluster, second_host: str, 
         sys.executable,
         "--name",
         "remote",
-        prefix=("ip", "netns", "exec", second_host),
+        prefix=tuple(second_host.prefix),
     )
     eventually(lambda: cluster.nodes(), "the worker on the other host joins")
     trace = tmp_path / "trace"
@@ -114,10 +116,10 @@ def test_a_network_outage_between_two_hosts(cluster: Cluster, second_host: str, 
     futures = [client.submit(tasks.append, str(trace), str(n)) for n in range(500)]
     slow = [client.submit(tasks.sleep_then, 0.05, n) for n in range(40)]
     eventually(lambda: trace.exists() and line_count(trace) >= 100, "progress")
-    run("ip", "link", "set", f"{second_host}a", "down")
+    run(*cluster.prefix, "ip", "link", "set", "eth0", "down")
     cut_off = threading.Event()
     cut_off.wait(2.0)  # the length of the outage is what is tested: longer than a heartbeat, below the lease
-    run("ip", "link", "set", f"{second_host}a", "up")
+    run(*cluster.prefix, "ip", "link", "set", "eth0", "up")
     assert [future.result(90) for future in futures] == [str(n) for n in range(500)]
     assert [future.result(90) for future in slow] == list(range(40))
     assert sorted(trace.read_text().split(), key=int) == [str(n) for n in range(500)]
