@@ -1,7 +1,8 @@
-"""Debian's Chromium, for the tests and the benchmark of the dashboard."""
+"""The system's Chromium, for the tests and the benchmark of the dashboard."""
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
@@ -21,8 +22,9 @@ FLAGS = [
 @contextmanager
 def chromium() -> Iterator[Browser]:
     """A browser without a window."""
+    program = shutil.which("chromium") or shutil.which("chromium-browser") or "chromium"
     with (
         sync_playwright() as playwright,
-        closing(playwright.chromium.launch(executable_path="/usr/bin/chromium", args=FLAGS)) as browser,
+        closing(playwright.chromium.launch(executable_path=program, args=FLAGS)) as browser,
     ):
         yield browser

@@ -9,6 +9,7 @@ import sys
 import yaml
 
 from kit.cluster import BINARY, ROOT, eventually
+from kit.needs import require
 
 DEPLOY = ROOT / "deploy"
 READ_TOKEN = "r" * 32
@@ -48,6 +49,7 @@ def make_secrets(folder):
     dashboard.mkdir()
     (dashboard / "operator.token").write_text("o" * 32)
     (dashboard / "read.token").write_text(READ_TOKEN)
+    require("openssl")
     certificate = (
         "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=isthmus-scheduler "
         "-addext subjectAltName=IP:127.0.0.1 -keyout tls.key -out tls.crt"

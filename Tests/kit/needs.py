@@ -67,6 +67,9 @@ NEEDS = {
         "pythons/*/.has-tests", "install a Python that has its package `test`, for example with pyenv"
     ),
     "iproute2": _programs("iproute2, which Fedora calls iproute and iproute-tc", "ip", "ss", "tc"),
+    "ipv6": Need(
+        lambda: _works("grep", "-qw", "lo", "/proc/net/if_inet6"), "enable IPv6 on the loopback device"
+    ),
     # Ubuntu lets a user make a namespace, but do nothing in it.
     "namespaces": Need(
         lambda: _works("unshare", "-rmn", "mount", "-t", "tmpfs", "none", "/tmp"),

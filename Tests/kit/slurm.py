@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from kit.cluster import ROOT, eventually
+from kit.needs import require
 
 FILES = ROOT / ".venv" / "slurm" / "usr"
 
@@ -49,7 +50,8 @@ wait
 @contextlib.contextmanager
 def running_slurm(folder: Path) -> Iterator[tuple[str, ...]]:
     """Yields the prefix with which a command reaches it."""
-    assert FILES.exists(), "run dev/unpack-slurm.sh"
+    # Its daemons call setgroups, which `unshare -r` forbids.
+    require("slurm", "root", "namespaces", "iproute2")
     (plugins,) = FILES.glob("lib/*/slurm-wlm")
     (folder / "slurm.conf").write_text(CONFIGURATION.format(plugins=plugins, folder=folder))
     environment = ("env", f"SLURM_CONF={folder}/slurm.conf", f"LD_LIBRARY_PATH={plugins}")

@@ -62,6 +62,7 @@ def read_plainly(plain, name, count):
     return reply[0][1] if reply else []
 
 
+@pytest.mark.timing
 def test_a_plain_client_produces(jobs, plain, name):
     waiting = jobs.consume(timeout=SECONDS)
     entry = plain.xadd(name, {"json": '{"order": 7}', "id": "its own", "isthmus-deliveries": "nan"})
@@ -101,6 +102,7 @@ def test_a_plain_client_consumes_and_the_stream_stays_small(client, server, plai
     assert (jobs.status().held, jobs.status().bytes) == (1, len('"held for long"'))
 
 
+@pytest.mark.timing
 def test_a_plain_consumer_gets_delayed_and_rejected_messages(jobs, plain, name):
     jobs.put(b"rejected")
     jobs.get(SECONDS).nack().result(SECONDS)
@@ -135,6 +137,7 @@ class Touch:
         return Path.touch, (self.path,)
 
 
+@pytest.mark.timing
 def test_pickles_need_the_codec_on_both_sides(client, server, jobs, plain, name, tmp_path):
     day = dt.date(2030, 1, 2)
     with pytest.raises(isthmus.NotSerializable, match='codec="pickle"'):
@@ -171,6 +174,7 @@ def test_peek_purge_refill_and_delete(client, server, plain, name):
         jobs.serve(print)
 
 
+@pytest.mark.timing
 def test_a_dropped_message_comes_again_and_a_busy_consumer_keeps_no_others(jobs):
     jobs.put_many(range(200))
     assert jobs.get(SECONDS).deliveries == 1
@@ -181,6 +185,7 @@ def test_a_dropped_message_comes_again_and_a_busy_consumer_keeps_no_others(jobs)
     assert next(busy).value == 20
 
 
+@pytest.mark.timing
 def test_asyncio(client, server, jobs, name):
     async def program():
         with pytest.raises(asyncio.TimeoutError):
@@ -201,6 +206,7 @@ def test_asyncio(client, server, jobs, name):
     assert asyncio.run(program()) == ([("a", 1), ("b", 1)], "tick")
 
 
+@pytest.mark.timing
 def test_a_task_lends_its_slot_and_what_it_holds_ends_with_it(client, server, jobs, name):
     def keep(queue):
         queue.dead_letters.put("started")
@@ -220,6 +226,7 @@ def test_a_task_lends_its_slot_and_what_it_holds_ends_with_it(client, server, jo
     assert isinstance(client.submit(put, jobs, "second").exception(SECONDS), isthmus.QueueFull)
 
 
+@pytest.mark.timing
 def test_a_shutdown_sends_the_puts_and_gives_back_the_messages(cluster, server, jobs, name):
     cluster.scheduler()
     with cluster.client() as other:
@@ -234,6 +241,7 @@ def test_a_shutdown_sends_the_puts_and_gives_back_the_messages(cluster, server, 
         queue.put("too late")
 
 
+@pytest.mark.timing
 def test_a_consumer_without_heartbeats_keeps_its_message_while_it_is_connected(cluster, server, jobs, name):
     """A stopped process stands for one in which a long call holds the GIL."""
     cluster.scheduler()
@@ -371,6 +379,7 @@ def test_without_the_library_the_error_names_the_extra(client, server, name, mon
         client.queue(name, broker=server.url)
 
 
+@pytest.mark.timing
 def test_a_queue_of_layout_1_opens(client, server, plain):
     plain.set_response_callback("XCLAIM", lambda reply: reply)
     for line in (ROOT / "Tests/Releases/stored/redis-queue-1.txt").read_text().splitlines():
@@ -387,6 +396,7 @@ def test_a_queue_of_layout_1_opens(client, server, plain):
     assert [(one.value, one.reason) for one in stored.dead_letters.peek()] == [(b"dead", "broken")]
 
 
+@pytest.mark.timing
 def test_a_forked_child_has_a_lane_of_its_own(cluster, server, jobs, name):
     cluster.scheduler()
     program = f"""if True:
@@ -413,6 +423,7 @@ def test_a_stream_with_another_group_is_refused(client, server, plain, name):
     assert [group["name"] for group in plain.xinfo_groups(name)] == [b"billing"]
 
 
+@pytest.mark.timing
 def test_a_group_that_is_added_later_loses_nothing(jobs, plain, name):
     plain.xgroup_create(name, "billing", "0")
     jobs.put_many([1, 2]).result(SECONDS)

@@ -138,6 +138,7 @@ def test_replicas_are_in_different_zones(cluster):
     assert is_whole(cache)
 
 
+@pytest.mark.timing
 def test_a_failover_loses_no_entry(redis, cluster):
     start(cluster, "first", redis, "scheduler leads")
     start(cluster, "second", redis, "scheduler listens")
@@ -203,6 +204,7 @@ def test_a_worker_without_a_cache_has_no_thread_and_no_socket_for_it(cluster):
     assert is_started() == (True, True)
 
 
+@pytest.mark.needs("root", "system-python")
 def test_a_node_ignores_strangers_and_nonsense(cluster):
     network = Network.start(cluster)
     network.workers("a")

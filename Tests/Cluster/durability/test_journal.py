@@ -11,6 +11,7 @@ from pathlib import Path
 import cluster_tasks as tasks
 import pytest
 from kit.cluster import DEADLINE_SECONDS, Cluster, eventually
+from kit.needs import require
 from kit.power import Power
 
 
@@ -25,6 +26,8 @@ def start(
     cluster: Cluster, name: str, state: Path, *options: str, mount: str | None = None
 ) -> subprocess.Popen[bytes]:
     """Start `isthmus up`, with `mount` in a mount namespace of its own."""
+    if mount:
+        require("namespaces")
     prefix = ("unshare", "-rm", "sh", "-c", f'mount {mount} {state} && exec "$@"', "sh") if mount else ()
     arguments = ("--directory", str(cluster.directory), "--python", sys.executable, "--slots", "1")
     return cluster.start(name, "up", *arguments, "--state", str(state), *options, prefix=prefix)

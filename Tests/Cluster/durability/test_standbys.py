@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import cluster_tasks as tasks
+import pytest
 from kit.cluster import CERTIFICATES, DEADLINE_SECONDS, Cluster, eventually
 from kit.ports import free_port
 from kit.state import addresses, lines, start
@@ -20,6 +21,7 @@ import isthmus
 CUSTOM_KINDS_MAX = 13
 
 
+@pytest.mark.timing
 def test_a_standby_outlives_old_requirements(redis: str, cluster: Cluster) -> None:
     everyone = addresses(cluster, "first", "second", "standby")
     start(cluster, "first", redis, "scheduler leads")
@@ -57,6 +59,8 @@ def test_a_standby_outlives_old_requirements(redis: str, cluster: Cluster) -> No
     assert "the state is read again" not in cluster.log("standby")
 
 
+@pytest.mark.timing
+@pytest.mark.needs("redis")
 def test_a_failover_on_a_redis_with_tls_and_a_password(cluster: Cluster) -> None:
     folder, port, password = cluster.directory, free_port(), "open sesame"
     certificate, key = (str(CERTIFICATES / name) for name in ("server.crt", "server.key"))
@@ -98,6 +102,7 @@ def test_a_failover_on_a_redis_with_tls_and_a_password(cluster: Cluster) -> None
     cluster.kill("worker")
 
 
+@pytest.mark.timing
 def test_up_keeps_its_tasks_while_it_has_no_lease(redis: str, cluster: Cluster) -> None:
     gate, log = cluster.directory / "gate", cluster.directory / "log"
     cluster.start(

@@ -8,10 +8,12 @@ from urllib.error import HTTPError
 from urllib.request import urlopen
 
 import kubernetes_validate
+import pytest
 from kit.cluster import BINARY, eventually
 from kit.deploy import DEPLOY, deploy, kubernetes_arguments, manifests, pod, run, systemd_arguments, unit
 
 
+@pytest.mark.needs("systemd")
 def test_systemd_accepts_the_units(tmp_path):
     for path in (DEPLOY / "systemd").iterdir():
         (tmp_path / path.name).write_text(path.read_text().replace("/opt/isthmus/bin/isthmus", str(BINARY)))

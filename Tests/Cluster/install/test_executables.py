@@ -75,7 +75,7 @@ exec "$@"
 """
 
 
-@pytest.mark.parametrize("limit", ["quota", "affinity"])
+@pytest.mark.parametrize("limit", [pytest.param("quota", marks=pytest.mark.needs("namespaces")), "affinity"])
 def test_the_default_number_of_slots_follows_the_cpus_of_a_container(cluster, tmp_path, limit):
     prefix = {
         "quota": ("unshare", "-rm", "sh", "-c", IN_A_CONTAINER, "sh", str(tmp_path)),

@@ -123,7 +123,9 @@ def explanations(cluster: Cluster, futures: list[isthmus.Future[Any]]) -> str:
     return "".join(cluster.verb("explain", future.task_id).stdout for future in waiting)
 
 
-@pytest.mark.parametrize("trouble", ["limit", "full", "removed", "ulimit"])
+@pytest.mark.parametrize(
+    "trouble", ["limit", pytest.param("full", marks=pytest.mark.needs("namespaces")), "removed", "ulimit"]
+)
 def test_intake_stops_while_the_disk_takes_nothing(cluster: Cluster, tmp_path: Path, trouble: str) -> None:
     folder, log = tmp_path / "spill", tmp_path / "log"
     folder.mkdir()
@@ -283,6 +285,7 @@ def test_a_task_goes_to_the_store_that_is_large_enough(cluster: Cluster, tmp_pat
     assert client.submit(len, parts).result(60) == 3
 
 
+@pytest.mark.needs("namespaces")
 def test_the_default_bound_is_a_share_of_the_container(cluster: Cluster) -> None:
     limits = "mkdir /sys/fs/cgroup/memory && cd /sys/fs/cgroup && echo 1000000000 | tee memory.max"
     script = f'mount -t tmpfs none /sys/fs/cgroup && {limits} > memory/memory.limit_in_bytes && exec "$@"'

@@ -73,12 +73,9 @@ def test_a_python_without_memfd_create_shares_arguments(
     assert "isthmus-value" in maps.result(60)
 
 
+@pytest.mark.needs("torch")
 def test_tensors_are_writable_views() -> None:
     folder = Path(sys.prefix, "torch")
-    if not (folder / "torch").is_dir():
-        if os.environ.get("CI"):
-            pytest.fail("dev/setup.sh could not install PyTorch")
-        pytest.skip("dev/setup.sh could not install PyTorch: this test runs in CI")
     # In a process of its own, because PyTorch would add its memory and threads to all later tests.
     done = subprocess.run(
         [sys.executable, str(Path(__file__).with_name("tensor_program.py"))],

@@ -13,6 +13,7 @@ import subprocess
 import threading
 
 import cluster_tasks as tasks
+import pytest
 from kit.cluster import BINARY, ROOT, eventually
 from kit.monitor import api, control, metric, view
 from redis import Redis
@@ -110,6 +111,7 @@ def test_a_name_reaches_a_command_as_text(cluster, tmp_path):
     assert not (cluster.directory / "made").exists()
 
 
+@pytest.mark.needs("openssl")
 def test_a_webhook_with_tls_is_verified_and_tried_again(cluster, tmp_path):
     key, certificate = tmp_path / "key.pem", tmp_path / "certificate.pem"
     request = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=test -addext"
@@ -147,6 +149,7 @@ def test_dead_letters_a_full_store_and_a_stalled_queue(cluster):
     eventually(lambda: not firing(cluster), "all are over")
 
 
+@pytest.mark.timing
 def test_a_redis_that_hangs_is_slow_and_then_leaves_no_leader(cluster, redis):
     start(cluster, "", "--state", redis, "--leader-lease", "6", at_once=["state_store_slow", "no_leader"])
     jobs = cluster.client().queue("jobs")

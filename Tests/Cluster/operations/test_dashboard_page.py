@@ -7,6 +7,7 @@ import pytest
 from benchmarks.browser import chromium
 from kit.cluster import eventually
 from kit.dashboard import Dashboard, print_and_fail, print_and_wait, token_file
+from kit.needs import require
 from playwright.sync_api import expect
 
 MARKUP = "<script>alert('a')</script>\"><img src=x>&lt;"
@@ -17,6 +18,7 @@ expect.set_options(timeout=60_000)
 
 @pytest.fixture(scope="module")
 def browser():
+    require("chromium")
     with chromium() as started:
         yield started
 
@@ -141,6 +143,7 @@ def test_updates_leave_the_keyboard_and_the_selection_alone(cluster, page):
         page.evaluate(hide, False)
 
 
+@pytest.mark.timing
 def test_signing_in_to_a_standby_and_losing_it(redis, cluster, page, tmp_path):
     arguments = ["--state", redis, "--dashboard-tokens", token_file(tmp_path / "tokens", "t" * 40)]
     leader = Dashboard.start(cluster, *arguments)

@@ -6,6 +6,7 @@ import shutil
 from urllib.parse import urlencode
 from urllib.request import Request, urlopen
 
+import pytest
 import yaml
 from kit.cluster import ROOT, eventually
 from kit.deploy import DEPLOY, READ_TOKEN, deploy, run, systemd_arguments
@@ -45,6 +46,7 @@ def start_prometheus(cluster, url):
     return query
 
 
+@pytest.mark.needs("prometheus")
 def test_prometheus_reads_any_label_and_answers_each_query_of_grafana(cluster):
     def record(text):
         metrics.histogram("rows", {"table": text}, buckets=[1, 10]).record(7)
@@ -78,6 +80,7 @@ def test_prometheus_reads_any_label_and_answers_each_query_of_grafana(cluster):
         assert run(TOOLS / "promtool", "check", "metrics", input=answer.read().decode()) == ""
 
 
+@pytest.mark.needs("prometheus")
 def test_each_rule_fires_only_for_the_cluster_that_has_its_problem(tmp_path):
     schedulers = [
         ("well", {"up": 1, "isthmus_leader": 1, "isthmus_workers": 1, "isthmus_tasks_unfinished": 1}),

@@ -77,8 +77,8 @@ def test_a_volume_may_have_the_bits_of_a_group_of_the_process(cluster, keys, tmp
     assert serve_a_task(cluster, keys, "127.0.0.1", "--state", str(state)) == 1024
 
 
+@pytest.mark.needs("root")
 def test_the_bits_of_another_group_are_refused(cluster, keys, tmp_path):
-    """Like the tests of networks, it needs root."""
     state = tmp_path / "state"
     state.mkdir()
     for path, mode in ((state, 0o770), (keys / "client.key", 0o640), (keys / "worker.key", 0o640)):

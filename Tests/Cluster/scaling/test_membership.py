@@ -12,9 +12,12 @@ from pathlib import Path
 import pytest
 from kit.cluster import DEADLINE_SECONDS, RELEASE, Cluster, eventually
 from kit.gossip import Members, run
+from kit.needs import require
 from kit.ports import free_port
 
 import isthmus
+
+pytestmark = pytest.mark.timing
 
 FUNCTIONS = str(RELEASE / "TestFunctions")
 
@@ -30,6 +33,7 @@ def taken() -> Iterator[str]:
 
 
 def has_udp_socket(pid: int) -> bool:
+    require("iproute2")
     return f"pid={pid}," in subprocess.check_output(["ss", "-Huanp"], text=True)
 
 

@@ -16,6 +16,7 @@ from pathlib import Path
 import cluster_tasks as tasks
 import pytest
 from kit.cluster import BINARY, CERTIFICATES, Cluster, cpu_seconds, eventually
+from kit.needs import require
 from kit.ports import free_port
 
 import isthmus
@@ -93,7 +94,7 @@ def test_both_sides_report_an_unknown_key_of_a_worker(cluster: Cluster, keys: Pa
 def test_both_sides_report_a_key_file_of_another_cluster(
     cluster: Cluster, keys: Path, address: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from isthmus import _limits
+    from isthmus._base import limits as _limits
 
     monkeypatch.setattr(_limits, "CONNECT_SECONDS", 2.0)
     other = cluster.make_keys("other")
@@ -120,16 +121,17 @@ def test_a_peer_that_hangs_up_is_not_reported(cluster: Cluster, keys: Path, addr
 
 
 def test_the_error_if_nobody_listens(keys: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    from isthmus import _limits
+    from isthmus._base import limits as _limits
 
     monkeypatch.setattr(_limits, "CONNECT_SECONDS", 1.0)
     with pytest.raises(isthmus.ClusterError, match="nobody listens"):
         isthmus.Client(f"tcp://127.0.0.1:{free_port()}", keys=keys / "client.key")
 
 
-@pytest.fixture(params=["127.0.0.1", "[::1]"])
+@pytest.fixture(params=["127.0.0.1", pytest.param("[::1]", marks=pytest.mark.needs("ipv6"))])
 def control(request: pytest.FixtureRequest, cluster: Cluster) -> tuple[str, list[str]]:
     """The address of a control API over TCP, as given in the ready line, and the options for using it."""
+    require("openssl")
     folder = cluster.directory / "tls"
     folder.mkdir()
     token = folder / "token"
@@ -166,6 +168,7 @@ def test_the_control_address_in_the_ready_line_works(control: tuple[str, list[st
     assert "is not trusted: give --authority FILE" in elsewhere.stderr
 
 
+@pytest.mark.timing
 def test_an_unfinished_handshake_on_the_control_port_ends(control: tuple[str, list[str]]) -> None:
     address, options = control
     host, _, port = address.removeprefix("https://").rpartition(":")

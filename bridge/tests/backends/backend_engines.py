@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from kit.cluster import BINARY, Cluster, children_of, descendants_of
+from kit.needs import require
 from kit.ports import free_port
 
 from isthmus_bridge.backends import celery_task, following, ray_local
@@ -145,7 +146,9 @@ def install_example(folder: Path) -> None:
     """Install the package with the example backend. Programs find it if `folder` is in their `sys.path`."""
     pip = (sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check")
     # The virtual environment already has what building and running it needs.
-    subprocess.run([*pip, "--no-deps", "--no-build-isolation", "--target", folder, EXAMPLE], check=True)
+    subprocess.run(
+        [*pip, "--no-index", "--no-deps", "--no-build-isolation", "--target", folder, EXAMPLE], check=True
+    )
 
 
 class Limited(Futures):
@@ -237,6 +240,7 @@ class Celery(Engine):
     head = "redis"
 
     def prepare(self) -> None:
+        require("redis")
         self.port = free_port()
         self.module = f"shop{self.port}"
         (self.folder / f"{self.module}.py").write_text(APP.format(port=self.port))

@@ -15,6 +15,7 @@ import psutil
 import pytest
 from backend_engines import SECONDS, free_port
 from kit.cluster import eventually
+from kit.needs import require
 
 import isthmus
 from isthmus_bridge.backends import following
@@ -45,6 +46,7 @@ def test_a_new_cluster_has_only_private_sockets() -> None:
 @pytest.fixture(scope="module")
 def keys(tmp_path_factory: pytest.TempPathFactory):
     """Returns Dask's settings for a self-signed key, or none. A key's file has its certificate too."""
+    require("openssl")
     folder = tmp_path_factory.mktemp("keys")
     for name in ("cluster", "stranger"):
         command = ["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", f"/CN={name}"]

@@ -6,11 +6,13 @@ import json
 import os
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from typing import Any
 
 import pytest
 from kit.cluster import ROOT
+from kit.needs import require
 
 PROGRAM = Path(__file__).with_name("loopback_program.py")
 LOOPBACK = {"127.0.0.1", "[::1]", "[::ffff:127.0.0.1]"}
@@ -41,6 +43,7 @@ exec "$@"
 
 def run_sealed(case: str, folder: Path) -> dict[str, Any]:
     """Run a case of the program in a new network namespace, with an empty home in `folder`."""
+    require("namespaces", "iproute2", "nftables")
     (folder / "home").mkdir()
     report = folder / "report.json"
     # None of the variables that this process has set for its own engines.
@@ -51,12 +54,16 @@ def run_sealed(case: str, folder: Path) -> dict[str, Any]:
         **{name: value for name, value in os.environ.items() if name.startswith(("ISTHMUS_", "LD_"))},
     }
     command = ["unshare", "-rn", "sh", "-c", SEAL, "sh", sys.executable, PROGRAM, case, report]
-    subprocess.run(command, cwd=folder, env=environment, check=True)
+    # In the namespace each user is root, and would take root's folder for sockets.
+    with tempfile.TemporaryDirectory() as runtime:
+        subprocess.run(command, cwd=folder, env=environment | {"XDG_RUNTIME_DIR": runtime}, check=True)
     return json.loads(report.read_text())
 
 
 @pytest.mark.parametrize("case", ["product", "tests", "benchmarks", "tpu"])
 def test_engines_stay_on_loopback_and_leave_the_home_alone(case: str, tmp_path: Path) -> None:
+    if case in ("tests", "benchmarks"):
+        require("redis")
     seen, home = run_sealed(case, tmp_path), tmp_path / "home"
     assert seen["destinations"] == [], seen
     assert seen["lookups_without_route"] == 0, seen

@@ -121,6 +121,7 @@ with ray.init(num_cpus=0):
 """
 
 
+@pytest.mark.needs("namespaces", "iproute2")
 def test_a_cluster_without_a_client_server_is_named() -> None:
     # In a network of its own, because `ray:auto` means a fixed port.
     seal = ("unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")

@@ -7,6 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from client_support import HERE, ROOT
 
 CONDA = ROOT / ".venv" / "conda"
@@ -65,7 +66,6 @@ def test_a_python_without_the_newer_system_calls(tmp_path: Path) -> None:
 def run_in_conda(source: str, tmp_path: Path) -> list[str]:
     """The lines that a script prints in the conda environment."""
     python, script = CONDA / "bin" / "python", tmp_path / "script.py"
-    assert python.exists(), f"{CONDA} is missing: dev/setup.sh creates it if micromamba is installed"
     script.write_text(source)
     sources = os.pathsep.join(str(ROOT / folder / "src") for folder in ("python", "bridge"))
     done = subprocess.run(
@@ -93,6 +93,7 @@ with isthmus.Client(slots=1) as client:
 """
 
 
+@pytest.mark.needs("conda")
 def test_tasks_get_the_libstdcxx_of_a_conda_environment(tmp_path: Path) -> None:
     """Its SQLite uses ICU, which needs a newer libstdc++ than that of many systems."""
     assert run_in_conda(NEEDS_LIBSTDCXX, tmp_path) == [str((CONDA / "lib").resolve())]
@@ -140,6 +141,7 @@ if __name__ == "__main__":
 """
 
 
+@pytest.mark.needs("conda")
 def test_lazy_annotations_of_a_script(tmp_path: Path) -> None:
     assert run_in_conda(LAZY_ANNOTATIONS, tmp_path) == [
         "Data(frame={'count': 20}) Point(x=19) {'count': <class 'int'>}",
@@ -177,5 +179,6 @@ with isthmus.Client(slots=1) as client:
 """
 
 
+@pytest.mark.needs("conda")
 def test_an_interrupt_leaves_no_lock_held_on_python_3_14(tmp_path: Path) -> None:
     assert run_in_conda(INTERRUPTS, tmp_path) == ["True 8"]

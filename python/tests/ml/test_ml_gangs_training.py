@@ -6,18 +6,24 @@ import os
 import signal
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 import numpy as np
 import psutil
+import pytest
 
 import isthmus
 
 
+@pytest.mark.needs("namespaces", "iproute2")
 def test_xgboost_goes_on_from_its_checkpoint():
     # Its ranks listen on all addresses, whatever they are told, so they get a network with only loopback.
     apart = ["unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
-    done = subprocess.run([*apart, sys.executable, __file__], capture_output=True, text=True, check=False)
+    # In the namespace each user is root, and would take root's folder for sockets.
+    with tempfile.TemporaryDirectory() as runtime:
+        command = [*apart, "env", f"XDG_RUNTIME_DIR={runtime}", sys.executable, __file__]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
 
 
@@ -56,9 +62,9 @@ def check_xgboost():
         np.testing.assert_allclose(model.predict(data), expected, atol=1e-4)
 
 
+@pytest.mark.needs("torch")
 def test_pytorch_goes_on_from_its_checkpoint_and_listens_only_on_loopback():
     folder = Path(sys.prefix, "torch")
-    assert (folder / "torch").is_dir(), "run dev/setup.sh --tests"
     random = np.random.default_rng(0)
     rows, targets = random.normal(size=(64, 4)), random.normal(size=(64, 1))
 

@@ -9,6 +9,7 @@ import pytest
 from benchmarks.browser import chromium
 from client_support import eventually
 from IPython.core.formatters import DisplayFormatter
+from kit.needs import require
 from map_support import data, futures, occupied, parsed, place, recorded
 from playwright.sync_api import expect
 
@@ -26,6 +27,7 @@ expect.set_options(timeout=60_000)
 
 @pytest.fixture(scope="module")
 def browser():
+    require("chromium")
     with chromium() as started:
         yield started
 
