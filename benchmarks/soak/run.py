@@ -71,10 +71,11 @@ class Soak:
             self.start_client(client, Plan(str(self.folder), addresses, "", [], self.seed, rate, begun))
         try:
             self.wait_for_service()
-            for planned in faults.rounds(self.seed, fault_seconds_max):
+            for played, planned in enumerate(faults.rounds(self.seed, fault_seconds_max)):
                 # A kill may come at any time between two renewals of the lease.
                 time.sleep(chance.uniform(0.1, 0.6))
-                if time.monotonic() > begun + self.seconds:
+                # On a busy machine, the start may take all the time of a short run.
+                if played and time.monotonic() > begun + self.seconds:
                     return
                 self.play(planned)
                 self.wait_for_service()
