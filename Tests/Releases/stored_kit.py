@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import contextlib
+import os
+import shutil
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from kit.cluster import eventually
+from kit.cluster import Cluster, eventually
+from kit.needs import require
 from kit.ports import free_port
 from kit.state import lines
 
@@ -20,9 +24,55 @@ BATCHES = ["in-the-snapshot", "in-the-log"]
 FINISHED, PENDING = 19, 16
 
 
+def title(path: Path) -> str:
+    return str(path.relative_to(STORED))
+
+
+def private_copy(stored: Path, target: Path) -> Path:
+    """Git does not keep modes, and keys that others can read or state that they can write are refused."""
+    shutil.copytree(stored, target)
+    for path in (target, *target.rglob("*")):
+        path.chmod(0o700 if path.is_dir() else 0o600)
+    return target
+
+
+def scaling_options(cluster: Cluster) -> tuple[str, str]:
+    """The stored file is a dry run, so the programs of Slurm only have to exist."""
+    for program in ("sbatch", "scancel", "squeue"):
+        (cluster.directory / program).touch(0o700)
+    cluster.environment["PATH"] = f"{cluster.directory}:{os.environ['PATH']}"
+    return "--autoscale", str(STORED / "scaling-1.toml")
+
+
+@contextlib.contextmanager
+def restored(cluster: Cluster, state: Path, store: str) -> Iterator[None]:
+    """Run a scheduler that goes on from a copy of the state."""
+    folder = cluster.directory
+    with contextlib.ExitStack() as stack:
+        if store == "journal":
+            address = str(private_copy(state / "journal", folder / "state"))
+        else:
+            shutil.copy(state / "dump.rdb", folder)
+            address = stack.enter_context(redis_server(folder))
+        stack.callback(cluster.stop_everything)
+        cluster.scheduler("--state", address)
+        yield
+
+
+@contextlib.contextmanager
+def temporary_cluster() -> Iterator[Cluster]:
+    with tempfile.TemporaryDirectory(prefix="isthmus-test-") as folder:
+        cluster = Cluster(Path(folder))
+        try:
+            yield cluster
+        finally:
+            cluster.stop_everything()
+
+
 @contextlib.contextmanager
 def redis_server(folder: Path) -> Iterator[str]:
     """The address of a server whose dump is `dump.rdb` in the folder."""
+    require("redis")
     port, log = free_port(), folder / "redis.log"
     command = [
         str(Path(sys.executable).with_name("redis-server")),

@@ -11,12 +11,16 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
 import python_surface
 from google.protobuf import descriptor_pb2
 from kit.cluster import BINARY, DEADLINE_SECONDS, ROOT, Cluster, eventually
+from kit.dashboard import Dashboard
+from kit.gossip import Members
+from stored_kit import scaling_options, temporary_cluster
 
 import isthmus
 
@@ -25,8 +29,41 @@ sys.path.insert(0, str(ROOT / "dev" / "parity"))
 import public_names
 
 
+def module_folder(checkout: Path, name: str) -> Path:
+    """Up to 7a726401, Swift modules are not in groups."""
+    flat = checkout / "Sources" / name
+    (folder,) = [flat] if flat.is_dir() else checkout.glob(f"Sources/*/{name}")
+    return folder
+
+
 def swift(checkout: Path) -> Iterator[str]:
-    yield from public_names.swift_declarations(checkout / "Sources" / "Isthmus")
+    yield from public_names.swift_declarations(module_folder(checkout, "Isthmus"))
+    for module in ("IsthmusGraph", "IsthmusRedis"):
+        for name in public_names.swift_declarations(module_folder(checkout, module)):
+            yield f"{module}:{name}"
+
+
+def metrics(checkout: Path) -> Iterator[str]:
+    """Their kinds and labels. The catalog is read, because a cluster shows only those that have a value."""
+    (catalog,) = checkout.glob("Sources/**/MetricCatalog.swift")
+    entry = r'entry\(\s*\.(\w+),\s*"(\w+)",\s*"[^"]*"([^)]*)\)'
+    for kind, name, rest in re.findall(entry, catalog.read_text()):
+        labels, _, suffix = (re.findall(r'"(\w+)"', part) for part in rest.partition("suffix:"))
+        # Rules use a name without its suffix, and Prometheus with it.
+        yield from (f"isthmus_{name}{end} {kind}" for end in ["", *suffix])
+        yield from (f"isthmus_{name}{{{label}}}" for label in labels)
+
+
+def http(_: Path) -> Iterator[str]:
+    """The routes of the dashboard, without the files of its page."""
+    with temporary_cluster() as cluster:
+        dashboard = Dashboard.start(cluster)
+        for path in ("/", "/api", "/events", "/healthz", "/metrics", "/readyz"):
+            if dashboard.status(path) not in {HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED}:
+                yield f"GET {path}"
+        index = json.loads(dashboard.text("/api"))
+        yield from (f"GET /api/{name}" for name in index["views"])
+        yield from (f"POST /api/{name}" for name in index["actions"])
 
 
 def environment(checkout: Path) -> Iterator[str]:
@@ -36,7 +73,7 @@ def environment(checkout: Path) -> Iterator[str]:
 
 
 def grpc(checkout: Path) -> Iterator[str]:
-    folder = checkout / "Sources" / "ControlAPI" / "Protos"
+    folder = module_folder(checkout, "ControlAPI") / "Protos"
     with tempfile.NamedTemporaryFile() as file:
         protoc = [
             sys.executable,
@@ -78,8 +115,9 @@ def commands(_: Path) -> Iterator[str]:
             f"isthmus {name}", _described(simulator) if name == "simulate" and simulator.exists() else verb
         )
     yield from _command("isthmus", _described(BINARY) | {"subcommands": []})
-    usage = _output(sys.executable, "-m", "isthmus.backend_worker", "--help")
-    yield from (f"isthmus.backend_worker {flag}" for flag in re.findall(r"--[a-z-]+", usage))
+    for module in ("isthmus.backend_worker", "isthmus.graph"):
+        usage = _output(sys.executable, "-m", module, "--help")
+        yield from (f"{module} {flag}" for flag in re.findall(r"--[a-z-]*[a-z](?![a-z-])", usage))
 
 
 def _output(*command: Any) -> str:
@@ -110,13 +148,10 @@ def _command(title: str, command: dict[str, Any]) -> Iterator[str]:
 
 def json_fields(_: Path) -> Iterator[str]:
     """The fields that each verb prints for a cluster in which no list of objects is empty."""
-    with tempfile.TemporaryDirectory(prefix="isthmus-test-") as folder:
-        cluster = Cluster(Path(folder))
-        try:
-            for title, answer in _answers(cluster):
+    for answers in (_answers, _answers_of_services, _answers_of_operations):
+        with temporary_cluster() as cluster:
+            for title, answer in answers(cluster):
                 yield from _fields(f"{title} ", answer)
-        finally:
-            cluster.stop_everything()
 
 
 def _answers(cluster: Cluster) -> Iterator[tuple[str, Any]]:
@@ -144,6 +179,7 @@ def _answers(cluster: Cluster) -> Iterator[tuple[str, Any]]:
     unplaced = client.options(affinity={"no": "worker"}).submit(abs, 1)
     waiting = client.submit(abs, unplaced)
     client.flush(DEADLINE_SECONDS)
+    eventually(lambda: (cluster.nodes()[0]["usage"] or {}).get("executors"), "the worker reports its usage")
     for verb in ("status", "nodes", "backends", "tasks", "results"):
         yield verb, cluster.listing(verb)
     yield "explain", cluster.listing("explain", waiting.task_id)
@@ -152,6 +188,40 @@ def _answers(cluster: Cluster) -> Iterator[tuple[str, Any]]:
     yield "results NAME --forget", cluster.listing("results", "batch", "--forget")
     yield "cancel", cluster.listing("cancel", waiting.task_id)
     yield "drain", cluster.listing("drain", "worker")
+
+
+def _answers_of_services(cluster: Cluster) -> Iterator[tuple[str, Any]]:
+    cluster.scheduler()
+    cluster.worker()
+    client = cluster.client()
+    client.queue("queue").put(1).result(DEADLINE_SECONDS)
+    client.counter("counter").add()
+    client.event("event").set()
+    client.cache("cache").put("key", 1)
+    client.schedule("schedule", "0 3 1 1 *", abs, 1)
+    actor = client.actor(list, name="actor")
+    actor.append(1).result(DEADLINE_SECONDS)
+    with client.lock("lock"), client.topic("topic").subscribe():
+        for verb in ("queues", "locks", "schedules", "actors", "caches"):
+            yield verb, cluster.listing(verb)
+    for flag in ("--peek", "--purge", "--refill"):
+        yield f"queues NAME {flag}", cluster.listing("queues", "queue", flag)
+    yield "schedules NAME --remove", cluster.listing("schedules", "schedule", "--remove")
+
+
+def _answers_of_operations(cluster: Cluster) -> Iterator[tuple[str, Any]]:
+    members = Members(cluster)
+    options = (*scaling_options(cluster), "--dashboard-listen", "127.0.0.1:0")
+    yield "scheduler", members.scheduler("scheduler", *options)
+    listing = members.at("scheduler").listing
+    eventually(lambda: listing("scaling")["decisions"], "the autoscaler decides")
+    eventually(lambda: listing("members")["members"], "the scheduler gossips")
+    for verb in ("scaling", "members"):
+        yield verb, listing(verb)
+    # Whether an alert fires, and what `top` leaves out, depend on the machine and the moment.
+    alerts = listing("alerts")
+    yield "alerts", dict.fromkeys(alerts) | {"rules": [dict.fromkeys(rule) for rule in alerts["rules"]]}
+    yield "top", dict.fromkeys(listing("top"))
 
 
 def _fields(path: str, value: Any) -> Iterator[str]:
@@ -171,6 +241,8 @@ KINDS: dict[str, Callable[[Path], Iterator[str]]] = {
     "command": commands,
     "json": json_fields,
     "grpc": grpc,
+    "http": http,
+    "metric": metrics,
     "environment": environment,
 }
 
