@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import shutil
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,17 +12,13 @@ import numpy as np
 import pytest
 from kit.cluster import DEADLINE_SECONDS, Cluster
 from kit.ports import free_port
-from stored_kit import BATCHES, FINISHED, PENDING, PYTHON, STORED, redis_server
+from stored_kit import BATCHES, FINISHED, PENDING, PYTHON, STORED, private_copy, restored, title
 
 import isthmus
 
 STATES = sorted(STORED.glob("*/python*"))
 #: The calls of `submit_all` in stored_program.py.
 CALLS = 16
-
-
-def title(path: Path) -> str:
-    return str(path.relative_to(STORED))
 
 
 @pytest.fixture
@@ -41,16 +36,7 @@ def cluster() -> Iterator[Cluster]:
 @contextlib.contextmanager
 def opened(cluster: Cluster, state: Path, store: str) -> Iterator[isthmus.Client]:
     """A client of a cluster that goes on from a copy of the state."""
-    folder = cluster.directory
-    with contextlib.ExitStack() as stack:
-        if store == "journal":
-            shutil.copytree(state / "journal", folder / "state").chmod(0o700)
-            address = str(folder / "state")
-        else:
-            shutil.copy(state / "dump.rdb", folder)
-            address = stack.enter_context(redis_server(folder))
-        stack.callback(cluster.stop_everything)
-        cluster.scheduler("--state", address)
+    with restored(cluster, state, store):
         client = cluster.client()
         counts = [(each.name, each.finished, each.unfinished) for each in client.batches()]
         assert counts == [(name, FINISHED, PENDING) for name in BATCHES]
@@ -105,10 +91,7 @@ def test_the_tasks_of_another_python_wait_for_a_worker_that_has_it(cluster: Clus
 
 @pytest.mark.parametrize("stored", sorted(STORED.glob("*/keys")), ids=title)
 def test_the_key_files_of_each_release_admit_their_peers(cluster: Cluster, stored: Path) -> None:
-    keys = shutil.copytree(stored, cluster.directory / "keys")
-    # Git does not keep modes, and a key that others can read is refused.
-    for path in (keys, *keys.iterdir()):
-        path.chmod(0o700 if path.is_dir() else 0o600)
+    keys = private_copy(stored, cluster.directory / "keys")
     address = f"tcp://127.0.0.1:{free_port()}"
     cluster.scheduler("--listen", address, "--keys", str(keys))
     cluster.worker("--keys", str(keys / "worker.key"), address=address)

@@ -1,6 +1,6 @@
-"""`python Tests/Releases/write_state.py COMMIT`: let a release store the tasks of stored_program.py.
+"""`python Tests/Releases/write_state.py COMMIT`: let a release store the work of three scripts.
 
-It writes a journal and a dump of Redis for this version of Python, and key files; see README.md.
+It writes journals, dumps of Redis and cached results for this Python, and key files; see README.md.
 """
 
 from __future__ import annotations
@@ -12,44 +12,68 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
 from pathlib import Path
 from unittest import mock
 
 from kit.cluster import BINARY, Cluster, eventually
-from stored_kit import BATCHES, FINISHED, PYTHON, STORED, redis_server
+from stored_kit import BATCHES, FINISHED, PYTHON, STORED, redis_server, temporary_cluster
 
 import isthmus
 
 CHECKOUT = Path(isthmus.__file__).parents[3]
 #: The script runs under a name without a folder, and the client gives no name of this machine.
 RUN_ANONYMOUSLY = (
-    "import platform, sys; platform.node = lambda: 'host'; "
-    "exec(compile(sys.stdin.read(), 'stored_program.py', 'exec'))"
+    "import platform, sys; platform.node = lambda: 'host'; exec(compile(sys.stdin.read(), {name!r}, 'exec'))"
 )
 
+Work = Callable[[Cluster, isthmus.Client], None]
 
-def fill(cluster: Cluster, state: str) -> None:
+
+def run_script(name: str, *arguments: str) -> None:
+    command = [sys.executable, "-c", RUN_ANONYMOUSLY.format(name=name), *arguments]
+    program = Path(__file__).with_name(name).read_text()
+    # Dataclasses and named tuples bring functions of the standard library, with their paths.
+    home = os.environ | {"PYTHONHOME": "/proc/self/cwd"}
+    subprocess.run(command, input=program, text=True, check=True, cwd=sys.base_prefix, env=home)
+
+
+def start(cluster: Cluster, *options: str) -> isthmus.Client:
+    # The client inside an actor must not give the name of this machine either.
+    (cluster.directory / "sitecustomize.py").write_text("import platform; platform.node = lambda: 'host'")
     # The executors must import the release too, whatever is installed in this environment.
-    cluster.environment["PYTHONPATH"] = os.environ["PYTHONPATH"]
-    cluster.scheduler("--state", state, "--unservable-grace", "never")
+    cluster.environment["PYTHONPATH"] = f"{os.environ['PYTHONPATH']}:{cluster.directory}"
+    cluster.scheduler(*options, "--unservable-grace", "never")
     cluster.worker()
     client = cluster.client(durability="none")
     for package in ("isthmus", "isthmus_bridge"):
         assert Path(client.submit(eval, f"__import__('{package}').__file__").result()).is_relative_to(
             CHECKOUT
         )
-    program = Path(__file__).with_name("stored_program.py").read_text()
+    return client
+
+
+def fill_tasks(cluster: Cluster, client: isthmus.Client) -> None:
     for batch in BATCHES:
-        command = [sys.executable, "-c", RUN_ANONYMOUSLY, cluster.address, batch]
-        # Dataclasses and named tuples bring functions of the standard library, with their paths.
-        home = os.environ | {"PYTHONHOME": "/proc/self/cwd"}
-        subprocess.run(command, input=program, text=True, check=True, cwd=sys.base_prefix, env=home)
+        run_script("stored_program.py", cluster.address, batch)
         eventually(
             lambda: all(each.finished == FINISHED and not each.connected for each in client.batches()),
             "the tasks have ended",
         )
         if batch == "in-the-snapshot":
             force_a_snapshot(cluster)
+
+
+def fill_services(cluster: Cluster, client: isthmus.Client) -> None:
+    with redis_server(cluster.directory) as broker:
+        run_script("stored_services.py", cluster.address, broker)
+    # A run that has begun does not depend on the clock of the machine that opens the state.
+    eventually(lambda: client.schedules()[0].running, "the schedule has a task")
+
+
+def fill(cluster: Cluster, state: str, work: Work) -> None:
+    client = start(cluster, "--state", state)
+    work(cluster, client)
     client.shutdown()
     # A reader of the state would wait for this worker's return.
     for name in ("worker", "scheduler"):
@@ -63,21 +87,29 @@ def force_a_snapshot(cluster: Cluster) -> None:
             client.submit(len, bytes(10_000)).result()
 
 
-def write(target: Path, folder: Path) -> None:
+def write(target: Path, folder: Path, work: Work) -> None:
     for store in ("journal", "redis"):
         cluster = Cluster(folder / store)
         cluster.directory.mkdir(mode=0o700)
         try:
             if store == "journal":
-                fill(cluster, str(folder / "state"))
+                fill(cluster, str(folder / "state"), work)
                 shutil.copytree(folder / "state", target / "journal", ignore=shutil.ignore_patterns("pid"))
             else:
                 with redis_server(folder) as address:
-                    fill(cluster, address)
+                    fill(cluster, address, work)
                     subprocess.run(["redis-cli", "-u", address, "save"], check=True, capture_output=True)
                 shutil.copy(folder / "dump.rdb", target)
         finally:
             cluster.stop_everything()
+
+
+def write_results(target: Path) -> None:
+    target.mkdir()
+    with temporary_cluster() as cluster:
+        start(cluster)
+        command = [sys.executable, STORED.with_name("stored_results.py"), cluster.address]
+        (target / "printed.txt").write_bytes(subprocess.check_output(command, cwd=target))
 
 
 def check_anonymous(folder: Path) -> None:
@@ -104,8 +136,10 @@ def main(commit: str) -> None:
         sys.exit(f"Set PYTHONPATH and ISTHMUS_BINARY to the package and the executable of {commit}.")
     target = STORED / commit / PYTHON
     target.mkdir(parents=True)
-    with tempfile.TemporaryDirectory() as folder, mock.patch.dict(os.environ, LOGNAME="user"):
-        write(target, Path(folder))
+    for place, work in ((target, fill_tasks), (target / "services", fill_services)):
+        with tempfile.TemporaryDirectory() as folder, mock.patch.dict(os.environ, LOGNAME="user"):
+            write(place, Path(folder), work)
+    write_results(target / "results")
     if not (keys := STORED / commit / "keys").exists():
         subprocess.run([BINARY, "keys", "--directory", keys], check=True, capture_output=True)
     check_anonymous(STORED / commit)
