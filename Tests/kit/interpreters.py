@@ -27,6 +27,16 @@ EACH_PYTHON = [
     *(pytest.param(python, id=name) for name, python in PYTHONS.items()),
     *(pytest.param(None, id=need, marks=pytest.mark.needs(need)) for need in _MISSING),
 ]
+#: The oldest and the newest release. The oldest does not work with Python 3.14.
+EACH_CLOUDPICKLE = [
+    pytest.param(
+        "3.0.0",
+        marks=()
+        if any(has(f"python3.{minor}") for minor in range(10, 14))
+        else pytest.mark.needs("python3.10"),
+    ),
+    "3.1.3",
+]
 
 
 def cloudpickle_of(release: str) -> str:

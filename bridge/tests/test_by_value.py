@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from by_value_cases import CASES, NEWER
-from kit.interpreters import cloudpickle_of
+from kit.interpreters import EACH_CLOUDPICKLE, cloudpickle_of
 
 PROGRAM = Path(__file__).with_name("by_value_program.py")
 
@@ -49,12 +49,12 @@ def test_all_cases_behave_the_same_after_pickling(python: Path, tmp_path: Path) 
     check(python, tmp_path)
 
 
-@pytest.mark.parametrize("release", ["3.0.0", "3.1.3"])
+@pytest.mark.parametrize("release", EACH_CLOUDPICKLE)
 def test_with_the_oldest_and_the_newest_cloudpickle(one_python: Path, tmp_path: Path, release: str) -> None:
     check(one_python, tmp_path, cloudpickle_of(release))
 
 
-@pytest.mark.parametrize("release", ["3.0.0", "3.1.3"])
+@pytest.mark.parametrize("release", EACH_CLOUDPICKLE)
 def test_tracebacks_name_the_file_and_line(one_python: Path, tmp_path: Path, release: str) -> None:
     program = tmp_path / "program.py"
     program.write_text(
