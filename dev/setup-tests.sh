@@ -112,7 +112,8 @@ for pin in map(Requirement, sys.stdin.read().splitlines()):
     "$2" -m venv --without-pip "$folder" &&
         pip_install --no-deps --no-compile --only-binary :all: --python-version "$version" \
             --target "$site" $wanted &&
-        "$folder/bin/python" -m compileall -q -x 'site-packages/.*/tests/' "$site" || { rm -rf "$folder" && return 1; }
+        "$folder/bin/python" -m compileall -q -x 'site-packages/.*/tests/' "$site" ||
+        { rm -rf "$folder" && return 1; }
     # Many distributions leave out CPython's own tests.
     if "$2" -I -c 'import importlib.util as u; assert u.find_spec("test.test_concurrent_futures")' 2>/dev/null
     then touch "$folder/.has-tests"; fi
