@@ -2,18 +2,27 @@
 
 from __future__ import annotations
 
+import re
 import shutil
-import subprocess
-import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from kit.cluster import Cluster, eventually
+from kit.cluster import Cluster
 from kit.hosts import second_host  # noqa: F401
-from kit.ports import free_port
-from kit.state import lines
+from kit.redis_server import RedisServer
+
+#: With a shorter lease, a busy machine can make a healthy process look dead.
+SAFE_LEASE_SECONDS = 3
+
+
+def has_short_lease(cluster: Cluster) -> bool:
+    """Whether a running process was started with one."""
+    commands = [" ".join(map(str, one.args)) for one in cluster.processes.values() if one.poll() is None]
+    return any(
+        float(lease) < SAFE_LEASE_SECONDS for lease in re.findall(r"-lease ([\d.]+)\b", " ".join(commands))
+    )
 
 
 @pytest.fixture
@@ -30,6 +39,8 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
             if process.poll() is not None and name not in made.expected_dead
         ]
         assert not died, f"died during the test: {died}"
+        if not request.node.get_closest_marker("timing"):
+            assert not has_short_lease(made), "load can end so short a lease: add `@pytest.mark.timing`"
     finally:
         made.stop_everything()
         if request.session.testsfailed > failed_before:
@@ -41,12 +52,5 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 @pytest.fixture
 def redis(tmp_path: Path) -> Iterator[str]:
     """The address of a new Redis server."""
-    port, log = free_port(), tmp_path / "redis.log"
-    program = str(Path(sys.executable).with_name("redis-server"))
-    arguments = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--logfile", str(log)]
-    with subprocess.Popen([program, *arguments], cwd=tmp_path) as server:
-        try:
-            eventually(lambda: "Ready" in lines(log), "Redis is ready")
-            yield f"redis://127.0.0.1:{port}"
-        finally:
-            server.kill()
+    with RedisServer(tmp_path, "--appendonly", "no") as server:
+        yield server.url

@@ -10,11 +10,13 @@ from pathlib import Path
 import redis
 
 from kit.cluster import eventually
+from kit.needs import require
 from kit.ports import free_port
 
 
 class RedisServer:
     def __init__(self, folder: Path, *options: str) -> None:
+        require("redis")
         self.port = free_port()
         self.url = f"redis://127.0.0.1:{self.port}"
         self._folder = folder

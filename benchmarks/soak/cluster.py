@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
+import secrets
 import socket
 import subprocess
 import sys
@@ -35,12 +37,13 @@ def wait_for(condition: Callable[[], T | None], what: str, seconds: float = PATI
 
 
 def free_ports(count: int) -> list[int]:
-    """Different ports on which nobody listens."""
-    probes = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [probe.getsockname()[1] for probe in probes]
-    for probe in probes:
-        probe.close()
-    return ports
+    """Different ports on which nobody listens, above those that Linux hands out to any socket."""
+    ports: set[int] = set()
+    while len(ports) < count:
+        port = 61_000 + secrets.randbelow(4_000)
+        with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", port)):
+            ports.add(port)
+    return list(ports)
 
 
 class Processes:

@@ -254,6 +254,7 @@ class TestRetract:
             while second not in executor.returned and second not in executor.order:
                 executor.step(10)
 
+    @pytest.mark.timing
     def test_an_outcome_does_not_wait_for_the_long_task_behind_it(
         self, executor: Executor, tmp_path: Path
     ) -> None:

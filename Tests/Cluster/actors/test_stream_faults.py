@@ -23,6 +23,7 @@ def read_on(stream, numbers):
 
 
 @pytest.mark.parametrize("victim", ["executor", "worker"])
+@pytest.mark.timing
 def test_after_a_loss_a_stream_resumes_or_ends_with_an_error(cluster, victim):
     cluster.scheduler("--worker-lease", "2")
     cluster.worker(slots=2)

@@ -18,6 +18,8 @@ from kit.broker import SECONDS, Refused, connect
 from kit.cluster import ROOT, Cluster, eventually
 from kit.redis_server import RedisServer
 
+pytestmark = pytest.mark.timing
+
 #: Of a consumer in another process. Sessions with the scheduler need heartbeats, also on a busy machine.
 LEASES = {"zeromq": 3.0, "grpc": 0.5, "redis": 0.5}
 #: A topic keeps 64 MiB. These messages are more than that and all buffers on the way.

@@ -90,6 +90,7 @@ def test_only_health_needs_no_token(cluster):
             call()
 
 
+@pytest.mark.timing
 def test_a_standby_serves_once_it_leads(redis, cluster):
     start(cluster, "leader", redis, "scheduler leads")
     start(cluster, "standby", redis, '"control"')

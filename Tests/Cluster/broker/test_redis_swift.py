@@ -1,4 +1,4 @@
-"""The Swift client on Redis, together with the Python client. Tests/RedisPeer is the Swift program."""
+"""The Swift client on Redis, together with the Python client. Tests/Support/RedisPeer is its program."""
 
 from __future__ import annotations
 
@@ -89,6 +89,7 @@ def test_delays_the_bound_and_dead_letters(shared, name):
         assert printed(process) == ["full", "unsupported", dead_letter, "[1, 1, 0, 1, 2, 1]", "timedOut"]
 
 
+@pytest.mark.timing
 def test_a_consumer_keeps_its_message_until_it_is_killed(shared, name):
     cluster, client, server = shared
     url = f"{server.url}?lease=2"
@@ -128,6 +129,7 @@ def test_a_task_lends_its_slot_and_what_it_holds_ends_with_it(shared, name):
     assert jobs.get(SECONDS).deliveries == 2
 
 
+@pytest.mark.timing
 def test_passwords_stay_secret(shared, tmp_path):
     with RedisServer(tmp_path, "--requirepass", "hunter/2") as guarded:
         host = guarded.url.removeprefix("redis://")

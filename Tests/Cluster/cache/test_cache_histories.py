@@ -75,6 +75,7 @@ def cut(proxy):
     proxy.cut()
 
 
+@pytest.mark.timing
 def test_real_histories_keep_the_promise(cluster, network):
     (network, proxy), client = network, cluster.client()
     caches = [client.cache(level, consistency=level, replicas=3, timeout=4) for level in LEVELS]
@@ -131,6 +132,7 @@ def test_real_histories_keep_the_promise(cluster, network):
         assert CHECKS[level](histories.parse(history)) is None, level
 
 
+@pytest.mark.timing
 def test_what_each_level_does_on_the_far_side_of_a_partition(cluster, network):
     (_, proxy), client = network, cluster.client()
     here = {level: client.cache(level, consistency=level, replicas="all") for level in LEVELS}

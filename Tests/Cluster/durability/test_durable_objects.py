@@ -92,6 +92,7 @@ def test_workers_keep_their_values_for_the_next_leader(cluster: Cluster, tmp_pat
     wait_until_empty(client)
 
 
+@pytest.mark.timing
 def test_the_large_values_of_a_batch_outlive_workers_and_scheduler(cluster: Cluster, tmp_path: Path) -> None:
     log, gate = tmp_path / "log", tmp_path / "gate"
     lease = ("--worker-lease", "2")
@@ -294,6 +295,7 @@ def test_a_waiting_reader_gets_a_result_that_exceeds_the_limit(cluster: Cluster,
     assert number_of(future.result(DEADLINE_SECONDS)) == 5
 
 
+@pytest.mark.timing
 def test_a_recomputation_waits_for_its_kind_of_worker(cluster: Cluster) -> None:
     up(cluster, "--unservable-grace", "0")
     eventually(cluster.nodes, "its own worker joins")
@@ -325,6 +327,7 @@ def test_a_stopping_process_does_not_move_its_values(cluster: Cluster, tmp_path:
     assert [number_of(value.result(DEADLINE_SECONDS)) for value in values] == list(range(20))
 
 
+@pytest.mark.timing
 def test_a_graph_survives_kills_of_the_leader_and_of_holders(cluster: Cluster) -> None:
     choices = random.Random(1)
     start(cluster, "--worker-lease", "1")

@@ -9,6 +9,7 @@ import threading
 from typing import Any
 
 import cluster_tasks as tasks
+import pytest
 from kit.cluster import DEADLINE_SECONDS, Cluster, eventually
 from kit.ports import free_port
 from kit.proxy import Proxy
@@ -45,6 +46,7 @@ class HoldingProxy(Proxy):
             return
 
 
+@pytest.mark.timing
 def test_a_paused_leader_is_fenced_and_leads_again(redis: str, cluster: Cluster) -> None:
     folder = cluster.directory
     keys, gate, log = folder / "keys", folder / "gate", folder / "log"

@@ -209,6 +209,7 @@ def test_an_embedded_cluster_is_not_durable() -> None:
 
 
 @pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP], ids=["killed", "paused"])
+@pytest.mark.timing
 def test_a_standby_takes_over(redis: str, cluster: Cluster, fault: signal.Signals) -> None:
     folder = cluster.directory
     keys, gate, log = folder / "keys", folder / "gate", folder / "log"
@@ -244,6 +245,7 @@ def test_a_standby_takes_over(redis: str, cluster: Cluster, fault: signal.Signal
     cluster.kill("a")
 
 
+@pytest.mark.timing
 def test_a_standby_knows_what_was_defined_before_a_snapshot(redis: str, cluster: Cluster) -> None:
     folder = cluster.directory
     addresses = [f"ipc://{folder / name}/scheduler.ipc" for name in "ab"]

@@ -44,6 +44,7 @@ def replace(cluster: Cluster, name: str = "first", by: str = "second") -> None:
     start_workers(cluster, by)
 
 
+@pytest.mark.timing
 def test_only_what_is_needed_runs_again(cluster: Cluster, client: isthmus.Client, tmp_path: Path) -> None:
     log = tmp_path / "log"
     value = client.submit(block, 1, 2, str(log))
@@ -65,6 +66,7 @@ def test_only_what_is_needed_runs_again(cluster: Cluster, client: isthmus.Client
     eventually(lambda: cluster.listing("status")["tasks"]["kept"] == 0, "the lineage is freed")
 
 
+@pytest.mark.timing
 def test_a_client_gets_a_value_that_was_lost(cluster: Cluster, client: isthmus.Client) -> None:
     offset = 5
     # Large arguments, a value that was put, and functions that the client has forgotten by then.
@@ -87,6 +89,7 @@ def test_a_task_gives_up_the_only_slot_for_a_lost_value(cluster: Cluster, tmp_pa
     assert runs(log) == [6, 6]
 
 
+@pytest.mark.timing
 def test_a_long_chain_runs_again_only_in_part(
     cluster: Cluster, client: isthmus.Client, tmp_path: Path
 ) -> None:
@@ -101,6 +104,7 @@ def test_a_long_chain_runs_again_only_in_part(
 
 
 @pytest.mark.parametrize("step", [1, -1], ids=["first to last", "last to first"])
+@pytest.mark.timing
 def test_values_that_share_a_chain_run_it_again_only_once(
     cluster: Cluster, client: isthmus.Client, tmp_path: Path, step: int
 ) -> None:
@@ -122,6 +126,7 @@ def test_values_that_share_a_chain_run_it_again_only_once(
 
 @pytest.mark.parametrize("others", [(), ("other",)], ids=["at the scheduler", "at a worker"])
 @pytest.mark.parametrize("options", [{"idempotent": False}, {"replicas": 2}], ids=str)
+@pytest.mark.timing
 def test_a_second_copy_exists_when_the_task_is_done(
     cluster: Cluster, client: isthmus.Client, tmp_path: Path, others: tuple[str, ...], options: dict[str, Any]
 ) -> None:
@@ -134,6 +139,7 @@ def test_a_second_copy_exists_when_the_task_is_done(
     assert runs(log) == [7]
 
 
+@pytest.mark.timing
 def test_a_copy_is_replaced_and_a_loss_is_named(cluster: Cluster, client: isthmus.Client) -> None:
     start_workers(cluster, "second", "third")
     value = on(client, "first", idempotent=False, name="precious").submit(block, 7)
@@ -157,6 +163,7 @@ def test_a_copy_is_replaced_and_a_loss_is_named(cluster: Cluster, client: isthmu
     assert client.submit(abs, -1).result(60) == 1
 
 
+@pytest.mark.timing
 def test_a_failed_recomputation_is_reported_and_can_be_repeated(
     cluster: Cluster, client: isthmus.Client, tmp_path: Path
 ) -> None:
@@ -170,6 +177,7 @@ def test_a_failed_recomputation_is_reported_and_can_be_repeated(
     assert client.submit(number_of, value).result(60) == 4
 
 
+@pytest.mark.timing
 def test_result_asks_again_for_a_lost_value(cluster: Cluster, client: isthmus.Client, tmp_path: Path) -> None:
     marker = tmp_path / "marker"
     value = client.submit(once, str(marker))
@@ -221,6 +229,7 @@ def test_a_drain_without_room_says_why_it_waits(cluster: Cluster) -> None:
     assert cluster.log("scheduler").count(why) == 1
 
 
+@pytest.mark.timing
 def test_values_of_both_languages_come_back(cluster: Cluster) -> None:
     cluster.scheduler("--worker-lease", "1")
     arguments = ("--swift", str(RELEASE / "TestFunctions"))
@@ -235,6 +244,7 @@ def test_values_of_both_languages_come_back(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("how", ["signal", "verb"])
+@pytest.mark.timing
 def test_a_worker_that_drains_hands_its_values_over(
     cluster: Cluster, client: isthmus.Client, tmp_path: Path, how: str
 ) -> None:
@@ -252,6 +262,7 @@ def test_a_worker_that_drains_hands_its_values_over(
     assert len(runs(log)) == 20
 
 
+@pytest.mark.timing
 def test_the_values_of_a_killed_client_are_freed(cluster: Cluster, client: isthmus.Client) -> None:
     program = f"""
 import sys, isthmus
@@ -265,6 +276,7 @@ sys.stdin.read()
     wait_until_empty(client)
 
 
+@pytest.mark.timing
 def test_a_graph_survives_holders_that_die_at_any_time(cluster: Cluster, client: isthmus.Client) -> None:
     start_workers(cluster, "0", "1", arguments=("--object-memory", "24MiB"))
     chance = random.Random(1)
@@ -283,6 +295,7 @@ def test_a_graph_survives_holders_that_die_at_any_time(cluster: Cluster, client:
     assert all(np.array_equal(value.result(60), right) for value, right in zip(layer, expected, strict=True))
 
 
+@pytest.mark.timing
 def test_persisted_parts_are_computed_again(cluster: Cluster, client: isthmus.Client) -> None:
     import dask.array as da
 

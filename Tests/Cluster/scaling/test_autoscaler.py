@@ -14,6 +14,8 @@ from scaling_tasks import Gate
 
 from isthmus import Client, TaskRefused, swift
 
+pytestmark = pytest.mark.timing
+
 
 @pytest.fixture
 def scaled(cluster):

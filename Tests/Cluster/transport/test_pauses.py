@@ -17,6 +17,8 @@ import cluster_tasks as tasks
 import pytest
 from kit.cluster import IMPORT_PATH, Cluster, children_of, eventually
 
+pytestmark = pytest.mark.timing
+
 LEASE = ("--worker-lease", "0.5")
 PTRACE_SEIZE = 0x4206
 

@@ -126,6 +126,7 @@ def test_a_killed_workers_tasks_run_elsewhere(cluster: Cluster, tmp_path: Path) 
     eventually(lambda: not any(is_alive(pid) for pid in executors), "no orphan executor is left")
 
 
+@pytest.mark.timing
 def test_a_task_fails_after_killing_three_workers(cluster: Cluster, tmp_path: Path) -> None:
     """Tasks that wait behind it or are submitted later are not affected."""
     cluster.scheduler("--worker-lease", "0.5")
@@ -146,6 +147,7 @@ def test_a_task_fails_after_killing_three_workers(cluster: Cluster, tmp_path: Pa
     assert [future.result(60) for future in others] == [2 * n for n in range(200)]
 
 
+@pytest.mark.timing
 def test_a_task_is_not_blamed_for_workers_that_were_dead_before(cluster: Cluster) -> None:
     network = Network.start(cluster, lease="2")
     names = [f"worker-{number}" for number in range(3)]

@@ -5,42 +5,29 @@ from __future__ import annotations
 import contextlib
 import http.server
 import socket
-import subprocess
 import sys
 import threading
 import venv
-from pathlib import Path
 
 import celery
 import pytest
 import redis
-from backend_engines import SECONDS, free_port
+from backend_engines import SECONDS
 from kit.cluster import eventually
+from kit.redis_server import RedisServer
 
 import isthmus
-from isthmus_bridge.backends import dask_tls, following
+from isthmus_bridge.backends import dask_tls
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.celery import CeleryBackend
 from isthmus_bridge.backends.loading import load
 
 
 @pytest.fixture(scope="module")
-def port():
+def port(tmp_path_factory):
     """The port of a Redis with the password `right`."""
-    port = free_port()
-    command = [str(Path(sys.executable).with_name("redis-server")), "--bind", "127.0.0.1", "--save", ""]
-    command += ["--port", str(port), "--requirepass", "right"]
-    process = following.start(command, stdout=subprocess.DEVNULL)
-
-    def listens():
-        with socket.socket() as one:
-            return one.connect_ex(("127.0.0.1", port)) == 0
-
-    try:
-        eventually(listens, "Redis listens", SECONDS)
-        yield port
-    finally:
-        following.end(process)
+    with RedisServer(tmp_path_factory.mktemp("redis"), "--requirepass", "right") as server:
+        yield server.port
 
 
 GOOD = "redis://:right@127.0.0.1:{}/0"

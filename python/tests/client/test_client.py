@@ -169,6 +169,7 @@ def test_map_reads_a_limited_number_of_inputs_ahead(client: Client) -> None:
     assert next(drawn) < 500_000
 
 
+@pytest.mark.timing
 def test_map_honours_its_timeout(client: Client, tmp_path: Path) -> None:
     gate, began = tmp_path / "gate", time.monotonic()
     results = client.map(tasks.wait_for_file, [str(tmp_path), str(gate)], timeout=0.5)
@@ -312,14 +313,14 @@ def test_large_arguments_and_results(client: Client) -> None:
 
 
 def test_submit_refuses_values_that_are_too_large(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("isthmus._limits.PAYLOAD_BYTES_MAX", 100_000)
+    monkeypatch.setattr("isthmus._base.limits.PAYLOAD_BYTES_MAX", 100_000)
     with pytest.raises(isthmus.LimitExceeded, match=r"payload_bytes_max.*file.*same limit"):
         client.submit(len, bytes(200_000))
     assert client.submit(len, b"1").result(WAIT) == 1
 
 
 def test_map_names_the_element_that_is_too_large(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("isthmus._limits.PAYLOAD_BYTES_MAX", 100_000)
+    monkeypatch.setattr("isthmus._base.limits.PAYLOAD_BYTES_MAX", 100_000)
     with pytest.raises(isthmus.LimitExceeded, match="argument 2 of add: bytes"):
         client.map(tasks.add, [b""], [bytes(200_000)])
     with pytest.raises(isthmus.LimitExceeded, match="2 calls: choose a smaller chunksize"):

@@ -53,6 +53,7 @@ def test_keys_that_are_not_needed_are_refused(address: str | None, keys: Path) -
         Client(address, keys=keys)
 
 
+@pytest.mark.timing
 def test_errors_of_libzmq_are_reported_immediately(keys: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(_: object) -> None:
         raise zmq.ZMQError(errno.EINVAL)

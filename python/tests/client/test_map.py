@@ -18,7 +18,7 @@ import pytest
 from client_support import StandIns, eventually
 
 from isthmus import Client, LimitExceeded
-from isthmus._limits import LOOKAHEAD_BYTES_MAX, LOOKAHEAD_ELEMENTS_MAX
+from isthmus._base.limits import LOOKAHEAD_BYTES_MAX, LOOKAHEAD_ELEMENTS_MAX
 
 WAIT = 30.0
 INPUTS: list[Callable[[int], Iterable[int]]] = [range, lambda count: (n for n in range(count))]
@@ -158,6 +158,7 @@ def test_dropping_a_started_iterator_cancels_the_rest(client: Client, tmp_path: 
     assert lines(trace) < 5_000
 
 
+@pytest.mark.timing
 def test_the_cost_per_element_does_not_grow_with_pending_ones(stand_ins: StandIns) -> None:
     count = 20_000
     with Client(stand_ins.start("--echo")) as client:

@@ -17,8 +17,8 @@ from kit.cluster import children_of
 
 import isthmus
 from isthmus import Client
-from isthmus import _limits as limits
-from isthmus._embedded import find_binary
+from isthmus._base import limits
+from isthmus._client.embedded import find_binary
 
 WAIT = 30.0
 
@@ -73,11 +73,12 @@ def test_the_error_for_a_missing_binary_suggests_a_solution(monkeypatch: pytest.
         Client()
     monkeypatch.delenv("ISTHMUS_BINARY")
     monkeypatch.setenv("PATH", "/nowhere")
-    monkeypatch.setattr("isthmus._embedded.__file__", "/nowhere/_embedded.py")
+    monkeypatch.setattr("isthmus._client.embedded.__file__", "/nowhere/_client/embedded.py")
     with pytest.raises(isthmus.ClusterError, match="make build"):
         Client()
 
 
+@pytest.mark.timing
 def test_a_cluster_that_cannot_start_executors_reports_why(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -340,6 +341,7 @@ def test_interrupts_lose_no_results(stand_ins: StandIns) -> None:
     assert out.splitlines() == ["{8}", "32"], err
 
 
+@pytest.mark.timing
 def test_an_interrupt_does_not_wait_for_queued_tasks() -> None:
     code, out, err, seconds = interrupted(
         textwrap.dedent(
@@ -365,6 +367,7 @@ def test_an_interrupt_does_not_wait_for_queued_tasks() -> None:
 @pytest.mark.parametrize(
     "wait", ["client.submit(time.sleep, 30).result()", "list(client.map(time.sleep, [30]))"]
 )
+@pytest.mark.timing
 def test_an_interrupted_program_does_not_wait_for_its_task(wait: str) -> None:
     """Without `with`, the task that the program waited for is stopped, and all other tasks are completed."""
     code, out, err, seconds = interrupted(
@@ -392,6 +395,7 @@ def test_an_interrupted_program_does_not_wait_for_its_task(wait: str) -> None:
     assert seconds < 15
 
 
+@pytest.mark.timing
 def test_a_second_interrupt_ends_the_wait_at_exit() -> None:
     code, _, err, seconds = interrupted(
         textwrap.dedent(

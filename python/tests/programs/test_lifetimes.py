@@ -103,7 +103,7 @@ def test_no_lock_survives_a_fork(stand_ins: StandIns, tmp_path: Path) -> None:
             from isthmus._ledger import outcome_lock
             from isthmus_bridge import classes
             from isthmus import Client, ForkedClientError
-            from isthmus._process_events import leaving
+            from isthmus._client.process_events import leaving
             class Box: pass
             client = Client({stand_ins.start()!r})
             done, pending = client.submit(pow, 2, 3), client.submit(tasks.wait_for_file, {gate!r}, 16)
@@ -205,6 +205,7 @@ ASYNC = """
     ["await future", "future.result()", "pass", "list(client.map(time.sleep, [40]))"],
     ids=["await", "result", "exit", "map"],
 )
+@pytest.mark.timing
 def test_an_interrupt_under_asyncio_does_not_wait_for_tasks(wait: str) -> None:
     _, out, err, seconds = interrupted(textwrap.dedent(ASYNC.format(wait=wait)), 1)
     assert out.splitlines() == ["ready", "left"], err
@@ -212,6 +213,7 @@ def test_an_interrupt_under_asyncio_does_not_wait_for_tasks(wait: str) -> None:
     assert seconds < 20
 
 
+@pytest.mark.timing
 def test_an_interrupt_while_map_reads_a_slow_input_is_prompt() -> None:
     code, out, err, seconds = interrupted(
         textwrap.dedent(

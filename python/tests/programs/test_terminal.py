@@ -102,6 +102,7 @@ def check_ctrl_c(terminal: Terminal) -> None:
     assert time.monotonic() - pressed < PROMPT_SECONDS
 
 
+@pytest.mark.timing
 def test_ctrl_c_ends_a_script_that_waits_for_a_task(start: Callable[[str], Terminal]) -> None:
     terminal = start("""
         import time, isthmus
@@ -117,6 +118,7 @@ def test_ctrl_c_ends_a_script_that_waits_for_a_task(start: Callable[[str], Termi
     check_ctrl_c(terminal)
 
 
+@pytest.mark.timing
 def test_ctrl_c_ends_a_script_whose_map_reads_a_slow_input(start: Callable[[str], Terminal]) -> None:
     terminal = start("""
         import time, isthmus
@@ -134,6 +136,7 @@ def test_ctrl_c_ends_a_script_whose_map_reads_a_slow_input(start: Callable[[str]
     check_ctrl_c(terminal)
 
 
+@pytest.mark.timing
 def test_ctrl_c_ends_a_program_of_asyncio(start: Callable[[str], Terminal]) -> None:
     terminal = start("""
         import asyncio, signal, time, isthmus
