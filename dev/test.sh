@@ -55,8 +55,10 @@ pytest=(.venv/bin/python -m pytest -q -p no:cacheprovider --durations 15)
 # By default, the files with the most tests begin.
 [ -z "${SHUFFLE:-}" ] || pytest+=(--random-order-seed "$SHUFFLE" --no-loadscope-reorder)
 # Not through `swift test`, which locks the build folder. Not in parallel, because many tests drive the event
-# loops of both peers and would block each other.
-swift=(env NO_COLOR=1 .build/release/isthmusPackageTests.xctest --testing-library swift-testing --no-parallel)
+# loops of both peers and would block each other. The program leaves its process group, so `timeout` has to
+# pass Ctrl-C on.
+swift=(env NO_COLOR=1 timeout --foreground 1h .build/release/isthmusPackageTests.xctest
+    --testing-library swift-testing --no-parallel)
 chosen="($(IFS='|' && echo "${suites[*]}"))[./]"
 clockless='(\w+Core|Broker|MonitorState|Simulation|Wire)Tests\.'
 

@@ -7,6 +7,7 @@ for that fixture. A test that leaves any other client open fails.
 from __future__ import annotations
 
 import gc
+import sys
 from collections.abc import Iterator
 
 import pytest
@@ -54,6 +55,8 @@ def pytest_runtest_teardown() -> Iterator[None]:
     try:
         yield
     finally:
+        # Importing a module of the executor loads its stub, and clients would take this process for one.
+        sys.modules.pop("_isthmus", None)
         for client in _current._entered.get():
             _current.leave(client)
         if _current.open_clients():

@@ -78,7 +78,6 @@ def test_round_trip(column: list[Any]) -> None:
         [[1], ["a"]] * 8,
         [object()] * 8,
     ],
-    ids=repr,
 )
 def test_mixed_lists_are_not_packed(column: list[Any]) -> None:
     assert packed(column) is column

@@ -77,7 +77,10 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
         fake = Fake(list(work))
         monkeypatch.setitem(sys.modules, "_isthmus", fake)
         module = importlib.import_module("isthmus_bridge.executor")
-        monkeypatch.setattr(module, "_isthmus", fake)
+        # An earlier test may have imported them.
+        for name, loaded in sys.modules.copy().items():
+            if name.startswith("isthmus_bridge.") and "_isthmus" in vars(loaded):
+                monkeypatch.setattr(loaded, "_isthmus", fake)
         module.Executor().run()
         return fake.outcomes
 

@@ -194,6 +194,7 @@ def test_result_asks_again_for_a_lost_value(cluster: Cluster, client: isthmus.Cl
 
 
 @pytest.mark.usefixtures("client")
+@pytest.mark.timing
 def test_swift_asks_again_for_a_lost_value(cluster: Cluster, tmp_path: Path) -> None:
     marker = tmp_path / "marker"
     command = ["timeout", "60", str(RELEASE / "TestFunctions"), "refetch", cluster.address, str(marker)]

@@ -12,14 +12,15 @@ REDIS = f"redis://127.0.0.1:{os.environ['SHOP_PORT']}"
 app = Celery("shop", broker=f"{REDIS}/0", backend=f"{REDIS}/1")
 
 
-@app.task(bind=True)
+# Tests import this module more than once, and a shared task would join each later app.
+@app.task(bind=True, shared=False)
 def store(self, state, meta):
     if state:
         self.update_state(state=state, meta=meta)
     raise Ignore
 
 
-@app.task(acks_late=True)
+@app.task(acks_late=True, shared=False)
 def hold(folder, number=0):
     with open(f"{folder}/starts", "a") as file:
         print(number, file=file)
@@ -28,7 +29,7 @@ def hold(folder, number=0):
     return number
 
 
-@app.task(bind=True, acks_late=True)
+@app.task(bind=True, acks_late=True, shared=False)
 def again(self, how, folder):
     mark = Path(folder, how)
     if mark.exists():
@@ -53,12 +54,12 @@ class Stamped(Task):
         self.request.is_prepared = True
 
 
-@app.task(bind=True, base=Stamped, queue="gpu")
+@app.task(bind=True, base=Stamped, queue="gpu", shared=False)
 def where(self, _wish):
     return self.request.delivery_info["routing_key"], self.request.get("tenant"), self.request.is_prepared
 
 
-@app.task(queue="unread")
+@app.task(queue="unread", shared=False)
 def stray():
     pass
 

@@ -42,15 +42,19 @@ class Shop(Celery):
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory):
+def site(request, tmp_path_factory):
     cluster = Cluster(tmp_path_factory.mktemp("shop"))
     try:
         cluster.scheduler("--unservable-grace", "never")
         with Shop(cluster.directory, cluster) as engine, pytest.MonkeyPatch.context() as patch:
             patch.setenv("SHOP_PORT", str(engine.port))
-            engine.start()
-            engine.start_backend_worker()
-            eventually(cluster.nodes, "the engine has joined", SECONDS)
+            if getattr(request, "param", None) == "plain":
+                engine.start_redis()
+                engine.start_worker("plain", "--autoscale=3,1", *OPTIONS)
+            else:
+                engine.start()
+                engine.start_backend_worker()
+                eventually(cluster.nodes, "the engine has joined", SECONDS)
             yield engine
     finally:
         cluster.stop_everything()
@@ -211,7 +215,7 @@ def test_the_backend_returns_after_redis_has_closed_its_subscription(tasks, shop
     assert [future.result(SECONDS) for future in futures] == [7, 7]
 
 
-def test_a_warm_shutdown_lets_tasks_finish(backend, shop, site, tmp_path, monkeypatch):
+def test_a_warm_shutdown_lets_tasks_finish(tasks, backend, shop, site, tmp_path, monkeypatch):
     before = set(backend.store.keys("*:alive"))
     backend.submit([call(shop.hold, str(tmp_path)), call(hold(str(tmp_path)))])
     wait_for_starts(backend, tmp_path, 2)
@@ -230,21 +234,21 @@ def test_a_warm_shutdown_lets_tasks_finish(backend, shop, site, tmp_path, monkey
     finally:
         site.kill("worker")
         site.start_again("worker")
+        # The tasks of the next test would be refused while the engine is away.
+        eventually(lambda: tasks.submit(abs, -1).exception(SECONDS) is None, "the engine is back", SECONDS)
 
 
-@pytest.fixture(scope="module")
-def plain(site):
-    """Replaces the worker by one without our module, for the rest of this file."""
-    site.kill("backend")
-    site.kill("worker")
-    site.start_worker("plain", "--autoscale=3,1", *OPTIONS)
+#: A site of its own, whose worker does not have our module.
+with_a_plain_worker = pytest.mark.parametrize("site", ["plain"], indirect=True)
 
 
-def test_an_autoscaler_counts_with_its_largest_size(plain, backend):
+@with_a_plain_worker
+def test_an_autoscaler_counts_with_its_largest_size(backend):
     assert backend.slots() == 3
 
 
-def test_plain_workers_get_no_long_tasks_in_advance(plain, backend, shop, tmp_path):
+@with_a_plain_worker
+def test_plain_workers_get_no_long_tasks_in_advance(backend, shop, tmp_path):
     before = set(backend.store.keys("*:state"))
     backend.submit([call(shop.hold, str(tmp_path), number) for number in range(8)])
     assert not backend.outcomes()
@@ -254,7 +258,8 @@ def test_plain_workers_get_no_long_tasks_in_advance(plain, backend, shop, tmp_pa
     assert [one.status for one in outcomes(backend, 8)] == [base.VALUE] * 8
 
 
-def test_plain_workers_get_no_task_that_they_must_not_repeat(plain, backend, shop, tmp_path):
+@with_a_plain_worker
+def test_plain_workers_get_no_task_that_they_must_not_repeat(backend, shop, tmp_path):
     calls = [call(shop.hold, str(tmp_path)), call(shop.store, "SUCCESS", 7)]
     backend.submit([one._replace(is_idempotent=False) for one in calls])
     late, early = outcomes(backend, 2)
@@ -262,7 +267,8 @@ def test_plain_workers_get_no_task_that_they_must_not_repeat(plain, backend, sho
     assert "acks_late" in late.detail
 
 
-def test_a_task_that_a_plain_worker_ignores_has_an_outcome(plain, backend, shop):
+@with_a_plain_worker
+def test_a_task_that_a_plain_worker_ignores_has_an_outcome(backend, shop):
     backend.submit([call(shop.store, None, None)])
     assert outcomes(backend, 1)[0].status == base.EXCEPTION
 

@@ -224,7 +224,7 @@ def test_bad_tables(cluster, table, options, message):
     ("content", "options"),
     [
         (CLEAN.encode(), {}),
-        (gzip.compress(CLEAN.replace("\n", "\r\n\r\n").encode("utf-8-sig")), {}),
+        (gzip.compress(CLEAN.replace("\n", "\r\n\r\n").encode("utf-8-sig"), mtime=0), {}),
         (("Papers of 2020\n\n" + CLEAN.replace(",", ";").replace(".", ",") + ";;\n").encode(), {}),
         (CLEAN.replace(",", "\t").encode("utf-16"), {}),
         (CLEAN.replace("ann", ' "ann"').replace("\n2", "\n# more\npaper,author,weight\n2").encode(), {}),

@@ -65,7 +65,11 @@ def test_results_agree_for_any_size_of_blocks(cluster, tmp_path, monkeypatch, na
 
 @pytest.mark.parametrize(
     "content",
-    [b"", gzip.compress(b"1 2\n2 3\n"), b"%%MatrixMarket matrix coordinate pattern general\n3 3 0\n"],
+    [
+        b"",
+        gzip.compress(b"1 2\n2 3\n", mtime=0),
+        b"%%MatrixMarket matrix coordinate pattern general\n3 3 0\n",
+    ],
 )
 def test_empty_and_compressed_files(cluster, tmp_path, content):
     (tmp_path / "edges").write_bytes(content)

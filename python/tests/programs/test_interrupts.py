@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import gc
-import itertools
+import subprocess
 import sys
 import threading
 from collections.abc import Iterator
 from functools import partial
+from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING
 
@@ -15,7 +16,6 @@ import pytest
 from signal_injector import SignalInjector
 
 from isthmus import Client, Future
-from isthmus._base.interrupts import TasksByCell
 from isthmus._ledger import outcome_lock
 
 if TYPE_CHECKING:
@@ -24,13 +24,20 @@ if TYPE_CHECKING:
 WAIT = 10.0
 
 
-def test_statements_of_a_prompt_written_in_python() -> None:
+def test_statements_of_a_prompt_written_in_python(tmp_path: Path) -> None:
     """The prompt of Python 3.13 is such a program: its own code also runs in `__main__`."""
-    cells, space = TasksByCell(), vars(sys.modules["__main__"]) | {"run": exec}
-    space["typed"] = [compile("note(next(last))", "<python-input>", "single") for _ in range(3)]
-    space |= {"note": cells.note, "last": itertools.count()}
-    exec(compile("for one in typed: run(one, globals())", "/lib/_pyrepl/__main__.py", "exec"), space)
-    assert [cells.of(task) for task in (1, 2)] == [range(1, 2), range(2, 3)]
+    # Not in this process: a runner of pytest-xdist is itself one statement without a file.
+    script = tmp_path / "prompt.py"
+    script.write_text("""
+import itertools, sys
+from isthmus._base.interrupts import TasksByCell
+cells, space = TasksByCell(), vars(sys.modules["__main__"]) | {"run": exec}
+space["typed"] = [compile("note(next(last))", "<python-input>", "single") for _ in range(3)]
+space |= {"note": cells.note, "last": itertools.count()}
+exec(compile("for one in typed: run(one, globals())", "/lib/_pyrepl/__main__.py", "exec"), space)
+print([cells.of(task) for task in (1, 2)])
+""")
+    assert subprocess.check_output([sys.executable, script], text=True) == "[range(1, 2), range(2, 3)]\n"
 
 
 class Alarm(Exception):
