@@ -72,6 +72,8 @@ def _load(codec: int, data: Any, buffers: Any) -> Any:
 def run(monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
     """Process a list of work and return the outcomes: `(status, reason, detail, parts by kind)`."""
     factory = logging.getLogRecordFactory()
+    # An executor replaces this function for good.
+    monkeypatch.setattr(sys, "setrecursionlimit", sys.setrecursionlimit)
 
     def run(*work: tuple[Any, ...]) -> list[tuple[int, int, str, dict[int, Any]]]:
         fake = Fake(list(work))

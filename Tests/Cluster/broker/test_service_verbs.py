@@ -24,6 +24,12 @@ def shared():
 
 
 @pytest.fixture
+def client(shared):
+    with shared.client() as client:
+        yield client
+
+
+@pytest.fixture
 def broker(shared):
     with Broker(shared.directory / "control.sock") as broker:
         yield broker
@@ -104,18 +110,17 @@ def test_names_values_and_reasons_stay_text(shared, broker):
     assert ESCAPED in printed(shared, "queues", HOSTILE, "--purge")
 
 
-def test_a_pickle_is_shown_by_its_size(shared):
-    shared.client().queue("pickles", codec="pickle").put("secret").result(SECONDS)
+def test_a_pickle_is_shown_by_its_size(client, shared):
+    client.queue("pickles", codec="pickle").put("secret").result(SECONDS)
     (message,) = shared.listing("queues", "pickles", "--peek")["messages"]
     assert message["value"] is None
     assert rows(shared, "queues", "pickles", "--peek")[0][-1] == f"(a pickle of {message['pickled_bytes']} B)"
 
 
-def test_locks_events_and_counters_are_listed(shared, broker):
+def test_locks_events_and_counters_are_listed(client, shared, broker):
     assert "no lock" in printed(shared, "locks", "gpu")
     broker.call("events", "set", "gpu", value=1)
     broker.call("counters", "add", "gpu", amount=-3)
-    client = shared.client()
     with client.semaphore("gpu", 4) as one, client.semaphore("gpu", 4) as other:
         *holders, event, counter = rows(shared, "locks", "gpu")
         listing = shared.listing("locks", "gpu")
@@ -125,9 +130,8 @@ def test_locks_events_and_counters_are_listed(shared, broker):
     eventually(lambda: shared.listing("locks")["locks"] == [], "the semaphore is free")
 
 
-def test_schedules_are_listed_and_removed(shared):
+def test_schedules_are_listed_and_removed(client, shared):
     assert printed(shared, "schedules") == "there is no schedule\n"
-    client = shared.client()
     client.schedule("new year", "0 0 1 1 *", abs, -1, timezone="Europe/Berlin")
     client.schedule("often", dt.timedelta(minutes=90), abs, -1)
     yearly, often = rows(shared, "schedules")

@@ -11,12 +11,15 @@ import sys
 from pathlib import Path
 
 import pytest
+from kit.cluster import ROOT
 
 PROGRAM = Path(__file__).with_name("typed_user.py")
 
 
-def mypy(folder: Path) -> str:
-    command = ["mypy", "--strict", "--no-error-summary", f"--cache-dir={folder}", "--config-file="]
+def mypy(_folder: Path) -> str:
+    # The cache is kept, because most of the time goes to the libraries that the package imports.
+    cache = ROOT / ".build" / "mypy-of-a-user"
+    command = ["mypy", "--strict", "--no-error-summary", f"--cache-dir={cache}", "--config-file="]
     return run(*command, str(PROGRAM))
 
 

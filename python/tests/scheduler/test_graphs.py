@@ -113,7 +113,8 @@ def test_the_current_client_is_the_innermost(client: Client) -> None:
         except isthmus.ClusterError:
             return None
 
-    second = Client(client.address)
+    # With two open clients, neither is current.
+    first, second = Client(client.address), Client(client.address)
     seen: list[Client | None] = [enclosing()]
     with Client(client.address) as outer:
         seen.append(isthmus.get_client())
@@ -128,4 +129,5 @@ def test_the_current_client_is_the_innermost(client: Client) -> None:
     assert seen == [None, outer, inner, outer, outer, None]
     with pytest.raises(isthmus.ClusterError, match=r"with isthmus\.Client"):
         isthmus.dask_get({"a": 1}, "a")
+    first.close()
     second.close()
