@@ -10,7 +10,7 @@ from kit.cluster import RELEASE, eventually
 from kit.monitor import metric
 
 from isthmus import metrics, swift
-from isthmus._services import metric_outlet as _metric_outlet
+from isthmus._client import metric_outlet as _metric_outlet
 from isthmus_bridge import neutral
 
 FUNCTIONS = str(RELEASE / "TestFunctions")

@@ -16,6 +16,7 @@ from . import _batches, _memory
 from ._base import import_guard as _import_guard
 from ._base.folder import FolderWatch
 from ._base.interrupts import is_interactive
+from ._client import metric_outlet as _metric_outlet
 from ._client import process_events as _process_events
 from ._client.arguments import (
     Durability,
@@ -38,7 +39,6 @@ from ._engine.engine import Engine
 from ._methods.services import ServiceMethods
 from ._protocol.wire_fields import check_text
 from ._requests import questions as _questions
-from ._services import metric_outlet as _metric_outlet
 from ._transport.addresses import joined
 from ._transport.keys import read_keys
 from .future import Future, html_table

@@ -21,9 +21,9 @@ def attach(engine: Engine) -> None:
 def _send(engine: Engine, report: bytes) -> None:
     # A client that uses no service does not pay for these imports.
     from .._protocol.service_records import call_body
-    from .call import Call
-    from .calls import Calls
-    from .handle import packed
+    from .._services.call import Call
+    from .._services.calls import Calls
+    from .._services.handle import packed
 
     ledger = engine.ledger
     if ledger.has_failed:
