@@ -28,5 +28,16 @@ if [ ! -e ".build/release/$1" ]; then
         isthmus) echo "First build: with the dependencies, it takes up to 20 minutes on two cores." ;;
     esac
 fi
+
+# SwiftPM takes seconds for each product to find that nothing has changed, which is over a minute for all.
+listing() { find "$@" -type f -printf '%p %s %T@\n' 2>/dev/null | LC_ALL=C sort || true; }
+inputs="$* ${DEBUG_INFO:-} ${flags[*]} $(swift --version 2>&1)
+$(listing Package.swift dev/build-products.sh Sources Tests/Support Tests/Swift benchmarks/[[:upper:]]*)"
+state() { { echo "$inputs" && listing Package.resolved .build/release/ -maxdepth 1; } | sha256sum; }
+stamp=.build/release/stamps/products
+[ "$(state)" != "$(cat "$stamp" 2>/dev/null)" ] || exit 0
+
 # Without --product, Swift also builds the tools of all plugins of the dependencies, among them protoc.
 for product in "$@"; do build --product "$product"; done
+# The flags may name another build folder.
+if [ ${#flags[@]} = 0 ] && [ -d .build/release ]; then mkdir -p "${stamp%/*}" && state >"$stamp"; fi
