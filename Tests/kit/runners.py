@@ -5,9 +5,12 @@ from __future__ import annotations
 import gc
 import os
 
+import pytest
 from xdist.scheduler import LoadGroupScheduling
 
-from kit.cluster import BINARY
+from kit.cluster import BINARY, ROOT
+
+_ENVIRONMENT = pytest.StashKey[dict[str, str]]()
 
 
 class ByGroupOrFile(LoadGroupScheduling):
@@ -15,6 +18,19 @@ class ByGroupOrFile(LoadGroupScheduling):
 
     def _split_scope(self, nodeid: str) -> str:
         return super()._split_scope(nodeid).partition("::")[0]
+
+
+class SharingFolder(pytest.Package):
+    """Ends the fixtures with `scope="package"`. Otherwise they last until the runner ends."""
+
+    def setup(self) -> None:
+        """There is no `__init__.py` to import."""
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collect_directory(path, parent) -> SharingFolder | None:
+    # An idle engine takes processor time from all later tests.
+    return SharingFolder.from_parent(parent, path=path) if path == ROOT / "bridge/tests/backends" else None
 
 
 def pytest_xdist_make_scheduler(config, log) -> ByGroupOrFile | None:
@@ -32,8 +48,21 @@ def pytest_collectstart() -> None:
     gc.disable()
 
 
-def pytest_collection_finish() -> None:
+def pytest_collection_finish(session) -> None:
+    session.stash[_ENVIRONMENT] = dict(os.environ)
     # A runner has imported the libraries of all tests. Each full collection would go through them, and
     # stop the threads that keep leases alive meanwhile.
     gc.freeze()
     gc.enable()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item, nextitem):
+    """Each file starts with the same variables. Dask, for one, sets OMP_NUM_THREADS and leaves it."""
+    result = yield
+    if nextitem is not None and nextitem.path != item.path:
+        environment = item.session.stash[_ENVIRONMENT]
+        for name in os.environ.keys() - environment.keys():
+            del os.environ[name]
+        os.environ.update({name: text for name, text in environment.items() if os.getenv(name) != text})
+    return result

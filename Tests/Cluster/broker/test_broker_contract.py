@@ -16,6 +16,7 @@ import pytest
 from kit import broker as broker_kit
 from kit.broker import SECONDS, Refused, connect
 from kit.cluster import ROOT, Cluster, eventually
+from kit.grpc_broker import Broker
 from kit.redis_server import RedisServer
 
 pytestmark = pytest.mark.timing
@@ -33,6 +34,9 @@ class Servers:
 
     def start_scheduler(self):
         self.cluster.scheduler("--state", str(self.cluster.directory / "state"))
+        # It answers as a standby while it reads its journal.
+        with Broker(self.cluster.directory / "control.sock") as broker:
+            eventually(lambda: broker.check("isthmus.broker.v1.Broker") == "SERVING", "it leads")
 
     @contextlib.contextmanager
     def down(self, kind):

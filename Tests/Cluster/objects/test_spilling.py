@@ -114,8 +114,10 @@ def test_tasks_do_not_wait_for_a_second_copy_that_no_store_can_take(
     cluster.scheduler(*full)
     cluster.worker(*full, slots=2)
     client = cluster.client().options(idempotent=idempotent)
-    futures = [client.submit(np.add, block(number, 8), 1) for number in range(20)]
-    assert [number_of(futures.pop(0).result(60)) for _ in range(20)] == list(range(1, 21))
+    futures = {client.submit(np.add, block(number, 8), 1): number + 1 for number in range(20)}
+    # Not in their order: tasks may overtake one that waits for room, and their values would fill the store.
+    for future in concurrent.futures.as_completed(futures, timeout=60):
+        assert number_of(future.result(60)) == futures.pop(future)
 
 
 def explanations(cluster: Cluster, futures: list[isthmus.Future[Any]]) -> str:

@@ -53,8 +53,10 @@ def test_all_processes_end_when_the_worker_is_killed(cluster: Cluster) -> None:
     eventually(lambda: gone(executor) and gone(pid), "executor and what it started end")
 
 
-def test_native_threads_are_limited_to_the_cpus_of_a_slot(cluster: Cluster) -> None:
+def test_native_threads_are_limited_to_the_cpus_of_a_slot(cluster: Cluster, monkeypatch) -> None:
     names = ["OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "NUMEXPR_NUM_THREADS"]
+    for name in names:
+        monkeypatch.delenv(name, raising=False)
     cluster.environment = {"MKL_NUM_THREADS": "3"}
     cluster.scheduler()
     cluster.worker(name="plain", slots=2)
