@@ -36,6 +36,8 @@ class Servers:
         self.cluster.scheduler("--state", str(self.cluster.directory / "state"))
         # It answers as a standby while it reads its journal.
         with Broker(self.cluster.directory / "control.sock") as broker:
+            # Channels share their connection, and the pause after one has failed.
+            grpc.channel_ready_future(broker.channel).result(SECONDS)
             eventually(lambda: broker.check("isthmus.broker.v1.Broker") == "SERVING", "it leads")
 
     @contextlib.contextmanager
