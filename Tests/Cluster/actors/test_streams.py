@@ -125,7 +125,11 @@ def test_large_items_keep_their_place_and_are_freed(client):
     eventually(lambda: not client.batches(), "the cluster has dropped them")
 
 
+@pytest.mark.timing
 def test_a_timeout_ends_the_stream_after_its_items(client, tmp_path):
+    # The imports of an executor's first stream must not use up the timeout.
+    assert list(client.stream(iter, [0])) == [0]
+    client.submit(callable, tasks.then_sleep).result()
     stream = client.options(timeout=0.5).stream(tasks.then_sleep, 3, str(tmp_path / "stopped"))
     assert [next(stream) for _ in range(3)] == [0, 1, 2]
     with pytest.raises(isthmus.TaskTimeout):

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import cluster_tasks as tasks
+import pytest
 from kit.cluster import Cluster, eventually
 
 import isthmus
@@ -110,6 +111,7 @@ def test_a_task_between_attempts_is_shown_as_waiting(cluster: Cluster, tmp_path:
     eventually(futures[0].cancelled, "it is cancelled between its attempts")
 
 
+@pytest.mark.timing
 def test_explain_gives_the_reason_for_stopping(cluster: Cluster, tmp_path: Path) -> None:
     cluster.scheduler()
     cluster.worker(slots=2)

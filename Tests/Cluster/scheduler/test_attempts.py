@@ -50,6 +50,7 @@ def test_a_running_task_is_stopped_at_its_deadline(cluster: Cluster, tmp_path: P
     assert client.submit(tasks.double, 1).result(30) == 2
 
 
+@pytest.mark.timing
 def test_a_deadline_ends_a_task_between_two_attempts(cluster: Cluster, tmp_path: Path) -> None:
     cluster.scheduler()
     cluster.worker()
@@ -165,6 +166,7 @@ def test_retry_on_accepts_classes_of_the_main_module(cluster: Cluster, tmp_path:
     assert done.stdout.splitlines() == ["VeryFlaky 3"] * 4 + ["VeryFlaky 1"]
 
 
+@pytest.mark.timing
 def test_a_timeout_is_not_retried_and_excludes_waiting(cluster: Cluster, tmp_path: Path) -> None:
     cluster.scheduler()
     cluster.worker()

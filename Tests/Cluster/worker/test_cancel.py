@@ -50,6 +50,7 @@ def test_a_task_that_does_not_stop_is_killed_after_its_grace(
 
 
 @pytest.mark.parametrize("task", STUBBORN)
+@pytest.mark.timing
 def test_a_task_that_ignores_its_timeout_is_killed_after_its_grace(
     cluster: Cluster, tmp_path: Path, task: Any
 ) -> None:

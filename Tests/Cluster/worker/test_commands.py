@@ -153,6 +153,7 @@ def test_a_cancelled_command_may_clean_up(client, tmp_path):
     assert is_alive(executor)
 
 
+@pytest.mark.timing
 def test_a_command_that_ignores_its_timeout_is_killed(client, tmp_path):
     future = client.options(timeout=1).submit(shell(f"trap '' TERM; {FAMILY} wait", tmp_path / "ids"))
     with pytest.raises(isthmus.TaskTimeout):
