@@ -20,7 +20,7 @@ demo: setup ## run an example with Python and Swift tasks on the source files of
 		isthmus-executor DemoFunctions
 	@.venv/bin/python examples/stdlib-report/main.py
 	@[ -e .build/release/isthmus ] || \
-		echo '`make build` adds the rest: the command isthmus, the dashboard, scaling and graph analytics.'
+		echo '`make build` adds the rest: the command isthmus, the dashboard, scaling and the graph kernels.'
 
 build: setup ## build the executables, which .venv then uses
 	@dev/build-products.sh

@@ -7,7 +7,7 @@ import sys
 import pytest
 from kit.cluster import RELEASE, ROOT
 
-from isthmus import Client, ClusterError
+from isthmus import Client, ClusterError, TaskRefused
 from isthmus._client import embedded
 
 LOCAL = RELEASE / "isthmus-local"
@@ -41,6 +41,11 @@ def test_it_has_tasks_large_values_actors_queues_and_the_cache(build):
         assert client.queue("jobs").get().value == "first"
         client.cache("prices").put("tea", 4.2)
         assert client.cache("prices").get("tea") == 4.2
+
+
+def test_a_gang_that_is_larger_than_it_is_refused(build):
+    with Client(slots=2) as client, pytest.raises(TaskRefused, match="a gang of 3 can never start"):
+        client.gang(print, size=3)
 
 
 @pytest.mark.parametrize(("name", "value"), [("dashboard", True), ("autoscale", (0, 2))])

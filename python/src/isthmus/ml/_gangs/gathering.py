@@ -17,6 +17,7 @@ import isthmus
 
 from .._capacity import Demand, can_grow, capacity
 from .._crews import dismiss, raise_if_refused
+from .._views import known_slots
 from . import limits
 from .member import GangMember
 from .network import Site
@@ -106,6 +107,13 @@ class Gathering:
             self._ask_capacity()
 
     def _ask_capacity(self) -> None:
+        slots = known_slots(self._client)
+        # `isthmus-local` has no control API to ask, and never grows.
+        if slots and not self._client.control and slots < self._size:
+            raise isthmus.TaskRefused(
+                f"a gang of {self._size} can never start: the cluster has {slots} slots. Make it smaller or "
+                "add slots"
+            )
         places = capacity(self._client, self._demand)
         self._next_question = math.inf
         if places is not None and places >= self._size:
