@@ -120,7 +120,8 @@ class Cluster:
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,
-            env=os.environ | {"PYTHONPATH": IMPORT_PATH} | self.environment,
+            # The Python on the PATH may lack cloudpickle.
+            env=os.environ | {"PYTHONPATH": IMPORT_PATH, "ISTHMUS_PYTHON": sys.executable} | self.environment,
         )
         log.close()
         self.processes[name] = process

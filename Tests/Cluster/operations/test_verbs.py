@@ -7,6 +7,7 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -46,6 +47,12 @@ def start_up(directory: Path, *arguments: str, **environment: str) -> subprocess
         text=True,
         env=os.environ | environment,
     )
+
+
+@pytest.fixture(autouse=True)
+def own_python(monkeypatch):
+    """The Python on the PATH may lack cloudpickle."""
+    monkeypatch.setenv("ISTHMUS_PYTHON", sys.executable)
 
 
 def ready_line(process: subprocess.Popen[str]) -> dict[str, object]:

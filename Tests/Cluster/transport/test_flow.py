@@ -61,12 +61,10 @@ def remote(cluster: Cluster) -> Iterator[Remote]:
     proxy.bytes_per_second = FAST
     for client in cluster.clients:
         client.shutdown(cancel_futures=True)
-
-    def count(words: str) -> int:
-        return cluster.log("scheduler").count(words)
-
-    # A scheduler that stops would wait for a client whose goodbye was cut off.
-    eventually(lambda: count("client left") == count("client connected"), "the clients have left")
+    # A goodbye is not confirmed, so it may be cut off. A scheduler that stops would wait for that client.
+    for name, process in cluster.processes.items():
+        if process.poll() is None:
+            cluster.kill(name)
     proxy.close()
 
 
