@@ -24,7 +24,7 @@ if [ "$1" = --all ] || [ "$1" = --programs ]; then
 fi
 if [ ! -e ".build/release/$1" ]; then
     case $1 in
-        isthmus-local) echo "First build: it takes about 15 minutes of processor time, shared among the cores." ;;
+        isthmus-local) echo "First build: about 15 minutes of processor time, shared among the cores." ;;
         isthmus) echo "First build: with the dependencies, it takes up to 20 minutes on two cores." ;;
     esac
 fi

@@ -40,19 +40,13 @@ def run(*arguments: str, **environment: str) -> subprocess.CompletedProcess[str]
 def start_up(directory: Path, *arguments: str, **environment: str) -> subprocess.Popen[str]:
     """Start `isthmus up` with an open standard input."""
     return subprocess.Popen(
-        [str(BINARY), "up", "--slots", "1", "--directory", str(directory), *arguments],
+        [str(BINARY), "up", "--slots", "1", "--python", sys.executable, "--directory", directory, *arguments],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
         env=os.environ | environment,
     )
-
-
-@pytest.fixture(autouse=True)
-def own_python(monkeypatch):
-    """The Python on the PATH may lack cloudpickle."""
-    monkeypatch.setenv("ISTHMUS_PYTHON", sys.executable)
 
 
 def ready_line(process: subprocess.Popen[str]) -> dict[str, object]:
@@ -437,7 +431,7 @@ def test_sigterm_stops_regularly_and_leaves_no_socket(short_directory: Path) -> 
 def test_sigterm_before_the_scheduler_answers_is_a_regular_stop(short_directory: Path) -> None:
     address = f"ipc://{short_directory}/scheduler.ipc"
     process = subprocess.Popen(
-        [str(BINARY), "worker", "--slots", "1", "--connect", address],
+        [str(BINARY), "worker", "--slots", "1", "--python", sys.executable, "--connect", address],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
