@@ -104,7 +104,7 @@ def check_stop_button(notebook: Notebook, cell: str, folder: Path, first: str = 
     begun, waits, left = folder / "begun", folder / "waits", folder / "left"
     notebook.run(
         f"from wait_watch import when_waiting\n"
-        f"def wait_begins(): when_waiting(lambda: open({str(waits)!r}, 'w').close())\n"
+        f"def wait_begins(*where): when_waiting(lambda: open({str(waits)!r}, 'w').close(), *where)\n"
         f"def work(*_):\n"
         f"    try:\n"
         f"        open({str(begun)!r}, 'w').close()\n"
@@ -179,9 +179,9 @@ def test_the_stop_button_does_not_cancel_tasks_of_other_cells(notebook: Notebook
 
 def test_the_stop_button_interrupts_a_submit(notebook: Notebook, tmp_path: Path) -> None:
     notebook.run("block = bytes(50_000_000)")
-    check_stop_button(
-        notebook, "wait_begins(); kept = [client.submit(work, block) for _ in range(30)]", tmp_path / "one"
-    )
+    # An earlier interrupt might be raised in the cell's own code, between two submits.
+    cell = "wait_begins('wait_for_credit'); kept = [client.submit(work, block) for _ in range(30)]"
+    check_stop_button(notebook, cell, tmp_path / "one")
     # The tasks of the cell were cancelled, so both slots and all credit are available again.
     assert (
         notebook.run("[client.submit(len, block).result() for _ in range(30)] == [50_000_000] * 30") == "True"

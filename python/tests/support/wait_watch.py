@@ -9,19 +9,22 @@ from collections.abc import Callable
 from types import FrameType
 
 
-def when_waiting(say: Callable[[], object]) -> None:
-    """Call `say` in a thread as soon as the main thread is in a call of the client."""
-    threading.Thread(target=_watch, args=(say,), daemon=True).start()
+def when_waiting(say: Callable[[], object], function: str = "") -> None:
+    """Call `say` in a thread as soon as the main thread is in this function of the client, or in any."""
+    threading.Thread(target=_watch, args=(say, function), daemon=True).start()
 
 
-def _watch(say: Callable[[], object]) -> None:
+def _watch(say: Callable[[], object], function: str) -> None:
     main = threading.main_thread().ident
-    while not _is_in_client(sys._current_frames().get(main or 0)):
+    while not _is_in_client(sys._current_frames().get(main or 0), function):
         time.sleep(0.01)
     say()
 
 
-def _is_in_client(frame: FrameType | None) -> bool:
-    while frame is not None and not frame.f_globals.get("__name__", "").startswith("isthmus."):
+def _is_in_client(frame: FrameType | None, function: str) -> bool:
+    while frame is not None:
+        module = frame.f_globals.get("__name__", "")
+        if module.startswith("isthmus.") and function in ("", frame.f_code.co_name):
+            return True
         frame = frame.f_back
-    return frame is not None
+    return False
