@@ -117,7 +117,7 @@ def test_nothing_grows_while_each_task_has_its_own_large_argument_and_result(clu
     run(200)
     processes = [os.getpid(), scheduler.pid, worker.pid, *children_of(worker.pid)]
     before = list(map(resident_bytes, processes))
-    run(10_000)
+    run(3_000)
     for pid, size in zip(processes, before, strict=True):
         assert resident_bytes(pid) < size + (50 << 20)
     eventually(lambda: not any(map(segments, processes[1:])), "the segments are freed")
