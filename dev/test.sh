@@ -62,19 +62,25 @@ swift=(env NO_COLOR=1 timeout --foreground 1h .build/release/isthmusPackageTests
 chosen="($(IFS='|' && echo "${suites[*]}"))[./]"
 clockless='(\w+Core|Broker|MonitorState|Simulation|Wire)Tests\.'
 
-# First what load does no harm. The Swift tests without a real clock take the processor time that is left.
+# The Swift tests without a real clock take the processor time that is left.
 if [ ${#suites[@]} != 0 ]; then
     step swift nice -n 10 "${swift[@]}" --filter "^(?=$clockless)$chosen" >/dev/null &
 fi
+# First Ray, which gives up if its agents need over 15 s to start. Two of them would also pick the same ports.
+if [ "${PART:-engines}" = engines ]; then
+    step python-ray "${pytest[@]}" -m starts_ray bridge/tests/backends "$@"
+fi
+
+# Then what load does no harm.
 timed=()
 if [ ${#paths[@]} != 0 ]; then
-    step python "${pytest[@]}" -n "$jobs" -m "not timing" "${paths[@]}" "$@"
+    step python "${pytest[@]}" -n "$jobs" -m "not timing and not starts_ray" "${paths[@]}" "$@"
     # To collect the other files again would take longer than many a part.
     mapfile -t timed < <(grep -rlE --include 'test_*.py' 'mark\.timing' "${paths[@]}" | sort)
 fi
 wait
 
-# Then what has short leases or upper bounds on time. These tests mostly wait.
+# Last what has short leases or upper bounds on time. These tests mostly wait.
 if [ ${#suites[@]} != 0 ]; then
     step swift-timing "${swift[@]}" --filter "^(?!$clockless)$chosen" >/dev/null &
 fi

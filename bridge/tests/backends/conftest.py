@@ -21,8 +21,12 @@ if TYPE_CHECKING:
 
     from isthmus.client import TaskView
 
+MARKS = {"ray": [pytest.mark.starts_ray]}
 #: One runner has all tests of an engine, so that it starts only once.
-KINDS = [pytest.param(kind, marks=pytest.mark.xdist_group(kind)) for kind in sorted(engines.KINDS)]
+KINDS = [
+    pytest.param(kind, marks=[pytest.mark.xdist_group(kind), *MARKS.get(kind, ())])
+    for kind in sorted(engines.KINDS)
+]
 
 
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
@@ -35,6 +39,16 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     items[:] = filter(applies, items)
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    """Show the ends of the logs with a failure, since its cause is usually in another process."""
+    report = yield
+    if report.failed and (engine := item.funcargs.get("engine")):
+        for log in (*engine.cluster.directory.glob("*.log"), *engine.folder.glob("*.log")):
+            report.sections.append((log.name, log.read_text(errors="replace")[-2_000:]))
+    return report
+
+
 @pytest.fixture(scope="package", params=KINDS)
 def engine(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
@@ -42,15 +56,11 @@ def engine(
     """An engine that has not been started, and a cluster without any other workers."""
     folder = Path(tempfile.mkdtemp(prefix="isthmus-test-"))
     cluster = Cluster(folder)
-    failed_before = request.session.testsfailed
     try:
         # Tasks wait while their engine is not running.
         cluster.scheduler("--unservable-grace", "never")
         with engines.KINDS[request.param](tmp_path_factory.mktemp(request.param), cluster) as engine:
             yield engine
-            if request.session.testsfailed > failed_before:
-                for log in (*folder.glob("*.log"), *engine.folder.glob("*.log")):
-                    print(f"---- {log.name}\n{log.read_text(errors='replace')[-8_000:]}")
     finally:
         cluster.stop_everything()
         shutil.rmtree(folder, ignore_errors=True)

@@ -98,6 +98,7 @@ def test_dask_passes_the_value_of_a_task_on(client: TaskView) -> None:
     assert client.submit(count_inputs, client.submit(bytes, SIZE)).result(SECONDS) == (SIZE, [1])
 
 
+@pytest.mark.starts_ray
 def test_a_graph_on_several_engines_has_the_values_of_a_single_process() -> None:
     frame = pd.DataFrame({"shop": np.arange(200_000) % 7, "price": np.arange(200_000.0)})
     backends = ["ray?slots=1", "dask?slots=1"]

@@ -124,7 +124,7 @@ def processes() -> set[int]:
     return found
 
 
-@pytest.mark.parametrize("kind", ["dask", "ray"])
+@pytest.mark.parametrize("kind", ["dask", pytest.param("ray", marks=pytest.mark.starts_ray)])
 def test_an_engine_started_by_a_backend_ends_with_it(kind: str) -> None:
     before = processes()
     backend = load(f"{kind}?slots=1")

@@ -60,6 +60,7 @@ def run_sealed(case: str, folder: Path) -> dict[str, Any]:
     return json.loads(report.read_text())
 
 
+@pytest.mark.starts_ray
 @pytest.mark.parametrize("case", ["product", "tests", "benchmarks", "tpu"])
 def test_engines_stay_on_loopback_and_leave_the_home_alone(case: str, tmp_path: Path) -> None:
     if case in ("tests", "benchmarks"):

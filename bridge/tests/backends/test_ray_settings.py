@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 from backend_engines import SECONDS, free_port
-from kit.cluster import ROOT
+from kit.cluster import ROOT, children_of
 
 from isthmus_bridge.backends import ray_local
 from isthmus_bridge.backends.base import BackendError
@@ -98,6 +98,14 @@ def test_a_wrong_port_or_token_is_named(client: TaskView, engine: Engine) -> Non
 
 
 @pytest.mark.engines("ray")
+def test_no_unused_process_delays_the_start(client: TaskView, engine: Engine) -> None:
+    (head,) = children_of(engine.processes["head"].pid)
+    commands = "\n".join(Path(f"/proc/{pid}/cmdline").read_text() for pid in children_of(head))
+    assert "gcs_server" in commands
+    assert "monitor.py" not in commands
+
+
+@pytest.mark.engines("ray")
 def test_an_object_reference_is_no_result(client: TaskView) -> None:
     def put(wrap):
         import ray
@@ -121,6 +129,7 @@ with ray.init(num_cpus=0):
 """
 
 
+@pytest.mark.starts_ray
 @pytest.mark.needs("namespaces", "iproute2")
 def test_a_cluster_without_a_client_server_is_named() -> None:
     # In a network of its own, because `ray:auto` means a fixed port.
@@ -172,6 +181,7 @@ with isthmus.Client(slots=1, backends=["ray?slots=1&runtime_env=env.json"]) as c
 """
 
 
+@pytest.mark.starts_ray
 def test_local_files_are_uploaded_below_uv_run_with_a_long_tmpdir(tmp_path: Path) -> None:
     environment = {
         "working_dir": "app",

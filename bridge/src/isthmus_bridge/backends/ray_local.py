@@ -75,7 +75,10 @@ def head_command(*options: str) -> list[str]:
     # As a script, this file would import the adapter next to it instead of Ray.
     program = f"import runpy; runpy.run_path({os.path.abspath(__file__)!r}, run_name='__main__')"
     own = ("--node-ip-address=127.0.0.1", "--include-dashboard=false", "--disable-usage-stats")
-    return [sys.executable, "-c", program, "start", "--head", "--block", *own, *options]
+    # Ray gives up if its agents need over 15 s to start (https://github.com/ray-project/ray/issues/65983).
+    # The autoscaler and the forwarding of logs would compete with them, and the backend uses neither.
+    lean = ("--no-monitor", "--include-log-monitor=false")
+    return [sys.executable, "-c", program, "start", "--head", "--block", *own, *lean, *options]
 
 
 if __name__ == "__main__":
