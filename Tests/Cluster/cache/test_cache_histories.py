@@ -133,8 +133,10 @@ def test_real_histories_keep_the_promise(cluster, network):
 
 
 @pytest.mark.timing
-def test_what_each_level_does_on_the_far_side_of_a_partition(cluster, network):
+def test_what_each_level_does_on_the_far_side_of_a_partition(cluster, network, monkeypatch):
     (_, proxy), client = network, cluster.client()
+    # Otherwise this process uses the node that started first on its machine, which may be the far one.
+    monkeypatch.setenv("ISTHMUS_CACHE_NODE", kit.node_of(client, "a"))
     here = {level: client.cache(level, consistency=level, replicas="all") for level in LEVELS}
     for cache in here.values():
         cache.put_many({"key": "old", "doomed": 1})
