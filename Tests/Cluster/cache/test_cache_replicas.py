@@ -113,6 +113,7 @@ def test_a_worker_borrows_the_room_that_others_leave_and_gives_it_back(cluster, 
     eventually(lambda: len(cache.keys("other")) * 10_000 <= 4 * MEBIBYTE, "it is within its size")
 
 
+@pytest.mark.timing
 def test_an_eventual_cache_leaves_a_paused_worker(cluster):
     cluster.scheduler()
     start_workers(cluster, "a", "b")

@@ -83,6 +83,7 @@ def test_half_a_cpu_lets_two_run_at_once(cluster: Cluster, tmp_path: Path) -> No
     assert [future.result(60) for future in [*halves, whole]] == [0, 1, 2, 2]
 
 
+@pytest.mark.timing
 def test_an_impossible_request_is_explained_and_then_refused(cluster: Cluster) -> None:
     cluster.scheduler("--unservable-grace", "3")
     cluster.worker("--resource", "tape=1", "--resource", "memory=1GiB", slots=2)
