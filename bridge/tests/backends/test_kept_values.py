@@ -95,7 +95,15 @@ def test_dask_passes_the_value_of_a_task_on(client: TaskView) -> None:
 
         return len(value), [len(task.dependencies) for task in get_worker().state.executing]
 
-    assert client.submit(count_inputs, client.submit(bytes, SIZE)).result(SECONDS) == (SIZE, [1])
+    def count_in_one_session():
+        made = client.submit(bytes, SIZE)
+        counted = client.submit(count_inputs, made)
+        counts, _ = counted.result(SECONDS), made.result(SECONDS)
+        return (counted.outcome.worker, counted.outcome.attempt) == (made.outcome.worker, 1) and counts
+
+    # While Dask replaces a worker that an earlier test has killed, the backend worker starts new sessions.
+    # Each knows only its own values.
+    assert eventually(count_in_one_session, "both tasks run in one session") == (SIZE, [1])
 
 
 @pytest.mark.starts_ray
