@@ -163,8 +163,8 @@ def test_arrays_without_numpy(monkeypatch: pytest.MonkeyPatch) -> None:
         (2**64, "value: an integer of 65 bits has no neutral form"),
         (-(2**63) - 1, "an integer of 64 bits has no neutral form"),
         ([{"when": object()}], r"value\[0\]\['when'\]: object has no neutral form"),
-        ({(1, 2): 3}, r"a dict key of type tuple has no neutral form"),
-        ({1, 2}, "set has no neutral form"),
+        ({(1, 2j): 3}, r"value\[\(1, 2j\)\]\[1\]: complex has no neutral form"),
+        ({(1,): 1, frozenset({1}): 2}, "have the same neutral form"),
         (np.array([object()]), r"value\[0\]: object has no neutral form"),
         (np.ma.array(["a", "b"], mask=[False, True]), "an array with masked elements has no neutral form"),
         (np.complex128(1), "numpy.complex128 has no neutral form"),
@@ -174,7 +174,6 @@ def test_arrays_without_numpy(monkeypatch: pytest.MonkeyPatch) -> None:
         (Decimal("Infinity"), r"Decimal\('Infinity'\) has no neutral form"),
         (Decimal("sNaN"), r"Decimal\('sNaN'\) has no neutral form"),
         (Decimal("1" * 1001), "a Decimal of 1001 digits has no neutral form, 1000 are the most"),
-        ([timedelta(1)], r"value\[0\]: datetime.timedelta has no neutral form"),
     ],
 )
 def test_errors_name_the_position_of_unsupported_values(value: Any, message: str) -> None:
@@ -328,7 +327,7 @@ def test_damaged_lists_are_decoded_like_single_elements(
 
     at_once = read()
     with monkeypatch.context() as patch:
-        patch.setattr(neutral, "SHORT_LIST", 1 << 40)
+        patch.setattr("isthmus_bridge.values.neutral_reader.SHORT_LIST", 1 << 40)
         assert at_once == read()
 
 

@@ -1,10 +1,7 @@
 """Data frames, dates and arrays of objects as neutral values, and the advice for values that have no form."""
 
-import dataclasses
 import sys
-from collections import deque
 from datetime import date, datetime, timedelta, timezone
-from pathlib import Path
 
 import numpy as np
 import pandas as pd
@@ -114,14 +111,10 @@ def test_a_map_that_only_looks_like_a_date_or_frame_stays_a_map(value):
 @pytest.mark.parametrize(
     ("value", "message"),
     [
-        ({1}, "set has no neutral form: make a list"),
-        (deque(), "make a list"),
-        (Path(), "convert it with `str`"),
-        (dataclasses.make_dataclass("Point", [])(), "dataclasses.asdict"),
+        (iter([1]), "list_iterator has no neutral form: make a list"),
         (pl.LazyFrame(), "collect"),
         (object(), "convert it to numbers"),
-        ({DAY: 1}, "use a str or a number"),
-        (pd.DataFrame({"a": [1, timedelta(1)]}), r"value\['a'\]\[1\]: .*total_seconds"),
+        (pd.DataFrame({"a": ["x", 1j]}), r"value\['a'\]\[1\]: .*`real` and `imag`"),
         (pd.DataFrame([[1, 2]], columns=["a", "a"]), "two columns 'a'.*rename one"),
         (pd.DataFrame({("a", "b"): [1]}), "give each column one name"),
         (np.datetime64("12000-01-01"), "years 1 to 9999"),

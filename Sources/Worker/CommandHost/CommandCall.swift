@@ -37,7 +37,7 @@ struct CommandCall {
             record.attached(payload).map { NeutralBuffer.view(AttachedBytes($0), 0..<$0.count) }
             ?? .array(record.bytes(of: payload))
         switch payload.codec {
-        case .neutral: return try NeutralValue(viewing: buffer)
+        case .neutral: return try NeutralValue(result: buffer)
         case .raw: return .bytes(buffer)
         case .pickle: throw NeutralError("a value is pickled, which only Python reads")
         }
@@ -46,9 +46,10 @@ struct CommandCall {
     private static func resolved(
         _ value: NeutralValue, _ values: [NeutralValue]
     ) throws(NeutralError) -> NeutralValue {
+        let value = value.unlabelled.value
         if case .dependency(let index) = value {
             guard index < values.count else { throw NeutralError("there is no dependency \(index)") }
-            return values[Int(index)]
+            return try resolved(values[Int(index)], [])
         } else if case .array(var elements) = value {
             for place in elements.indices { elements[place] = try resolved(elements[place], values) }
             return .array(elements)

@@ -38,6 +38,15 @@ LAYOUTS_MAX = 64
 NEUTRAL_DEPTH_MAX = 128
 """Nesting depth of lists and dicts in a neutral value. This depth fits the stack of every reader."""
 
+EXACT_DEPTH_MAX = 32
+"""Lists and dicts that are nested deeper are pickled. This ends the search in one that contains itself."""
+
+BOTH_FORMS_BYTES_MAX = 64 << 10
+"""A pickled message or entry of a cache up to this size brings its neutral form along, for Swift.
+
+For larger ones, that would cost programs without Swift too much time and memory.
+"""
+
 NEUTRAL_DECIMAL_DIGITS_MAX = 1_000
 """Digits of a decimal number in a neutral value.
 

@@ -6,17 +6,15 @@ import functools
 import importlib
 import pickle
 import sys
-import types
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import dependencies, namespaces, neutral
-from isthmus_bridge._limits import SOURCE_MODULES_MAX
+from isthmus_bridge import dependencies, namespaces, neutral, sources
 from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.errors import MISSING_MODULE
 from isthmus_bridge.namespaces import loading
 from isthmus_bridge.pickles import caches
-from isthmus_bridge.values import layouts
+from isthmus_bridge.values import both_forms, layouts
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -41,6 +39,21 @@ class ArgumentsError(Exception):
     """The arguments of a task cannot be loaded here. The message says why."""
 
 
+class FromSwift(functools.partial[Any]):
+    """A function that Swift has submitted. Its results must suit Swift, and stay what they are for Python."""
+
+
+class Hinted(FromSwift):
+    """Such a function, whose arguments are built from its type hints."""
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Raises `TypeError` if an argument does not fit its hint."""
+        from isthmus_bridge import hints
+
+        built, named = hints.bind(self.func, (*self.args, *args), self.keywords | kwargs)
+        return self.func(*built, **named)
+
+
 def loading_failed(what: str, error: BaseException) -> str:
     """The message for a part of a task that cannot be loaded here."""
     words = f"{what} cannot be loaded by {sys.executable}: {type(error).__name__}: {error}"
@@ -60,7 +73,7 @@ def load_value(payload: Payload) -> Any:
             return layouts.loads(data, buffers)
         return pickle.loads(data, buffers=buffers)
     if codec == NEUTRAL:
-        return neutral.unpack(memoryview(data))
+        return both_forms.load_result(memoryview(data))
     return bytes(data)
 
 
@@ -208,6 +221,8 @@ def _load_function(definition: Payload) -> Callable[..., Any]:
                 return _imported(content)
             name = content["name"]
             found = _from_source(content["source"], name) if "source" in content else _imported(name)
+            if content.get("hints") or content.get("keep"):
+                found = (Hinted if content.get("hints") else FromSwift)(found)
             return functools.partial(_run_neutral_chunk, found) if content.get("chunks") else found
     except FunctionError:
         raise
@@ -249,45 +264,16 @@ def _imported(path: str) -> Callable[..., Any]:
     return _callable(value, path)
 
 
-_modules: dict[bytes, types.ModuleType] = {}
-
-
 def _from_source(source: str, name: str) -> Callable[..., Any]:
-    """Execute the source in a module of its own, once per source, and return its function `name`."""
-    import hashlib
-
-    digest = hashlib.blake2b(source.encode(), digest_size=16).digest()
-    module = _modules.get(digest)
-    if module is None:
-        title = f"isthmus_source_{digest.hex()}"
-        module = types.ModuleType(title, "Source text that was submitted as a task's function.")
-        filename = f"<isthmus source of {name}>"
-        _show_in_tracebacks(filename, source)
-        # The module must be importable while its source is executed, because dataclasses and pickle look it
-        # up.
-        sys.modules[title] = module
-        try:
-            exec(compile(source, filename, "exec"), module.__dict__)
-        except BaseException as error:
-            del sys.modules[title]
-            if isinstance(error, TaskCancelled):
-                raise
-            raise FunctionError(
-                f"the source text of {name} raised {type(error).__name__}: {error}"
-            ) from error
-        if len(_modules) >= SOURCE_MODULES_MAX:
-            oldest = next(iter(_modules))
-            sys.modules.pop(_modules.pop(oldest).__name__, None)
-        _modules[digest] = module
+    try:
+        module = sources.load(source, name)
+    except TaskCancelled:
+        raise
+    except BaseException as error:
+        raise FunctionError(f"the source text of {name} raised {type(error).__name__}: {error}") from error
     if not hasattr(module, name):
         raise FunctionError(f"the source text defines no {name}")
     return _callable(getattr(module, name), name)
-
-
-def _show_in_tracebacks(filename: str, source: str) -> None:
-    import linecache
-
-    linecache.cache[filename] = (len(source), None, source.splitlines(keepends=True), filename)
 
 
 def convert(value: Any) -> Any:

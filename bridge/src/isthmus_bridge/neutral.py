@@ -2,10 +2,8 @@
 
 The format is MessagePack with extension types: 1 n-dimensional array, 2 dependency, 3 UUID, 4 decimal number,
 5 point in time, 6 padded array.
-None, bool, int, float, str, bytes, list, dict, `uuid.UUID`, `decimal.Decimal` and NumPy
-arrays keep their types. A `datetime` with a time zone is converted to UTC, a tuple to a list, and a NumPy
-scalar to a Python number. `neutral_frames` adds dates, data frames and arrays of objects. Everything else
-raises a `NeutralError` that names the type and its place, and says what to do.
+`values.neutral_objects` and `values.neutral_frames` reduce other types to these. Everything else raises a
+`NeutralError` that names the type and its place, and says what to do.
 """
 
 from __future__ import annotations
@@ -17,16 +15,21 @@ from typing import TYPE_CHECKING, Any
 from isthmus_bridge import neutral_arrays
 from isthmus_bridge._limits import INLINE_BYTES_MAX, NEUTRAL_DEPTH_MAX
 from isthmus_bridge.neutral_arrays import VIEW_BYTES_MIN, NeutralArray
-from isthmus_bridge.values import neutral_runs, neutral_scalars
+from isthmus_bridge.values import neutral_runs, neutral_scalars, neutral_tags
+from isthmus_bridge.values.neutral_reader import (
+    EXTENSION_ARRAY,
+    EXTENSION_PADDED_ARRAY,
+    KEY_TYPES,
+    SHORT_LIST,
+    NeutralError,
+    unpack,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
 __all__ = ["NeutralArray", "NeutralError", "Packed", "list_header", "pack", "pack_pieces", "unpack"]
 
-EXTENSION_ARRAY = 1
-EXTENSION_DEPENDENCY = 2
-EXTENSION_PADDED_ARRAY = 6
 #: MessagePack leaves this marker unused. The marker of a 32-bit form and a length of 64 bits follow.
 _LONG_LENGTH = 0xC1
 
@@ -40,11 +43,9 @@ _pack_i16 = struct.Struct(">Bh").pack
 _pack_i32 = struct.Struct(">Bi").pack
 _pack_i64 = struct.Struct(">Bq").pack
 
-_KEY_TYPES = (str, int, float, bytes, bool, type(None))
-
-
-class NeutralError(TypeError):
-    """A value has no neutral form, or data is not a valid neutral value."""
+_KEY_KINDS = frozenset(KEY_TYPES)
+#: The first bytes of maps, lists and extensions, which a map cannot have as keys.
+_NO_KEY_MARKERS = frozenset((*range(0x80, 0xA0), 0xC7, 0xC8, 0xC9, *range(0xD4, 0xD9), *range(0xDC, 0xE0)))
 
 
 class Packed:
@@ -63,16 +64,24 @@ def list_header(count: int) -> bytes:
     return bytes(packer.out)
 
 
-def pack(value: object, *, dependency: Callable[[Any], int | None] | None = None) -> bytes:
+def pack(
+    value: object,
+    *,
+    dependency: Callable[[Any], int | None] | None = None,
+    labels: bool = True,
+    bytes_max: int = sys.maxsize,
+) -> bytes:
     """Encode `value`.
 
     `dependency` is called for each object without a neutral form of its own. It returns the number of a
     dependency, or None if the object is not one. Raises `NeutralError`, which names the type and its place,
-    for example `value[0]['when']`.
+    for example `value[0]['when']`. Without `labels`, see `neutral_tags.Labelled`, only values are written.
+    It gives up at the first list or dict behind `bytes_max`.
     """
     if isinstance(value, Packed):
         return value.data
     packer = _Packer(bytearray(), dependency)
+    packer.labels, packer.bytes_max = labels, bytes_max
     packer.write(value, 0)
     return b"".join(packer.pieces()) if packer.large else bytes(packer.out)
 
@@ -94,24 +103,6 @@ def pack_pieces(
     return packer.pieces() if packer.large_bytes >= VIEW_BYTES_MIN else [b"".join(packer.pieces())]
 
 
-def unpack(data: bytes | bytearray | memoryview, *, dependency: Callable[[int], Any] | None = None) -> Any:
-    """Decode one value. `dependency` returns the values of dependencies by their numbers.
-
-    Arrays become writable NumPy arrays, or `NeutralArray` if NumPy is not installed. Their data is copied,
-    except that of a padded array in writable memory.
-    Raises `NeutralError` for anything that `pack` would not have written.
-    """
-    reader = _Unpacker(memoryview(data).cast("B"), dependency)
-    value = reader.read(0)
-    if reader.offset != len(reader.data):
-        raise NeutralError(f"{len(reader.data) - reader.offset} bytes behind the end of a neutral value")
-    return value
-
-
-SHORT_LIST = 8
-"""Shorter lists are encoded and decoded element by element."""
-
-
 class _Packer:
     def __init__(self, out: bytearray, dependency: Callable[[Any], int | None] | None) -> None:
         self.out = out
@@ -121,6 +112,8 @@ class _Packer:
         self.large: list[tuple[int, bytes | bytearray | memoryview]] = []
         self.large_bytes = 0
         self.aligns = False
+        self.labels = True
+        self.bytes_max = sys.maxsize
 
     def pieces(self) -> list[bytes | bytearray | memoryview]:
         pieces: list[bytes | bytearray | memoryview] = []
@@ -153,7 +146,10 @@ class _Packer:
             self.header(len(data), None, 0xC4, 0xC5, 0xC6)
             self.buffer(data)
         elif isinstance(value, (list, tuple)):
-            self.sequence(value, depth)
+            if type(value) is not list and hasattr(value, "_fields"):
+                self.converted(value, depth)
+            else:
+                self.sequence(value, depth)
         elif isinstance(value, dict):
             self.mapping(value, depth)
         else:
@@ -225,6 +221,8 @@ class _Packer:
     def descend(self, depth: int) -> int:
         if depth >= NEUTRAL_DEPTH_MAX:
             raise NeutralError(f"a value nested deeper than {NEUTRAL_DEPTH_MAX} levels has no neutral form")
+        if len(self.out) > self.bytes_max:
+            raise self.error(f"more than {self.bytes_max} bytes")
         return depth + 1
 
     def sequence(self, value: list[Any] | tuple[Any, ...], depth: int) -> None:
@@ -244,16 +242,31 @@ class _Packer:
 
     def mapping(self, value: dict[Any, Any], depth: int) -> None:
         below = self.descend(depth)
-        self.header(len(value), (0x80, 16), 0, 0xDE, 0xDF)
+        if _KEY_KINDS.issuperset(map(type, value)):
+            self.header(len(value), (0x80, 16), 0, 0xDE, 0xDF)
+        else:
+            self.other_keys(value, below)
         for key, element in value.items():
             self.path.append(key)
-            if not isinstance(key, _KEY_TYPES):
-                raise self.error(
-                    f"a dict key of type {_name(key)} has no neutral form: use a str or a number"
-                )
             self.write(key, below)
             self.write(element, below)
             self.path.pop()
+
+    def other_keys(self, value: dict[Any, Any], depth: int) -> None:
+        """Write the header of a dict whose keys may need a form of their own."""
+        forms: dict[bytes, Any] = {}
+        for key in value:
+            alone = _Packer(bytearray(), None)
+            alone.path, alone.labels = [*self.path, key], self.labels
+            alone.write(key, depth)
+            if (other := forms.setdefault(b"".join(alone.pieces()), key)) is not key:
+                raise self.error(f"the keys {other!r} and {key!r} have the same neutral form: rename one")
+        if _NO_KEY_MARKERS.isdisjoint(form[0] for form in forms):
+            self.header(len(value), (0x80, 16), 0, 0xDE, 0xDF)
+        else:
+            self.out.append(0x81)
+            self.text(neutral_tags.DICT)
+            self.header(2 * len(value), (0x90, 16), 0, 0xDC, 0xDD)
 
     def other(self, value: Any, depth: int) -> None:
         number = self.dependency(value) if self.dependency is not None else None
@@ -275,7 +288,7 @@ class _Packer:
                 raise self.error("an array with masked elements has no neutral form: use its method `filled`")
             self.array(value.dtype.str, value.shape, neutral_arrays.elements(value, numpy))
             return
-        if numpy is not None and isinstance(value, (numpy.number, numpy.bool_)):
+        if numpy is not None and isinstance(value, (numpy.number, numpy.bool_)) and value.dtype.kind != "m":
             number_value = value.item()
             if isinstance(number_value, (int, float)):
                 self.write(number_value, depth)
@@ -293,17 +306,37 @@ class _Packer:
         self.converted(value, depth)
 
     def converted(self, value: Any, depth: int) -> None:
-        from isthmus_bridge.values import neutral_frames
+        from isthmus_bridge.values import neutral_objects
 
         try:
-            plain = neutral_frames.plain(value)
+            plain = neutral_objects.plain(value)
         except ValueError as error:
             raise self.error(str(error)) from None
-        if plain is neutral_frames.UNKNOWN:
+        if plain is neutral_tags.UNKNOWN:
             from isthmus_bridge.values.neutral_advice import advice
 
             raise self.error(f"{_name(value)} has no neutral form: {advice(value)}")
-        self.write(plain, depth)
+        if type(plain) is not neutral_tags.Labelled:
+            self.write(plain, depth)
+        elif self.labels and neutral_tags.are_labels_on():
+            self.out.append(0x81)
+            self.text(neutral_tags.LABELLED)
+            self.out.append(0x92)
+            self.write(plain.value, depth + 2)
+            self.write_labels(plain.labels, depth + 2)
+        else:
+            self.write(plain.value, depth)
+
+    def write_labels(self, labels: Callable[[], Any], depth: int) -> None:
+        size, large, large_bytes, steps = len(self.out), len(self.large), self.large_bytes, len(self.path)
+        try:
+            self.write(labels(), depth)
+        except (NeutralError, ValueError) as error:
+            # Only a reader that needs the labels fails.
+            del self.out[size:], self.large[large:], self.path[steps:]
+            self.large_bytes = large_bytes
+            problem = {"problem": f"its labels have no neutral form: {error}"}
+            self.write({**problem, "axes": problem}, depth)
 
     def array(self, dtype: str, shape: tuple[int, ...], data: bytes | memoryview) -> None:
         try:
@@ -320,166 +353,6 @@ class _Packer:
         self.buffer(data)
 
 
-def _actor(form: dict[Any, Any]) -> Any:
-    """The handle of an actor. It stays a map where only the bridge is installed."""
-    from isthmus_bridge.runtime import client_features
-
-    try:
-        return client_features.load().actor(form)
-    except ModuleNotFoundError:
-        return form
-
-
 def _name(value: object) -> str:
     kind = type(value)
     return kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"
-
-
-_FIXED: dict[int, struct.Struct] = {
-    0xCA: struct.Struct(">f"),
-    0xCB: struct.Struct(">d"),
-    0xCC: struct.Struct(">B"),
-    0xCD: struct.Struct(">H"),
-    0xCE: struct.Struct(">I"),
-    0xCF: struct.Struct(">Q"),
-    0xD0: struct.Struct(">b"),
-    0xD1: struct.Struct(">h"),
-    0xD2: struct.Struct(">i"),
-    0xD3: struct.Struct(">q"),
-}
-_LENGTHS = (struct.Struct(">B"), struct.Struct(">H"), struct.Struct(">I"))
-_FIXED_EXTENSIONS = {0xD4: 1, 0xD5: 2, 0xD6: 4, 0xD7: 8, 0xD8: 16}
-
-
-class _Unpacker:
-    def __init__(self, data: memoryview, dependency: Callable[[int], Any] | None) -> None:
-        self.data = data
-        self.end = len(data)
-        self.offset = 0
-        self.dependency = dependency
-
-    def take(self, count: int) -> memoryview:
-        start = self.offset
-        if count > self.end - start:
-            raise NeutralError(f"neutral value ends at byte {self.end}, {count} more wanted at {start}")
-        self.offset = start + count
-        return self.data[start : start + count]
-
-    def length(self, size: int) -> int:
-        form = _LENGTHS[size]
-        return int(form.unpack(self.take(form.size))[0])
-
-    def read(self, depth: int) -> Any:
-        offset = self.offset
-        if offset >= self.end:
-            self.take(1)
-        marker = self.data[offset]
-        self.offset = offset + 1
-        if marker < 0x80:
-            return marker
-        if marker >= 0xE0:
-            return marker - 0x100
-        if marker < 0x90:
-            return self.mapping(marker & 0x0F, depth)
-        if marker < 0xA0:
-            return self.sequence(marker & 0x0F, depth)
-        if marker < 0xC0:
-            return self.text(marker & 0x1F)
-        return self.marked(marker, depth)
-
-    def marked(self, marker: int, depth: int) -> Any:
-        if marker in _FIXED:
-            form = _FIXED[marker]
-            return form.unpack(self.take(form.size))[0]
-        if marker == 0xC0:
-            return None
-        if marker in (0xC2, 0xC3):
-            return marker == 0xC3
-        if 0xC4 <= marker <= 0xC6:
-            return bytes(self.take(self.length(marker - 0xC4)))
-        if 0xC7 <= marker <= 0xC9:
-            return self.extension(self.length(marker - 0xC7))
-        if marker in _FIXED_EXTENSIONS:
-            return self.extension(_FIXED_EXTENSIONS[marker])
-        if 0xD9 <= marker <= 0xDB:
-            return self.text(self.length(marker - 0xD9))
-        if marker in (0xDC, 0xDD):
-            return self.sequence(self.length(marker - 0xDB), depth)
-        if marker in (0xDE, 0xDF):
-            return self.mapping(self.length(marker - 0xDD), depth)
-        return self.with_long_length()
-
-    def with_long_length(self) -> Any:
-        start = self.offset - 1
-        marker, count = struct.unpack(">BQ", self.take(9))
-        if count < 1 << 32 or marker not in (0xC6, 0xC9, 0xDB):
-            raise NeutralError(f"the marker 0xc1 at byte {start} of a neutral value begins no long value")
-        if marker == 0xC6:
-            return bytes(self.take(count))
-        return self.extension(count) if marker == 0xC9 else self.text(count)
-
-    def text(self, count: int) -> str:
-        start = self.offset
-        try:
-            return str(self.take(count), "utf-8")
-        except UnicodeDecodeError as error:
-            raise NeutralError(f"text at byte {start} of a neutral value is not UTF-8: {error}") from None
-
-    def descend(self, depth: int) -> int:
-        if depth >= NEUTRAL_DEPTH_MAX:
-            raise NeutralError(f"a neutral value nested deeper than {NEUTRAL_DEPTH_MAX} levels")
-        return depth + 1
-
-    def sequence(self, count: int, depth: int) -> list[Any]:
-        below = self.descend(depth)
-        if count > len(self.data) - self.offset:
-            raise NeutralError(f"a list of {count} elements in {len(self.data) - self.offset} bytes")
-        if count < SHORT_LIST:
-            return [self.read(below) for _ in range(count)]
-        values: list[Any] = []
-        searches = neutral_runs.SearchPause()
-        while (rest := count - len(values)) and self.offset < len(self.data):
-            self.offset = neutral_runs.read_run(self.data, self.offset, rest, values)
-            searches.found(rest - (count - len(values)))
-            for _ in range(min(searches.pause, count - len(values))):
-                values.append(self.read(below))  # noqa: PERF401 - what was read before an error is dropped
-        if len(values) < count:
-            values.append(self.read(below))
-        return values
-
-    def mapping(self, count: int, depth: int) -> Any:
-        below = self.descend(depth)
-        if 2 * count > len(self.data) - self.offset:
-            raise NeutralError(f"a map of {count} entries in {len(self.data) - self.offset} bytes")
-        result: dict[Any, Any] = {}
-        for _ in range(count):
-            key = self.read(below)
-            if not isinstance(key, _KEY_TYPES):
-                raise NeutralError(f"a map key of type {_name(key)} in a neutral value")
-            result[key] = self.read(below)
-        if count == 1 and ("isthmus.date" in result or "isthmus.frame" in result):
-            from isthmus_bridge.values import neutral_frames
-
-            return neutral_frames.restored(result)
-        return _actor(result) if count == 2 and "isthmus.actor" in result else result
-
-    def extension(self, count: int) -> Any:
-        kind = self.take(1)[0]
-        body = self.take(count)
-        if kind in (EXTENSION_ARRAY, EXTENSION_PADDED_ARRAY):
-            try:
-                return (neutral_arrays.read if kind == EXTENSION_ARRAY else neutral_arrays.read_padded)(body)
-            except ValueError as error:
-                raise NeutralError(str(error)) from None
-        if kind == EXTENSION_DEPENDENCY:
-            if count != 4:
-                raise NeutralError(f"a dependency of {count} bytes in a neutral value")
-            if self.dependency is None:
-                raise NeutralError("a dependency where a neutral value may hold none")
-            return self.dependency(struct.unpack("<I", body)[0])
-        if kind in neutral_scalars.READERS:
-            try:
-                return neutral_scalars.READERS[kind](bytes(body))
-            except ValueError as error:
-                raise NeutralError(f"{error} in a neutral value") from None
-        raise NeutralError(f"unknown extension type {kind} in a neutral value")

@@ -6,11 +6,12 @@ from types import AsyncGeneratorType, GeneratorType
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import neutral
-from isthmus_bridge.calls import NEUTRAL, PICKLE, RAW
+from isthmus_bridge.calls import NEUTRAL, PICKLE, RAW, FromSwift
 from isthmus_bridge.chunks import FailedChunk
 from isthmus_bridge.errors import Failure, describe
 from isthmus_bridge.pickles import pickling
 from isthmus_bridge.runtime.payload_limit import ADVICE, PAYLOAD_BYTES_MAX
+from isthmus_bridge.values import both_forms
 
 if TYPE_CHECKING:
     from typing_extensions import Buffer
@@ -76,6 +77,9 @@ def value_parts(value: Any, codec: int, function: Any, *, in_pieces: bool = Fals
         if codec == PICKLE:
             data, outside = pickling.dump(value)
             buffers = tuple(buffer.raw() for buffer in outside)
+        elif codec == NEUTRAL and isinstance(function, FromSwift) and type(value) not in _GENERATORS:
+            pieces = both_forms.result_pieces(value)
+            data, buffers = (pieces[0], tuple(pieces[1:])) if in_pieces else (b"".join(pieces), ())
         elif codec == NEUTRAL and in_pieces:
             data, *rest = neutral.pack_pieces(value)
             buffers = tuple(rest)
@@ -135,6 +139,8 @@ def failure_parts(failure: Failure) -> tuple[Part, ...]:
 
 
 def _name(function: Any) -> str:
+    if isinstance(function, FromSwift):
+        function = function.func
     return str(getattr(function, "__qualname__", None) or getattr(function, "__name__", None) or function)
 
 

@@ -154,9 +154,9 @@ def value_of(payload: wire.Payload) -> Any:
     if payload.codec == wire.PICKLE:
         return pickle.loads(payload.data, buffers=payload.buffers)
     if payload.codec == wire.NEUTRAL:
-        from isthmus_bridge import neutral
+        from isthmus_bridge.values import both_forms
 
-        return as_result(neutral.unpack(payload.data))
+        return as_result(both_forms.load_result(memoryview(payload.data)))
     return bytes(payload.data)
 
 

@@ -143,11 +143,22 @@ extension NeutralArray {
 
     /// The same values as nested lists, one level per dimension. Times become dates, points in time or
     /// seconds. Complex numbers and raw elements are not supported.
-    package func nested() throws(NeutralError) -> NeutralValue {
+    ///
+    /// - Parameter keepingDurations: false gives their seconds, for formats that have no durations.
+    package func nested(keepingDurations: Bool = false) throws(NeutralError) -> NeutralValue {
         var position = 0
-        let scalars = try self.scalars()
+        let scalars = try self.scalars(keepingDurations: keepingDurations)
+        let outer = shape.prefix { $0 > 0 }
+        guard !scalars.isEmpty || outer.reduce(Double(outer.count), { $0 * Double($1) }) <= Self.emptyListsMax
+        else {
+            throw NeutralError(
+                "an empty array of the shape \(shape) has too many rows: read it as an NDArray")
+        }
         return Self.nest(scalars, shape[...], &position)
     }
+
+    /// A few bytes can announce a shape such as [2⁶², 0].
+    private static let emptyListsMax = 65_536.0
 
     private static func nest(
         _ scalars: [NeutralValue], _ shape: ArraySlice<Int>, _ position: inout Int
@@ -157,14 +168,12 @@ extension NeutralArray {
             return scalars[position - 1]
         }
         var list: [NeutralValue] = []
-        list.reserveCapacity(scalars.isEmpty ? 0 : length)
-        // If there are no elements, a shape such as [2⁶², 0] would create an enormous outer list.
-        guard !scalars.isEmpty else { return .array(list) }
+        list.reserveCapacity(length)
         for _ in 0..<length { list.append(nest(scalars, shape.dropFirst(), &position)) }
         return .array(list)
     }
 
-    private func scalars() throws(NeutralError) -> [NeutralValue] {
+    private func scalars(keepingDurations: Bool) throws(NeutralError) -> [NeutralValue] {
         let element = try ArrayElementType(dtype)
         func swapped<T: FixedWidthInteger>(_ number: T) -> T {
             element.bigEndian ? number.byteSwapped : number
@@ -175,8 +184,10 @@ extension NeutralArray {
         if element.kind == "M" || element.kind == "m" {
             let unit = ArrayTimeUnit(dtype)
             let isTime = element.kind == "M"
-            return try load(Int64.self).map { count throws(NeutralError) in
-                try isTime ? unit.time(swapped(count)) : unit.seconds(swapped(count))
+            return try load(Int64.self).map { count throws(NeutralError) -> NeutralValue in
+                if isTime { return try unit.time(swapped(count)) }
+                guard let duration = try unit.duration(swapped(count)) else { return .null }
+                return keepingDurations ? try duration.form() : .float(duration.inSeconds)
             }
         }
         return switch (element.kind, element.bytes) {

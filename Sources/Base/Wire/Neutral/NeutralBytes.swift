@@ -137,11 +137,7 @@ private func checkNeutralDepth(_ depth: Int) throws(NeutralError) {
 }
 
 private func checkNeutralKey(_ key: NeutralValue) throws(NeutralError) {
-    switch key {
-    case .null, .bool, .int, .unsigned, .float, .string, .bytes: break
-    case .array, .map, .ndArray, .uuid, .decimal, .instant, .dependency:
-        throw NeutralError("\(key.kind) as the key of a map")
-    }
+    guard key.isMapKey else { throw NeutralError("\(key.kind) as the key of a map") }
 }
 
 /// The capacity to reserve before the elements are read. It halves with each nesting level, so that a few

@@ -35,47 +35,64 @@ extension NeutralError {
 /// A `Decoder` for one value of the tree.
 struct NeutralReader: Decoder, SingleValueDecodingContainer {
     let value: NeutralValue
+    /// Null if the value has none.
+    let labels: NeutralValue
     let codingPath: [any CodingKey]
     var userInfo: [CodingUserInfoKey: Any] { [:] }
+
+    init(value: NeutralValue, codingPath: [any CodingKey]) {
+        (self.value, labels) = value.unlabelled
+        self.codingPath = codingPath
+    }
 
     func value<T: Decodable>(as type: T.Type) throws -> T {
         if let scalar = try scalar(type) { return scalar }
         if let own = type as? any NeutralInitializable.Type {
             do {
+                if case .map = labels, let labelled = own as? any LabelledInitializable.Type,
+                    let made = try labelled.init(value, labels: labels) as? T
+                {
+                    return made
+                }
                 if let made = try own.init(value) as? T { return made }
             } catch let error as NeutralError {
                 throw NeutralError(path: pathText(codingPath) + error.path, error.problem)
             }
+        }
+        if let own = type as? any DecodableDictionary.Type, let made = try own.init(reading: self) as? T {
+            return made
         }
         // The recursion ends even for recursive types, because decoding has bounded the depth of the value.
         return try T(from: self)
     }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
-        guard let pairs = value.entries else { throw mismatch([String: NeutralValueKind].self, "a map") }
+        // No struct has a property of this name.
+        var takesAnyKey: Bool { Key(stringValue: "\0") != nil }
+        // The name of a case, for an enum without raw values.
+        if let name = value.string, Key(stringValue: name) != nil, !takesAnyKey {
+            return KeyedDecodingContainer(NeutralMapReader<Key>([NeutralPair(value, .map([]))], codingPath))
+        }
+        guard let pairs = try pairs() else { throw mismatch([String: NeutralValueKind].self, "a map") }
+        for pair in pairs where pair.key.string == nil {
+            if case .int = pair.key { continue }
+            if takesAnyKey { throw failure("the key \(pair.key.keyText) is neither a string nor an integer") }
+        }
         return KeyedDecodingContainer(NeutralMapReader<Key>(pairs, codingPath))
     }
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
-        switch value {
-        case .array(let elements):
-            return NeutralListReader(elements: elements, codingPath: codingPath)
-        case .bytes(let bytes):
+        if case .bytes(let bytes) = value {
             return NeutralListReader(elements: bytes.array.map { .init($0) }, codingPath: codingPath)
-        case .ndArray(let array):
-            let nested: NeutralValue
-            do {
-                nested = try array.nested()
-            } catch {
-                throw NeutralError(path: pathText(codingPath), error.problem)
-            }
-            guard case .array(let elements) = nested else {
-                throw mismatch([NeutralValueKind].self, "a list")
-            }
-            return NeutralListReader(elements: elements, codingPath: codingPath)
-        case .null, .bool, .int, .unsigned, .float, .string, .map, .uuid, .decimal, .instant, .dependency:
+        }
+        guard let elements = try elements(of: value) ?? rows() else {
             throw mismatch([NeutralValueKind].self, "a list")
         }
+        return NeutralListReader(elements: elements, codingPath: codingPath)
+    }
+
+    func failure(_ problem: String) -> DecodingError {
+        .dataCorrupted(.init(codingPath: codingPath, debugDescription: problem))
     }
 
     func singleValueContainer() -> any SingleValueDecodingContainer { self }
@@ -107,17 +124,8 @@ extension NeutralReader {
         guard case .string(let text) = plain else { throw mismatch(type, "a string") }
         return text
     }
-    func decode(_ type: Double.Type) throws -> Double {
-        switch plain {
-        case .float(let number): return number
-        case .int(let number): return Double(number)
-        case .unsigned(let number): return Double(number)
-        case .null, .bool, .string, .bytes, .array, .map, .ndArray, .uuid, .decimal, .instant,
-            .dependency:
-            throw mismatch(type, "a number")
-        }
-    }
-    func decode(_ type: Float.Type) throws -> Float { Float(try decode(Double.self)) }
+    func decode(_ type: Double.Type) throws -> Double { try number(type) }
+    func decode(_ type: Float.Type) throws -> Float { try number(type) }
     func decode(_ type: Int.Type) throws -> Int { try integer(type) }
     func decode(_ type: Int8.Type) throws -> Int8 { try integer(type) }
     func decode(_ type: Int16.Type) throws -> Int16 { try integer(type) }
@@ -131,6 +139,21 @@ extension NeutralReader {
     func decode(_ type: UInt64.Type) throws -> UInt64 { try integer(type) }
     func decode(_ type: UInt128.Type) throws -> UInt128 { try integer(type) }
 
+    /// A float is rounded to the precision that is asked for. An integer is not, because it may be an id.
+    private func number<T: BinaryFloatingPoint>(_ type: T.Type) throws -> T {
+        let fitting: T?
+        switch plain {
+        case .float(let number): fitting = T(number).isFinite == number.isFinite ? T(number) : nil
+        case .int(let number): fitting = T(exactly: number)
+        case .unsigned(let number): fitting = T(exactly: number)
+        case .null, .bool, .string, .bytes, .array, .map, .ndArray, .uuid, .decimal, .instant, .dependency:
+            guard let duration = Duration(form: value) else { throw mismatch(type, "a number") }
+            fitting = T(duration.inSeconds)
+        }
+        guard let fitting else { throw failure("the number \(plain.keyText) does not fit into \(type)") }
+        return fitting
+    }
+
     private func integer<T: FixedWidthInteger>(_ type: T.Type) throws -> T {
         let exact: T?
         let shown: String
@@ -142,8 +165,7 @@ extension NeutralReader {
             throw mismatch(type, "an integer")
         }
         if let exact { return exact }
-        throw DecodingError.dataCorrupted(
-            .init(codingPath: codingPath, debugDescription: "the integer \(shown) does not fit into \(type)"))
+        throw failure("the integer \(shown) does not fit into \(type)")
     }
 
     /// NumPy represents a scalar as an array without dimensions.

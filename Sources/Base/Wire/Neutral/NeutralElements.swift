@@ -8,13 +8,20 @@ extension NeutralValue {
         .map([NeutralPair(.string(frameKey), .map(columns))])
     }
 
-    /// The entries of a map, or the columns of a frame; nil for other values.
+    /// The entries of a dictionary, or the columns of a frame; nil for other values.
     package var entries: [NeutralPair]? {
         guard case .map(let pairs) = self else { return nil }
-        if pairs.count == 1, case .map(let columns) = pairs[0].value, pairs[0].key.string == Self.frameKey {
-            return columns
+        guard pairs.count == 1 else { return pairs }
+        if NeutralDate(self) != nil || Duration(form: self) != nil { return nil }
+        return frameColumns ?? otherEntries ?? pairs
+    }
+
+    var frameColumns: [NeutralPair]? {
+        guard case .map(let pairs) = self, pairs.count == 1, case .map(let columns)? = self[Self.frameKey]
+        else {
+            return nil
         }
-        return pairs
+        return columns
     }
 
     /// NumPy pads each element of an array of texts or bytes with zeros.
@@ -58,7 +65,7 @@ struct ArrayTimeUnit {
 
     private let dtype: String
     private let base: Base?
-    /// It has at most 9 digits, so no product below overflows.
+    /// It has at most 9 digits, so no product in `time` overflows.
     private let multiple: Int128
 
     /// `dtype` has been checked by `ArrayElementType`.
@@ -89,15 +96,19 @@ struct ArrayTimeUnit {
         return date.neutral
     }
 
-    /// An element of a `timedelta64`, in seconds.
-    func seconds(_ count: Int64) throws(NeutralError) -> NeutralValue {
-        if count == .min { return .null }
-        let units = Int128(count) * multiple
+    /// An element of a `timedelta64`; nil if it is missing.
+    func duration(_ count: Int64) throws(NeutralError) -> Duration? {
+        if count == .min { return nil }
+        let microsecond: Int128 = 1_000_000_000_000
+        let unit: Int128
         switch base {
-        case .days(let size): return .float(Double(units * size * 86_400))
-        case .microseconds(let size, let per): return .float(Double(units * size) / Double(per * 1_000_000))
+        case .days(let size): unit = size * Int128(NeutralDate.microsecondsPerDay) * microsecond
+        case .microseconds(let size, let per): unit = size * microsecond / per
         case .months, nil: throw withoutLength
         }
+        let (attoseconds, overflows) = (Int128(count) * multiple).multipliedReportingOverflow(by: unit)
+        if overflows { throw Duration.tooLong }
+        return Duration(attoseconds: attoseconds)
     }
 
     private var withoutLength: NeutralError {

@@ -153,6 +153,9 @@ final class NeutralNode {
             throw NeutralError(
                 path: pathText(path), "values more than \(Limits.neutralDepthMax) deep inside each other")
         }
+        if T.self is any EncodableDictionary.Type, let own = value as? any EncodableDictionary {
+            return .leaf(try own.form(at: path, dependencies))
+        }
         let node = NeutralNode(path: path, dependencies)
         try value.encode(to: node)
         return .node(node)
@@ -201,8 +204,7 @@ extension NeutralNode: Encoder {
     }
 
     func insert(_ child: Child, for key: some CodingKey) {
-        // A dictionary with integer keys must have integer keys in Python too.
-        let key = key.intValue.map { NeutralValue.int(Int64($0)) } ?? .string(key.stringValue)
+        let key = key.neutral
         switch content {
         case .map(var entries):
             content = .unset

@@ -152,7 +152,7 @@ extension Int64: NeutralScalar {
 extension Double: NeutralScalar {
     package static func read(_ value: NeutralValue) throws(NeutralError) -> Double {
         if case .float(let number) = value { return number }
-        if case .int(let number) = value { return Double(number) }
+        if case .int(let number) = value, let exact = Double(exactly: number) { return exact }
         return try value.decoded(as: Self.self)
     }
     package var neutral: NeutralValue { .float(self) }
@@ -160,7 +160,7 @@ extension Double: NeutralScalar {
 
 extension Float: NeutralScalar {
     package static func read(_ value: NeutralValue) throws(NeutralError) -> Float {
-        if case .float(let number) = value { return Float(number) }
+        if case .float(let number) = value, Float(number).isFinite { return Float(number) }
         return try value.decoded(as: Self.self)
     }
     package var neutral: NeutralValue { .float(Double(self)) }

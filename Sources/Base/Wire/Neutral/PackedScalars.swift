@@ -81,7 +81,10 @@ extension PackedColumn {
             }
         case .map(let first):
             let keys = first.compactMap(\.key.string)
-            guard keys.count == first.count else { return nil }
+            // A map that stands for another type is left to the reader of single values.
+            guard keys.count == first.count,
+                !keys.contains(where: { $0.hasPrefix(NeutralValue.tagPrefix) })
+            else { return nil }
             column = Self.maps(keys, values)
         case .null, .unsigned, .ndArray, .uuid, .decimal, .instant, .dependency, nil: break
         }
@@ -168,7 +171,8 @@ extension Double {
     package static func unpacked(_ column: PackedColumn) -> [Double]? {
         switch column {
         case .floats(let numbers): numbers
-        case .integers(let numbers): numbers.map(Double.init)
+        case .integers(let numbers):
+            numbers.allSatisfy { Double(exactly: $0) != nil } ? numbers.map(Double.init) : nil
         case .bools, .texts, .bytes, .lists, .optionals, .maps: nil
         }
     }
@@ -177,7 +181,11 @@ extension Double {
 
 extension Float {
     package static func unpacked(_ column: PackedColumn) -> [Float]? {
-        Double.unpacked(column).map { $0.map(Float.init) }
+        if case .integers(let numbers) = column, numbers.contains(where: { Float(exactly: $0) == nil }) {
+            return nil
+        }
+        guard let numbers = Double.unpacked(column) else { return nil }
+        return numbers.allSatisfy { Float($0).isFinite == $0.isFinite } ? numbers.map(Float.init) : nil
     }
     package static func packed(_ elements: [Float]) -> PackedColumn { .floats(elements.map(Double.init)) }
 }

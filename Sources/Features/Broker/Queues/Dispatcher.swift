@@ -66,7 +66,7 @@ final class Dispatcher {
             let queue = state.served[job.session].flatMap { state.queues[$0.queue] }
             for (sequence, id) in job.orderedRuns {
                 guard let message = queue?.messages[id] else { continue }
-                host.run(job, sequence: sequence, arguments: message.value.asOnlyArgument)
+                host.run(job, sequence: sequence, arguments: message.value.form(for: job.kind).asOnlyArgument)
             }
         }
     }
@@ -218,7 +218,7 @@ final class Dispatcher {
         while values.count < room, bytes < Limits.servedBytesMax, let id = queue.ready.popMin()?.id,
             let value = queue.messages[id]?.value
         {
-            guard value.codec != .pickle || readsPickles else {
+            guard readsPickles || value.form(for: job.kind).codec != .pickle else {
                 let reason = "it is pickled, and the function that serves its queue takes only neutral values"
                 let due = host.now + Limits.servingPause
                 host.record(Change(returning: [id], to: name, .dead, due: due, reason: reason), of: service)
@@ -231,7 +231,8 @@ final class Dispatcher {
         if values.isEmpty { return }
         host.record(change, of: service)
         for (offset, value) in values.enumerated() {
-            host.run(job, sequence: first + UInt64(offset), arguments: value.asOnlyArgument)
+            host.run(
+                job, sequence: first + UInt64(offset), arguments: value.form(for: job.kind).asOnlyArgument)
         }
     }
 }
@@ -262,6 +263,11 @@ struct Deliveries {
 }
 
 extension EncodedValue {
+    /// Python never gets the neutral form of a pickle, because that would be another value.
+    fileprivate func form(for kind: ExecutorKind) -> EncodedValue {
+        kind == .python ? self : (try? withoutPickle()) ?? self
+    }
+
     /// The arguments of a call with this value alone, made without decoding it.
     fileprivate var asOnlyArgument: EncodedValue {
         switch codec {

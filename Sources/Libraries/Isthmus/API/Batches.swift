@@ -180,7 +180,8 @@ extension TaskFunction {
     /// What an attached task has in place of a function. It is never defined.
     static let attached = TaskFunction(form: .source(text: "", name: "a task of a batch"))
     /// Returns its argument, so that a pickle becomes a neutral value.
-    package static let conversion = TaskFunction.python("isthmus_bridge.calls:convert")
+    package static let conversion = TaskFunction(
+        form: .importPath("isthmus_bridge.calls:convert"), keepsResult: false)
 }
 
 extension RemoteTask {

@@ -23,7 +23,12 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     ///   detached or attached.
     public var value: Value {
         get async throws {
-            switch await handle.value() {
+            // Nobody reads it, so it needs no neutral form, and may stay in the cluster.
+            if Value.self == NoValue.self, let nothing = NoValue() as? Value {
+                if let error = try await outcome.error { throw error }
+                return nothing
+            }
+            return switch await handle.value() {
             case .outcome(let outcome) where handle.entry.isAttached && pickledBytes != nil:
                 try await converted(outcome)
             case .outcome(let outcome): try outcome.value(as: Value.self, of: handle.entry)

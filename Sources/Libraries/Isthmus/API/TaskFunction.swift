@@ -14,6 +14,10 @@ public struct TaskFunction: Hashable, Sendable {
     /// Whether the function is called once per row of the columns in its argument
     /// (docs/internals/wire-protocol.md, "Chunks").
     var isChunked = false
+    /// Whether Python builds the arguments from the function's type hints.
+    var usesHints = false
+    /// Whether later Python tasks get the result as it was returned. Otherwise it has only its neutral form.
+    var keepsResult = true
 
     /// A Python callable that workers can import, written as `module:qualified.name`: `math:hypot`,
     /// `builtins:sorted`, `pandas:DataFrame.from_dict`.
@@ -23,6 +27,17 @@ public struct TaskFunction: Hashable, Sendable {
     /// name that the text gives to the callable.
     public static func python(source: String, name: String) -> TaskFunction {
         TaskFunction(form: .source(text: source, name: name))
+    }
+
+    /// Like `python(_:)`. With `hints`, the arguments are built from the function's type hints, so that it
+    /// gets its dataclass or enum instead of a dictionary or a raw value.
+    public static func python(_ path: String, hints: Bool) -> TaskFunction {
+        TaskFunction(form: .importPath(path), usesHints: hints)
+    }
+
+    /// Like `python(source:name:)`, with `hints` as in `python(_:hints:)`.
+    public static func python(source: String, name: String, hints: Bool) -> TaskFunction {
+        TaskFunction(form: .source(text: source, name: name), usesHints: hints)
     }
 
     /// A Swift function that a worker's `TaskRegistry` has registered under this name.
@@ -57,12 +72,13 @@ extension TaskFunction: CustomStringConvertible {
         }
     }
 
-    private var chunked: [NeutralPair] {
-        isChunked ? [NeutralPair(.string("chunks"), .bool(true))] : []
+    private var flags: [NeutralPair] {
+        [("chunks", isChunked), ("hints", usesHints), ("keep", keepsResult && kind == .python && !isChunked)]
+            .filter(\.1).map { NeutralPair(.string($0.0), .bool(true)) }
     }
 
     private func named(_ name: String) -> NeutralValue {
-        isChunked ? .map([NeutralPair(.string("name"), .string(name))] + chunked) : .string(name)
+        flags.isEmpty ? .string(name) : .map([NeutralPair(.string("name"), .string(name))] + flags)
     }
 
     /// The encoded definition that is sent to the scheduler, in neutral form.
@@ -81,7 +97,7 @@ extension TaskFunction: CustomStringConvertible {
                 [
                     NeutralPair(.string("source"), .string(text)),
                     NeutralPair(.string("name"), .string(name)),
-                ] + chunked)
+                ] + flags)
         case .swift(let name): value = named(name)
         case .command(let command): value = try command.definition()
         }

@@ -133,7 +133,7 @@ public struct TaskOptions: Hashable, Sendable {
 extension TaskOptions {
     /// The encoding of a task's value.
     public enum ResultCodec: String, Sendable {
-        /// Readable in both languages. This is the default.
+        /// Readable in both languages, and unchanged between Python tasks. This is the default.
         case neutral
         /// The bytes of a result that is `bytes`, `bytearray` or `memoryview`, without any encoding. Read
         /// them as `Data` or `[UInt8]`.

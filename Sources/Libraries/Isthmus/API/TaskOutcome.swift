@@ -252,9 +252,9 @@ struct ReceivedOutcome: Sendable {
         case .raw: return .bytes(part.bytes)
         case .neutral:
             do throws(NeutralError) {
-                return try NeutralValue(viewing: part.bytes)
+                return try NeutralValue(result: part.bytes)
             } catch {
-                throw unreadable("The value is damaged: \(error)", nil, entry)
+                throw unreadable("Swift cannot read the value: \(error)", nil, entry)
             }
         }
     }

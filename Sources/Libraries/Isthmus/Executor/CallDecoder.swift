@@ -55,7 +55,7 @@ struct CallDecoder {
         _ payload: ReceivedPayload, _ what: String
     ) throws(NeutralError) -> NeutralValue {
         switch payload.codec {
-        case .neutral: return try NeutralValue(viewing: buffer(payload))
+        case .neutral: return try NeutralValue(result: buffer(payload))
         case .raw: return .bytes(buffer(payload))
         case .pickle: throw NeutralError("\(what) are pickled, which Swift does not read")
         }

@@ -36,9 +36,8 @@ struct MessageCoding<Value: Codable & Sendable>: Sendable {
 
     func decode(_ payload: EncodedValue) throws(NeutralError) -> Value {
         switch payload.codec {
-        case .pickle: throw NeutralError("it is pickled, which only Python reads")
         case .raw: try reading.read(.bytes(payload.bytes))
-        case .neutral: try reading.read(NeutralValue(decoding: payload.bytes))
+        case .neutral, .pickle: try reading.read(NeutralValue(decoding: payload.withoutPickle().bytes))
         }
     }
 }

@@ -13,6 +13,10 @@ package import Wire
 public struct DataFrame: Hashable, Sendable {
     /// Each key is a string, and each value a list, or an array with at least one dimension.
     private var columns: [NeutralPair] = []
+    /// Python's descriptions of the columns that are as they came, by name. With them, it restores their types.
+    private var types: [NeutralPair] = []
+    /// Its description of the labels of rows and columns; null if the frame was made in Swift.
+    private var axes = NeutralValue.null
 
     /// A frame without columns.
     public init() {}
@@ -51,10 +55,20 @@ public struct DataFrame: Hashable, Sendable {
             throw DataFrameError("the column \"\(name)\": \(error)")
         }
         try insert(name, column)
+        types.removeAll { $0.key.string == name }
     }
 
     /// Removes a column, if there is one of this name.
-    public mutating func remove(_ name: String) { columns.removeAll { $0.key.string == name } }
+    public mutating func remove(_ name: String) {
+        columns.removeAll { $0.key.string == name }
+        types.removeAll { $0.key.string == name }
+    }
+
+    /// Whether both have the same columns, in the same order.
+    public static func == (left: DataFrame, right: DataFrame) -> Bool { left.columns == right.columns }
+
+    /// Hashes the columns.
+    public func hash(into hasher: inout Hasher) { hasher.combine(columns) }
 
     private mutating func insert(_ name: String, _ column: NeutralValue) throws(DataFrameError) {
         guard let length = Self.length(of: column) else {
@@ -120,8 +134,20 @@ extension DataFrame: Codable, CustomStringConvertible {
     }
 }
 
-extension DataFrame: NeutralRepresentable, NeutralInitializable {
-    package func neutralValue(_ dependencies: NeutralDependencies) -> NeutralValue { .frame(columns) }
+extension DataFrame: NeutralRepresentable, LabelledInitializable {
+    package func neutralValue(_ dependencies: NeutralDependencies) -> NeutralValue {
+        if types.isEmpty, axes == .null { return .frame(columns) }
+        return NeutralValue.map(columns).labelled([
+            NeutralPair(.string("frame"), .bool(true)), NeutralPair(.string("types"), .map(types)),
+            NeutralPair(.string("axes"), axes),
+        ])
+    }
+
+    package init(_ value: NeutralValue, labels: NeutralValue) throws {
+        try self.init(value)
+        types = labels["types"]?.entries ?? []
+        axes = labels["axes"] ?? .null
+    }
 
     package init(_ value: NeutralValue) throws {
         guard let entries = value.entries else {
@@ -132,7 +158,9 @@ extension DataFrame: NeutralRepresentable, NeutralInitializable {
             guard let name = entry.key.string else {
                 throw NeutralError("\(entry.key.kind) where the name of a column is expected")
             }
-            do { try insert(name, entry.value) } catch { throw NeutralError(error.description) }
+            do { try insert(name, entry.value.unlabelled.value) } catch {
+                throw NeutralError(error.description)
+            }
         }
     }
 }

@@ -168,7 +168,7 @@ extension DynamicValue: NeutralRepresentable, NeutralInitializable {
         case .bytes(let bytes): .bytes(bytes)
         case .array(let elements): .array(try elements.map { try $0.neutralValue(dependencies) })
         case .dictionary(let entries):
-            .map(
+            .dictionary(
                 try entries.map {
                     NeutralPair(
                         try $0.key.neutralValue(dependencies), try $0.value.neutralValue(dependencies))
@@ -181,6 +181,7 @@ extension DynamicValue: NeutralRepresentable, NeutralInitializable {
     }
 
     package init(_ value: NeutralValue) throws {
+        let value = value.unlabelled.value
         switch value {
         case .null: self = .null
         case .bool(let flag): self = .bool(flag)
@@ -192,7 +193,9 @@ extension DynamicValue: NeutralRepresentable, NeutralInitializable {
         case .array(let elements): self = .array(try elements.map { try DynamicValue($0) })
         case .map(let pairs):
             self = .dictionary(
-                try pairs.map { Entry(key: try DynamicValue($0.key), value: try DynamicValue($0.value)) })
+                try (value.otherEntries ?? pairs).map {
+                    Entry(key: try DynamicValue($0.key), value: try DynamicValue($0.value))
+                })
         case .ndArray(let array): self = .ndArray(NDArray(array))
         case .uuid: self = .uuid(try UUID(value))
         case .decimal: self = .decimal(try Decimal(value))
@@ -202,7 +205,7 @@ extension DynamicValue: NeutralRepresentable, NeutralInitializable {
     }
 }
 
-/// The value of a function that returns nothing (Python's `None`).
+/// The value of a function that returns nothing (Python's `None`), or whose result is of no interest.
 public struct NoValue: Codable, Hashable, Sendable {
     /// The only value of this type.
     public init() {}

@@ -28,7 +28,7 @@ extension Data: NeutralScalar, NeutralRepresentable, NeutralInitializable {
     }
 }
 
-extension URL: NeutralRepresentable, NeutralInitializable {
+extension URL: NeutralRepresentable, LabelledInitializable {
     package func neutralValue(_ dependencies: NeutralDependencies) -> NeutralValue { .string(absoluteString) }
 
     package init(_ value: NeutralValue) throws {
@@ -37,6 +37,15 @@ extension URL: NeutralRepresentable, NeutralInitializable {
         }
         guard let url = URL(string: text) else { throw NeutralError("\"\(text)\" is not a URL") }
         self = url
+    }
+
+    /// A `Path` becomes a file URL.
+    package init(_ value: NeutralValue, labels: NeutralValue) throws {
+        if let path = value.string, labels["path"] != nil {
+            self.init(filePath: path)
+        } else {
+            try self.init(value)
+        }
     }
 }
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import pickle
 from typing import Any
 
-from isthmus_bridge import arrays, mapped
+from isthmus_bridge import arrays, mapped, sources
 from isthmus_bridge._limits import INLINE_BYTES_MAX, LOOSE_BUFFERS_MAX
 from isthmus_bridge.pickles.bundles import bundled
 
@@ -43,13 +43,14 @@ def dump(value: Any) -> tuple[bytes, list[pickle.PickleBuffer]]:
     try:
         data = arrays.dumps(value, keep_inside)
         if MAIN not in data:
+            data = sources.included(data)
             return (data, buffers) if len(buffers) <= LOOSE_BUFFERS_MAX else bundled(data, buffers)
     except Exception:
         pass
     from isthmus_bridge import by_value
 
     buffers.clear()
-    data = by_value.dumps(value, keep_inside)
+    data = sources.included(by_value.dumps(value, keep_inside))
     return (data, buffers) if len(buffers) <= LOOSE_BUFFERS_MAX else bundled(data, buffers)
 
 
@@ -58,10 +59,10 @@ def dump_by_value(value: Any) -> bytes:
     try:
         data = pickle.dumps(value, 5)
         if MAIN not in data:
-            return data
+            return sources.included(data)
     except Exception:
         pass
     from isthmus_bridge import by_value
 
     with mapped.copied():
-        return by_value.dumps(value)
+        return sources.included(by_value.dumps(value))

@@ -173,7 +173,7 @@ def _unpack_maps(data: bytes, start: int, depth: int) -> list[Any]:
         for made, value in zip(maps, column, strict=True):
             made[key] = value
     if keys in (["isthmus.date"], ["isthmus.frame"]):
-        from isthmus_bridge.values.neutral_frames import restored
+        from isthmus_bridge.values.neutral_tags import restored
 
         return list(map(restored, maps))
     return maps

@@ -11,28 +11,19 @@ _PARTS: Final = "pass its `real` and `imag`"
 
 #: By the top-level module and the name of a class or one of its bases, so that nothing has to be imported.
 _BY_CLASS: Final = {
-    "builtins.set": "make a list of it, as `sorted` does",
-    "builtins.frozenset": "make a list of it, as `sorted` does",
     "builtins.complex": _PARTS,
     "numpy.complexfloating": _PARTS,
     "numpy.floating": "convert it with `float`",
     "fractions.Fraction": "convert it with `float`",
-    "datetime.timedelta": "pass its `total_seconds()`",
     "datetime.time": "pass its `isoformat()`, or combine it with a date and a time zone",
-    "pathlib.PurePath": "convert it with `str`",
-    "enum.Enum": "pass its `value` or its `name`",
-    "pandas.Period": "convert it with `to_timestamp` or `str`",
-    "pandas.Interval": "pass its `left` and `right`, or convert it with `str`",
     "polars.LazyFrame": "call its `collect()` first",
     "pyarrow.Scalar": "call its `as_py()`",
     "torch.Tensor": "convert it with `.detach().cpu().numpy()`",
     "xarray.DataArray": "pass its `values`",
     "xarray.Dataset": "convert it with `to_dataframe()`",
-    "pydantic.BaseModel": "convert it with `model_dump()`",
 }
 _BY_ATTRIBUTE: Final = {
     "__dask_graph__": "call its `compute()` first",
-    "__dataclass_fields__": "convert it with `dataclasses.asdict`",
     "toarray": "convert it with `toarray()`, or pass its parts as arrays",
     "__array__": "convert it with `numpy.asarray`",
     "keys": "make a dict of it",

@@ -1,4 +1,4 @@
-"""Data frames, their columns, and dates as neutral values (docs/internals/wire-protocol.md).
+"""Data frames and their columns as neutral values (docs/internals/values.md).
 
 They are made of the existing forms, so every reader can pass them on: a frame is a map of columns, and a
 column is an array or a list. A library is looked at only if it has been imported.
@@ -11,13 +11,10 @@ import sys
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
-__all__ = ["DATE", "FRAME", "UNKNOWN", "plain", "restored"]
+from isthmus_bridge.values import frame_labels
+from isthmus_bridge.values.neutral_tags import UNKNOWN, Labelled, duration
 
-#: The only key of a map that stands for a date, or for a frame that Swift has written.
-DATE: Final = "isthmus.date"
-FRAME: Final = "isthmus.frame"
-
-UNKNOWN: Final = object()
+__all__ = ["plain"]
 
 
 def plain(value: Any) -> Any:
@@ -27,29 +24,6 @@ def plain(value: Any) -> Any:
         if module is not None and (found := convert(value, module)) is not UNKNOWN:
             return found
     return UNKNOWN
-
-
-def restored(form: dict[Any, Any]) -> Any:
-    """The date or frame that a map with one entry stands for, or the map itself if it only looks like one."""
-    try:
-        if type(text := form.get(DATE)) is str:
-            date = importlib.import_module("datetime").date.fromisoformat(text)
-            return date if date.isoformat() == text else form
-        if type(columns := form.get(FRAME)) is dict and len(set(map(len, columns.values()))) <= 1:
-            return _frame(columns)
-    except (TypeError, ValueError):
-        pass
-    return form
-
-
-def _frame(columns: dict[str, Any]) -> Any:
-    for name, settings in (("pandas", {"copy": False}), ("polars", {"strict": False})):
-        try:
-            library = importlib.import_module(name)
-        except ImportError:
-            continue
-        return library.DataFrame(columns, **settings)
-    return columns
 
 
 def _named(columns: Iterable[tuple[Any, Any]]) -> dict[str, Any]:
@@ -66,12 +40,6 @@ def _named(columns: Iterable[tuple[Any, Any]]) -> dict[str, Any]:
     return found
 
 
-def _of_datetime(value: Any, datetime: Any) -> Any:
-    if isinstance(value, datetime.date) and not isinstance(value, datetime.datetime):
-        return {DATE: datetime.date.isoformat(value)}
-    return UNKNOWN
-
-
 def _of_numpy(value: Any, numpy: Any) -> Any:
     if isinstance(value, numpy.datetime64):
         if numpy.isnat(value):
@@ -81,10 +49,13 @@ def _of_numpy(value: Any, numpy: Any) -> Any:
         if isinstance(time, int):
             raise ValueError("a datetime64 outside of the years 1 to 9999 has no neutral form")
         return time if is_day else time.replace(tzinfo=sys.modules["datetime"].timezone.utc)
+    if isinstance(value, numpy.timedelta64):
+        return None if numpy.isnat(value) else _duration(value, numpy)
     if not isinstance(value, (numpy.ndarray, numpy.void)):
         return UNKNOWN
     if value.dtype.names is not None:
-        return {name: value[name] for name in value.dtype.names}
+        fields = {name: value[name] for name in value.dtype.names}
+        return Labelled(fields, lambda: {"types": {}}) if value.ndim else fields
     if not value.dtype.hasobject:
         return UNKNOWN
     items = value.tolist()
@@ -93,25 +64,40 @@ def _of_numpy(value: Any, numpy: Any) -> Any:
     return items
 
 
+def _duration(value: Any, numpy: Any) -> Any:
+    unit, multiple = numpy.datetime_data(value.dtype)
+    if unit not in _ATTOSECONDS:
+        raise ValueError(f"the unit of {value.dtype} has no fixed length: convert it with `astype`")
+    return duration(int(value.astype("i8")) * multiple * _ATTOSECONDS[unit])
+
+
 def _of_pandas(value: Any, pandas: Any) -> Any:
     if value is pandas.NA or value is pandas.NaT:
         return None
     if isinstance(value, pandas.DataFrame):
-        return _named([*_index_columns(value), *value.items()])
-    if isinstance(value, (pandas.Series, pandas.Index, pandas.api.extensions.ExtensionArray)):
+        shown = dict(_index_columns(value))
+        levels = [(name, value.index.get_level_values(number)) for number, name in shown.items()]
+        columns = _named([*levels, *value.items()])
+        forms = {name: _pandas_column(column, pandas) for name, column in columns.items()}
+        return Labelled(forms, lambda: frame_labels.of_pandas(value, columns, shown))
+    if isinstance(value, pandas.Series):
+        return Labelled(_pandas_column(value, pandas), lambda: frame_labels.of_series(value))
+    if isinstance(value, (pandas.Index, pandas.api.extensions.ExtensionArray)):
         return _pandas_column(value, pandas)
-    return UNKNOWN
+    if isinstance(value, pandas.Interval):
+        return {"left": value.left, "right": value.right, "closed": value.closed}
+    return str(value) if isinstance(value, pandas.Period) else UNKNOWN
 
 
-def _index_columns(frame: Any) -> Iterator[tuple[Any, Any]]:
+def _index_columns(frame: Any) -> Iterator[tuple[int, Any]]:
     """The levels of the index that are data: not row numbers without a name, and not copies of a column."""
     for number, name in enumerate(frame.index.names):
         level = frame.index.get_level_values(number)
         if name is None:
             if level.dtype.kind not in "iu" and len(level):
-                yield f"level_{number}" if frame.index.nlevels > 1 else "index", level
+                yield number, f"level_{number}" if frame.index.nlevels > 1 else "index"
         elif not any(title == name and level.array.equals(column.array) for title, column in frame.items()):
-            yield name, level
+            yield number, name
 
 
 def _pandas_column(column: Any, pandas: Any) -> Any:
@@ -131,7 +117,7 @@ def _pandas_column(column: Any, pandas: Any) -> Any:
 
 def _of_polars(value: Any, polars: Any) -> Any:
     if isinstance(value, polars.DataFrame):
-        return value.to_dict()
+        return Labelled(value.to_dict(), lambda: frame_labels.of_polars(value))
     if not isinstance(value, polars.Series):
         return UNKNOWN
     dtype = value.dtype
@@ -146,7 +132,8 @@ def _of_polars(value: Any, polars: Any) -> Any:
 
 def _of_arrow(value: Any, arrow: Any) -> Any:
     if isinstance(value, (arrow.Table, arrow.RecordBatch)):
-        return _named(zip(value.schema.names, value.columns, strict=True))
+        columns = _named(zip(value.schema.names, value.columns, strict=True))
+        return Labelled(columns, lambda: frame_labels.of_arrow(columns))
     if not isinstance(value, (arrow.Array, arrow.ChunkedArray)):
         return UNKNOWN
     types, kind = arrow.types, value.type
@@ -166,8 +153,11 @@ def _has_numpy() -> bool:
     return True
 
 
+_ATTOSECONDS: Final = {
+    **{unit: 1_000**power for power, unit in enumerate(("as", "fs", "ps", "ns", "us", "ms", "s"))},
+    **{unit: seconds * 10**18 for unit, seconds in (("m", 60), ("h", 3_600), ("D", 86_400), ("W", 604_800))},
+}
 _LIBRARIES: Final = {
-    "datetime": _of_datetime,
     "numpy": _of_numpy,
     "pandas": _of_pandas,
     "polars": _of_polars,

@@ -161,8 +161,6 @@ KEY_ADVICE: Final = (
 # Queues, topics and the other services.
 #: The scheduler has the same limit. Messages are kept in its memory and written to its store.
 MESSAGE_BYTES_MAX: Final = 8 << 20
-#: Lists and dicts that are nested deeper than this are pickled, unless the neutral form is asked for.
-PLAIN_MESSAGE_DEPTH_MAX: Final = 32
 #: The scheduler has the same limits for names, for the reason of a `nack`, and for delays and intervals.
 SERVICE_NAME_BYTES_MAX: Final = 255
 REASON_CHARACTERS_MAX: Final = 1_000

@@ -14,11 +14,13 @@ from typing import Any, Final
 
 from isthmus_bridge import mapped, neutral, neutral_arrays
 from isthmus_bridge.pickles import pickling
+from isthmus_bridge.values.both_forms import with_neutral_form
+from isthmus_bridge.values.exactness import is_exact
 
 from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._protocol.wire import NEUTRAL, PICKLE
-from .._services.codec import Codec, decode, is_plain
+from .._services.codec import Codec, decode
 from ..errors import MessageTooLarge, NotSerializable, pickling_error
 from .units import Bytes, Encoded
 
@@ -70,7 +72,8 @@ def encode_value(value: Any, codec: Codec) -> Encoded:
 def _parts(value: Any, codec: Codec) -> list[Bytes]:
     if codec == "neutral":
         return _neutral_parts(value)
-    if codec is None and (is_plain(value) or _is_simple_array(value)):
+    # Large arrays inside of other values are read in place only from a pickle.
+    if codec is None and (is_exact(value, large_arrays=False) or _is_simple_array(value)):
         try:
             return _neutral_parts(value)
         except (neutral.NeutralError, ValueError):
@@ -79,7 +82,7 @@ def _parts(value: Any, codec: Codec) -> list[Bytes]:
     with mapped.copied():
         data, buffers = pickling.dump(value)
     if not buffers:
-        return [_PICKLE_HEAD, data]
+        return [_PICKLE_HEAD, data if codec else with_neutral_form(value, data)]
     contents: list[Bytes] = [data, *(buffer.raw() for buffer in buffers)]
     head = struct.pack(f"<BxI{len(contents)}Q", _WITH_BUFFERS, len(contents), *map(len, contents))
     parts: list[Bytes] = [head]

@@ -36,8 +36,8 @@ def encode(value: Any, codec: Any) -> tuple[bytes, bytes]:
     number, data = shared.encode(value, codec)
     if number == PICKLE and codec is None:
         raise NotSerializable(
-            f"the message, a {type(value).__name__}, is not made of None, bool, int, float, str, bytes, list "
-            'and dict alone. On Redis, pass codec="neutral" for tuples, arrays and times, or pass '
+            f"the message, a {type(value).__name__}, would not arrive as it is without a pickle. On Redis, "
+            'pass codec="neutral" to send tuples as lists and objects as dicts, or pass '
             'codec="pickle" here and in the consumers if all who can write to Redis may run code in them'
         )
     return b"pickle" if number == PICKLE else b"msgpack", data

@@ -7,6 +7,8 @@ from typing import Any, Final, Literal, TypeAlias
 
 from isthmus_bridge import neutral
 from isthmus_bridge.pickles.pickling import dump_by_value
+from isthmus_bridge.values.both_forms import with_neutral_form
+from isthmus_bridge.values.exactness import is_exact
 
 from .._base import limits
 from .._base.interrupts import raise_if_from_handler
@@ -16,7 +18,6 @@ from ..errors import MessageTooLarge, NotSerializable, pickling_error
 #: The argument `codec` of a queue or a topic. None chooses for each value.
 Codec: TypeAlias = Literal["neutral", "pickle"] | None
 
-_SCALARS: Final = frozenset({type(None), bool, int, float, str, bytes})
 #: MessagePack's markers of bytes and of text with a length of 8 bits.
 _SHORT_BYTES, _SHORT_TEXT = 0xC4, 0xD9
 _SHORT_BYTES_HEADS: Final = tuple(bytes((_SHORT_BYTES, length)) for length in range(256))
@@ -47,40 +48,17 @@ def encode(value: Any, codec: Codec) -> tuple[int, bytes]:
 
 def _encode(value: Any, codec: Codec) -> tuple[int, bytes]:
     if codec == "neutral":
-        return NEUTRAL, neutral.pack(value)
-    if codec is None and _is_plain(value, set()):
+        # Programs in other languages read this as plain MessagePack.
+        return NEUTRAL, neutral.pack(value, labels=False)
+    if codec == "pickle":
+        return PICKLE, dump_by_value(value)
+    if is_exact(value):
         try:
             return NEUTRAL, neutral.pack(value)
         except neutral.NeutralError:
             # A huge integer, or text that is not valid Unicode.
             pass
-    return PICKLE, dump_by_value(value)
-
-
-def is_plain(value: Any) -> bool:
-    """Whether the neutral form of a value gives back the same types."""
-    return type(value) in _SCALARS or _is_plain(value, set())
-
-
-def _is_plain(value: Any, around: set[int]) -> bool:
-    """Whether the neutral form gives back the same types. `around` has the containers that it is in."""
-    kind = type(value)
-    if kind is dict:
-        if not _SCALARS.issuperset(map(type, value)):
-            return False
-        items = value.values()
-    elif kind is list:
-        items = value
-    else:
-        return kind in _SCALARS
-    if _SCALARS.issuperset(map(type, items)):
-        return True
-    if id(value) in around or len(around) >= limits.PLAIN_MESSAGE_DEPTH_MAX:
-        return False
-    around.add(id(value))
-    is_plain = all(_is_plain(item, around) for item in items)
-    around.remove(id(value))
-    return is_plain
+    return PICKLE, with_neutral_form(value, dump_by_value(value))
 
 
 def decode(codec: int, data: bytes) -> Any:

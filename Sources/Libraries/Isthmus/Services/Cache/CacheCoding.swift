@@ -48,10 +48,11 @@ struct CacheCoding<Value: Codable & Sendable>: Sendable {
 
     private func decode(_ bytes: RawSpan) throws -> Value {
         var reader = ByteReader(bytes)
-        guard try reader.uint8("codec") == Codec.neutral.rawValue else {
-            throw NeutralError("it is pickled, which only Python reads")
-        }
+        let codec = Codec(rawValue: try reader.uint8("codec"))
         try reader.skip(Int(try reader.uint8("length of the padding")), "padding")
-        return try reading.read(NeutralValue(decoding: bytes.extracting(reader.offset..<bytes.byteCount)))
+        let payload = bytes.extracting(reader.offset..<bytes.byteCount)
+        if codec == .neutral { return try reading.read(NeutralValue(decoding: payload)) }
+        guard codec == .pickle else { throw NeutralError.pickled }
+        return try reading.read(NeutralValue(decoding: NeutralValue.bytes(beforePickle: payload)))
     }
 }

@@ -1,0 +1,82 @@
+"""Reduces records, enums, collections, paths and times to the types that have a neutral form."""
+
+from __future__ import annotations
+
+import dataclasses
+import sys
+from collections import deque
+from collections.abc import Mapping, ValuesView
+from collections.abc import Set as AbstractSet
+from datetime import date, datetime, timedelta
+from enum import Enum
+from pathlib import PurePath
+from types import SimpleNamespace
+from typing import Any, Final
+
+from isthmus_bridge.values import neutral_frames
+from isthmus_bridge.values.neutral_tags import DATE, UNKNOWN, Labelled, duration
+
+__all__ = ["plain"]
+
+#: Other mappings and sets may read a file or a database for each entry.
+_MODULES_OF_COLLECTIONS: Final = frozenset({"builtins", "collections"})
+
+
+def plain(value: Any) -> Any:
+    """A simpler value that stands for this one, or `UNKNOWN`. Raises `ValueError` with the reason."""
+    if isinstance(value, Enum):
+        return value.value
+    if isinstance(value, date) and not isinstance(value, datetime):
+        return {DATE: date.isoformat(value)}
+    if isinstance(value, timedelta):
+        microseconds = (value.days * 86_400 + value.seconds) * 10**6 + value.microseconds
+        # That of pandas has nanoseconds.
+        return duration(microseconds * 10**12 + getattr(value, "nanoseconds", 0) * 10**9)
+    if isinstance(value, PurePath):
+        return Labelled(str(value), lambda: {"path": True})
+    for convert in (_record, _collection):
+        if (found := convert(value)) is not UNKNOWN:
+            return found
+    return neutral_frames.plain(value)
+
+
+def _record(value: Any) -> Any:
+    kind = type(value)
+    if issubclass(kind, (tuple, list)):
+        return Labelled(list(value), lambda: {"keys": list(value._fields)})
+    if dataclasses.is_dataclass(kind):
+        return _fields(value, [field.name for field in dataclasses.fields(kind)])
+    if hasattr(kind, "__attrs_attrs__"):
+        return _fields(value, [field.name for field in kind.__attrs_attrs__])
+    if kind is SimpleNamespace:
+        return vars(value)
+    pydantic = sys.modules.get("pydantic.main")
+    if pydantic is not None and isinstance(value, pydantic.BaseModel):
+        # Not `model_dump`, whose serializers would give other types than the fields have.
+        if getattr(kind, "__pydantic_root_model__", False):
+            return value.root
+        return dict(pydantic.BaseModel.__iter__(value)) | _fields(
+            value, getattr(kind, "model_computed_fields", ())
+        )
+    return UNKNOWN
+
+
+def _fields(value: Any, names: Any) -> dict[str, Any]:
+    try:
+        return {name: getattr(value, name) for name in names}
+    except AttributeError as error:
+        raise ValueError(f"{error}: give each field a value") from None
+
+
+def _collection(value: Any) -> Any:
+    if isinstance(value, (set, frozenset)):
+        # The order of a set differs from process to process.
+        try:
+            return sorted(value)
+        except (TypeError, ArithmeticError):
+            return list(value)
+    if type(value).__module__ not in _MODULES_OF_COLLECTIONS:
+        return UNKNOWN
+    if isinstance(value, Mapping):
+        return dict(value)
+    return list(value) if isinstance(value, (deque, AbstractSet, ValuesView)) else UNKNOWN

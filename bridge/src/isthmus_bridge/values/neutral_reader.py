@@ -1,0 +1,224 @@
+"""Decodes neutral values; see `isthmus_bridge.neutral`."""
+
+from __future__ import annotations
+
+import struct
+from typing import TYPE_CHECKING, Any
+
+from isthmus_bridge import neutral_arrays
+from isthmus_bridge._limits import NEUTRAL_DEPTH_MAX
+from isthmus_bridge.values import neutral_runs, neutral_scalars, neutral_tags
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+EXTENSION_ARRAY = 1
+EXTENSION_DEPENDENCY = 2
+EXTENSION_PADDED_ARRAY = 6
+
+KEY_TYPES = (str, int, float, bytes, bool, type(None))
+
+SHORT_LIST = 8
+"""Shorter lists are encoded and decoded element by element."""
+
+
+class NeutralError(TypeError):
+    """A value has no neutral form, or data is not a valid neutral value."""
+
+    # Tracebacks and stored pickles have this name.
+    __module__ = "isthmus_bridge.neutral"
+
+
+def unpack(data: bytes | bytearray | memoryview, *, dependency: Callable[[int], Any] | None = None) -> Any:
+    """Decode one value. `dependency` returns the values of dependencies by their numbers.
+
+    Arrays become writable NumPy arrays, or `NeutralArray` if NumPy is not installed. Their data is copied,
+    except that of a padded array in writable memory.
+    Raises `NeutralError` for anything that `pack` would not have written.
+    """
+    reader = _Unpacker(memoryview(data).cast("B"), dependency)
+    value = reader.read(0)
+    if reader.offset != len(reader.data):
+        raise NeutralError(f"{len(reader.data) - reader.offset} bytes behind the end of a neutral value")
+    if reader.problem is not None:
+        raise NeutralError(f"value{_place(reader.problem, value, set()) or ''}: {reader.problem}")
+    return value
+
+
+def _place(wanted: object, value: Any, seen: set[int]) -> str | None:
+    if value is wanted:
+        return ""
+    if type(value) in {list, dict} and id(value) not in seen:
+        # The value of a dependency may contain itself.
+        seen.add(id(value))
+        for key, item in value.items() if type(value) is dict else enumerate(value):
+            if (rest := _place(wanted, item, seen)) is not None:
+                return f"[{key!r}]{rest}"
+    return None
+
+
+def _actor(form: dict[Any, Any]) -> Any:
+    """The handle of an actor. It stays a map where only the bridge is installed."""
+    from isthmus_bridge.runtime import client_features
+
+    try:
+        return client_features.load().actor(form)
+    except ModuleNotFoundError:
+        return form
+
+
+_FIXED: dict[int, struct.Struct] = {
+    0xCA: struct.Struct(">f"),
+    0xCB: struct.Struct(">d"),
+    0xCC: struct.Struct(">B"),
+    0xCD: struct.Struct(">H"),
+    0xCE: struct.Struct(">I"),
+    0xCF: struct.Struct(">Q"),
+    0xD0: struct.Struct(">b"),
+    0xD1: struct.Struct(">h"),
+    0xD2: struct.Struct(">i"),
+    0xD3: struct.Struct(">q"),
+}
+_LENGTHS = (struct.Struct(">B"), struct.Struct(">H"), struct.Struct(">I"))
+_FIXED_EXTENSIONS = {0xD4: 1, 0xD5: 2, 0xD6: 4, 0xD7: 8, 0xD8: 16}
+
+
+class _Unpacker:
+    def __init__(self, data: memoryview, dependency: Callable[[int], Any] | None) -> None:
+        self.data = data
+        self.end = len(data)
+        self.offset = 0
+        self.problem: ValueError | None = None
+        self.dependency = dependency
+
+    def take(self, count: int) -> memoryview:
+        start = self.offset
+        if count > self.end - start:
+            raise NeutralError(f"neutral value ends at byte {self.end}, {count} more wanted at {start}")
+        self.offset = start + count
+        return self.data[start : start + count]
+
+    def length(self, size: int) -> int:
+        form = _LENGTHS[size]
+        return int(form.unpack(self.take(form.size))[0])
+
+    def read(self, depth: int) -> Any:
+        offset = self.offset
+        if offset >= self.end:
+            self.take(1)
+        marker = self.data[offset]
+        self.offset = offset + 1
+        if marker < 0x80:
+            return marker
+        if marker >= 0xE0:
+            return marker - 0x100
+        if marker < 0x90:
+            return self.mapping(marker & 0x0F, depth)
+        if marker < 0xA0:
+            return self.sequence(marker & 0x0F, depth)
+        if marker < 0xC0:
+            return self.text(marker & 0x1F)
+        return self.marked(marker, depth)
+
+    def marked(self, marker: int, depth: int) -> Any:
+        if marker in _FIXED:
+            form = _FIXED[marker]
+            return form.unpack(self.take(form.size))[0]
+        if marker == 0xC0:
+            return None
+        if marker in (0xC2, 0xC3):
+            return marker == 0xC3
+        if 0xC4 <= marker <= 0xC6:
+            return bytes(self.take(self.length(marker - 0xC4)))
+        if 0xC7 <= marker <= 0xC9:
+            return self.extension(self.length(marker - 0xC7))
+        if marker in _FIXED_EXTENSIONS:
+            return self.extension(_FIXED_EXTENSIONS[marker])
+        if 0xD9 <= marker <= 0xDB:
+            return self.text(self.length(marker - 0xD9))
+        if marker in (0xDC, 0xDD):
+            return self.sequence(self.length(marker - 0xDB), depth)
+        if marker in (0xDE, 0xDF):
+            return self.mapping(self.length(marker - 0xDD), depth)
+        return self.with_long_length()
+
+    def with_long_length(self) -> Any:
+        start = self.offset - 1
+        marker, count = struct.unpack(">BQ", self.take(9))
+        if count < 1 << 32 or marker not in (0xC6, 0xC9, 0xDB):
+            raise NeutralError(f"the marker 0xc1 at byte {start} of a neutral value begins no long value")
+        if marker == 0xC6:
+            return bytes(self.take(count))
+        return self.extension(count) if marker == 0xC9 else self.text(count)
+
+    def text(self, count: int) -> str:
+        start = self.offset
+        try:
+            return str(self.take(count), "utf-8")
+        except UnicodeDecodeError as error:
+            raise NeutralError(f"text at byte {start} of a neutral value is not UTF-8: {error}") from None
+
+    def descend(self, depth: int) -> int:
+        if depth >= NEUTRAL_DEPTH_MAX:
+            raise NeutralError(f"a neutral value nested deeper than {NEUTRAL_DEPTH_MAX} levels")
+        return depth + 1
+
+    def sequence(self, count: int, depth: int) -> list[Any]:
+        below = self.descend(depth)
+        if count > len(self.data) - self.offset:
+            raise NeutralError(f"a list of {count} elements in {len(self.data) - self.offset} bytes")
+        if count < SHORT_LIST:
+            return [self.read(below) for _ in range(count)]
+        values: list[Any] = []
+        searches = neutral_runs.SearchPause()
+        while (rest := count - len(values)) and self.offset < len(self.data):
+            self.offset = neutral_runs.read_run(self.data, self.offset, rest, values)
+            searches.found(rest - (count - len(values)))
+            for _ in range(min(searches.pause, count - len(values))):
+                values.append(self.read(below))  # noqa: PERF401 - what was read before an error is dropped
+        if len(values) < count:
+            values.append(self.read(below))
+        return values
+
+    def mapping(self, count: int, depth: int) -> Any:
+        below = self.descend(depth)
+        if 2 * count > len(self.data) - self.offset:
+            raise NeutralError(f"a map of {count} entries in {len(self.data) - self.offset} bytes")
+        result: dict[Any, Any] = {}
+        for _ in range(count):
+            key = self.read(below)
+            if not isinstance(key, KEY_TYPES):
+                raise NeutralError(f"a map key of type {type(key).__name__} in a neutral value")
+            result[key] = self.read(below)
+        if count == 1 and key in neutral_tags.TAGS:
+            try:
+                return neutral_tags.restored(result)
+            except ValueError as error:
+                return self.unfit(str(error))
+        return _actor(result) if count == 2 and "isthmus.actor" in result else result
+
+    def unfit(self, problem: str) -> object:
+        """A stand-in for what Python cannot hold. Its place is searched later, at no cost to other values."""
+        self.problem = self.problem or ValueError(problem)
+        return self.problem
+
+    def extension(self, count: int) -> Any:
+        kind = self.take(1)[0]
+        body = self.take(count)
+        if kind in (EXTENSION_ARRAY, EXTENSION_PADDED_ARRAY):
+            try:
+                return (neutral_arrays.read if kind == EXTENSION_ARRAY else neutral_arrays.read_padded)(body)
+            except ValueError as error:
+                raise NeutralError(str(error)) from None
+        if kind == EXTENSION_DEPENDENCY:
+            if count != 4:
+                raise NeutralError(f"a dependency of {count} bytes in a neutral value")
+            if self.dependency is None:
+                raise NeutralError("a dependency where a neutral value may hold none")
+            return self.dependency(struct.unpack("<I", body)[0])
+        if kind in neutral_scalars.READERS:
+            try:
+                return neutral_scalars.READERS[kind](bytes(body))
+            except ValueError as error:
+                raise NeutralError(f"{error} in a neutral value") from None
+        raise NeutralError(f"unknown extension type {kind} in a neutral value")

@@ -1,0 +1,127 @@
+"""The maps with one entry that stand for other types (docs/internals/values.md)."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING, Any, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+DATE: Final = "isthmus.date"
+DICT: Final = "isthmus.dict"
+DURATION: Final = "isthmus.duration"
+FRAME: Final = "isthmus.frame"
+LABELLED: Final = "isthmus.labelled"
+TAGS: Final = frozenset({DATE, DICT, DURATION, FRAME, LABELLED})
+
+#: What a converter returns for a value that it does not know.
+UNKNOWN: Final = object()
+
+_MICROSECOND, _SECOND = 10**12, 10**18
+_DOUBLE_BITS: Final = 52
+
+
+class Labelled:
+    """A value with what only some readers need, such as the index of a series. `labels` makes that."""
+
+    __slots__ = ("labels", "value")
+
+    def __init__(self, value: Any, labels: Callable[[], dict[str, Any]]) -> None:
+        self.value = value
+        self.labels = labels
+
+
+class StructKey(dict[Any, Any]):
+    """A Swift struct as the key of a dict. Stored pickles may name it."""
+
+    def __hash__(self) -> int:  # type: ignore[override]
+        return hash(frozenset(self.items()))
+
+
+def are_labels_on() -> bool:
+    """Swift programs that were built with release 7a726401 or an earlier one cannot read labels."""
+    return os.environ.get("ISTHMUS_VALUE_LABELS") != "0"
+
+
+def duration(attoseconds: int) -> dict[str, Any]:
+    """The form of a duration."""
+    return {DURATION: divmod(attoseconds, _SECOND)}
+
+
+def restored(form: dict[Any, Any]) -> Any:
+    """The value that such a map stands for, or the map itself if it only looks like one.
+
+    Raises `ValueError` if Python cannot hold the value.
+    """
+    ((tag, content),) = form.items()
+    if tag == DATE and type(content) is str:
+        return _date(content) or form
+    if tag == FRAME and _are_columns(content):
+        return _frame(content, {})
+    if type(content) is not list:
+        return form
+    if tag == DURATION and list(map(type, content)) == [int, int]:
+        return _timedelta(content[0] * _SECOND + content[1])
+    if tag == DICT and len(content) % 2 == 0:
+        return _dict(content[::2], content[1::2])
+    if tag == LABELLED and len(content) == 2 and type(content[1]) is dict:
+        value, labels = content
+        return _frame(value, labels) if labels.get("frame") is True and _are_columns(value) else value
+    return form
+
+
+def _date(text: str) -> Any:
+    from datetime import date
+
+    try:
+        day = date.fromisoformat(text)
+    except ValueError:
+        return None
+    return day if day.isoformat() == text else None
+
+
+def _timedelta(attoseconds: int) -> Any:
+    from datetime import timedelta
+
+    microseconds = (attoseconds + _MICROSECOND // 2) // _MICROSECOND
+    error = abs(attoseconds - microseconds * _MICROSECOND)
+    # `Duration.seconds(1.1)` has the rounding error of its `Double`, which nobody has meant.
+    if error > (abs(attoseconds) >> _DOUBLE_BITS) + bool(microseconds):
+        raise ValueError(
+            f"a duration of {attoseconds / _SECOND!r} s is finer than the microseconds of a timedelta: round "
+            "it, or pass its seconds as a number"
+        )
+    try:
+        return timedelta(microseconds=microseconds)
+    except OverflowError:
+        raise ValueError(f"a duration of {attoseconds // _SECOND} s is too long for a timedelta") from None
+
+
+def _dict(keys: list[Any], values: list[Any]) -> dict[Any, Any]:
+    try:
+        made = dict(zip(map(_hashable, keys), values, strict=True))
+    except TypeError as error:
+        raise ValueError(f"a dict cannot have these keys ({error}): pass a list of pairs") from None
+    if len(made) < len(keys):
+        raise ValueError("two keys of the dictionary are equal in Python: pass a list of pairs")
+    return made
+
+
+def _hashable(key: Any) -> Any:
+    if type(key) is list:
+        return tuple(map(_hashable, key))
+    return StructKey({name: _hashable(item) for name, item in key.items()}) if type(key) is dict else key
+
+
+def _are_columns(content: Any) -> bool:
+    try:
+        return type(content) is dict and len(set(map(len, content.values()))) <= 1
+    except TypeError:
+        return False
+
+
+def _frame(columns: dict[str, Any], labels: dict[str, Any]) -> Any:
+    from isthmus_bridge.values import frame_restoring
+
+    return frame_restoring.frame(columns, labels)
