@@ -89,6 +89,7 @@ nav:
       - concepts/executors.md
   - Reference:
       - reference/options.md
+      - reference/values.md
       - reference/commands.md
       - reference/json.md
       - reference/errors.md
@@ -110,6 +111,7 @@ nav:
       - internals/code-tour.md
       - internals/architecture.md
       - internals/wire-protocol.md
+      - internals/values.md
       - internals/services.md
       - internals/shared-executors.md
       - internals/cache.md

@@ -45,7 +45,7 @@ def test_the_reader_of_messages_runs_no_pickle():
         neutral.unpack(STORED_RESULT)
 
 
-@pytest.mark.parametrize("rows", [10_000, 200_000])
+@pytest.mark.parametrize("rows", [50_000, 200_000])
 def test_large_arrays_are_sent_once(rows):
     array, frame = np.arange(rows), pd.DataFrame({"a": np.ones(rows), "b": np.zeros(rows)})
     data = result((array, frame))

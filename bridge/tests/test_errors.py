@@ -279,11 +279,11 @@ def test_neutral_chunks_report_failures() -> None:
     assert columns.unpacked(values) == [1, 2]
     assert (failure["class"], failure["problem"]) == ("ValueError", False)
     assert "invalid literal" in failure["traceback"]
-    made: list[object] = [1, {2}, 3]
+    made: list[object] = [1, 2j, 3]
     values, failure = neutral.unpack(neutral.pack(run_neutral_chunk(lambda n: made[n], [[0, 1, 2]])))
     assert values == [1]
     assert failure["problem"] is True
-    assert "set has no neutral form" in failure["message"]
+    assert "complex has no neutral form" in failure["message"]
 
 
 def test_an_exception_with_a_deep_traceback_keeps_its_class_beside_tblib() -> None:

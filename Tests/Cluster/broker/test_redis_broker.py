@@ -139,7 +139,7 @@ class Touch:
 
 @pytest.mark.timing
 def test_pickles_need_the_codec_on_both_sides(client, server, jobs, plain, name, tmp_path):
-    day = dt.date(2030, 1, 2)
+    day = (dt.date(2030, 1, 2),)
     with pytest.raises(isthmus.NotSerializable, match='codec="pickle"'):
         jobs.put(day)
     plain.xadd(name, {"pickle": pickle.dumps(Touch(tmp_path / "ran"))})

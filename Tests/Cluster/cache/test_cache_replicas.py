@@ -229,7 +229,7 @@ def test_swift_and_python_read_each_others_values(cluster):
     cluster.worker("--swift", str(RELEASE / "TestFunctions"))
     client = cluster.client()
     cache = client.cache("shared")
-    cache.put_many({"small": [1.0, 2.0], "large": np.full(500_000, 0.5), "pickled": (1.0,)})
+    cache.put_many({"small": [1.0, 2.0], "large": np.full(500_000, 0.5), "pickled": (1j,)})
     double = isthmus.swift("doubleInCache")
     assert client.submit(double, cache.name, "small").result(60) == 1
     assert client.submit(double, cache.name, "large").result(60) == 2

@@ -320,8 +320,8 @@ class SwiftFunction:
 def swift(name: str) -> SwiftFunction:
     """Refer to a registered Swift function. Pass the result to `submit` or `map` in place of a callable.
 
-    Arguments and results are sent in the neutral form, which supports None, bool, int, float, str, bytes,
-    list, dict and n-dimensional arrays, as well as data frames, `date`, `datetime`, `Decimal` and `UUID`.
+    Arguments may be plain values, dataclasses, enums, times, arrays and frames; docs/reference/values.md has
+    every type.
     """
     if not isinstance(name, str) or not name:
         raise TypeError(f"swift() takes the name of a registered function, not {name!r}")

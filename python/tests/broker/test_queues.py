@@ -62,7 +62,8 @@ def _cycle():
         ),
         ({"a": [1, {2: None}], "b": []}, wire.NEUTRAL),
         *((value, wire.PICKLE) for value in ((1,), [(1,)], {(1,): 2}, {1}, 2**64, "\ud800", bytearray(1))),
-        (dt.date(2020, 1, 1), wire.PICKLE),
+        (dt.date(2020, 1, 1), wire.NEUTRAL),
+        (dt.datetime(2020, 1, 1, tzinfo=dt.timezone(dt.timedelta(hours=1))), wire.PICKLE),
     ],
     ids=ascii,
 )
@@ -83,8 +84,8 @@ def test_a_codec_can_be_chosen(cluster, queue):
     queue.put(lambda: 3)
     pair, data, function = drained(queue)
     assert (pair, data, function()) == ([1, 2], b"x", 3)
-    with pytest.raises(isthmus.NotSerializable, match="set has no neutral form"):
-        cluster.queue(queue.name, codec="neutral").put({1})
+    with pytest.raises(isthmus.NotSerializable, match="complex has no neutral form"):
+        cluster.queue(queue.name, codec="neutral").put(1j)
 
 
 @pytest.mark.parametrize(

@@ -197,8 +197,8 @@ def test_a_swift_step_that_failed_is_tried_again(pipeline):
     for _ in range(2):
         with pytest.raises(Exception, match="2 is even"):
             pipeline.run(number=2)
-    with pytest.raises(isthmus.NotSerializable, match="set has no neutral form"):
-        pipeline.run(number={1})
+    with pytest.raises(isthmus.NotSerializable, match="complex has no neutral form"):
+        pipeline.run(number=1j)
     assert [statuses(run) for run in pipeline.runs()] == [{"odd": "failed"}] * 3
 
 

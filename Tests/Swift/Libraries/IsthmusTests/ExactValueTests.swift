@@ -23,7 +23,7 @@ private let source = """
     def items(text): yield from eval(text)
     def client():
         import isthmus
-        return isthmus.Client.current()
+        return isthmus.current()
     def forward(first, second):
         message = client().queue(first).get(timeout=30)
         client().queue(second).put(message.value).result()
@@ -178,6 +178,18 @@ private struct Seeded: RandomNumberGenerator {
         #expect(try await client.submit(.python(source: own, name: "f"), back, as: Bool.self).value)
         #expect(try await client.submit(.swift("echo"), back, as: [Int].self).value == [1])
         try await other.close()
+    }
+
+    @Test func `An object of a source text is the argument of a nested task`() async throws {
+        let own = """
+            import isthmus
+            class C:
+                def seven(self): return 7
+            def f():
+                with isthmus.current().actor(list, [C()]) as other: return other.pop().result().seven()
+            """
+        #expect(
+            try await SharedCluster.client.submit(.python(source: own, name: "f"), as: Int.self).value == 7)
     }
 
     @Test func `A result without any form fails only its readers`() async throws {

@@ -157,7 +157,7 @@ import Testing
             .python("builtins:bytes"), [1, 2, 3], as: Data.self, options: TaskOptions(result: .raw))
         #expect(try await raw.value == Data([1, 2, 3]))
         let set = try await client.submit(
-            .python("builtins:set"), [1, 2, 2], as: NoValue.self, options: TaskOptions(result: .pickle))
+            .python("builtins:set"), [1, 2, 2], as: [Int].self, options: TaskOptions(result: .pickle))
         #expect(try await client.submit(.python("builtins:len"), set, as: Int.self).value == 2)
         let error = await #expect(throws: IsthmusError.self) { _ = try await set.value }
         #expect("\(try #require(error))".contains("only Python reads"))

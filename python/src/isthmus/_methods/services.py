@@ -49,8 +49,8 @@ class ServiceMethods:
 
         Args:
             broker: `redis://host:port` keeps it in Redis Streams. Default: the scheduler keeps it.
-            codec: "neutral", which Swift reads too, or "pickle". Default: neutral for None, bool, int, float,
-                str, bytes, and lists and dicts of these; pickle for everything else. Redis also has "json",
+            codec: "neutral", which Swift reads too, or "pickle". Default: neutral if that keeps the types;
+                otherwise a pickle, which Swift reads if it is small. Redis also has "json",
                 and refuses a value that needs pickle unless this says "pickle".
             max_deliveries: after so many deliveries without an `ack`, a message becomes a dead letter.
             max_messages, max_bytes: the bound at which `put` waits or fails. Bytes may be a text like "1MiB".
@@ -123,8 +123,8 @@ class ServiceMethods:
             max_bytes: beyond this size, the least recently used entries are evicted. A text like "1GB" works.
             max_staleness: how many seconds old a read of a weak cache may be.
             timeout: after so many seconds, at most 300, an operation raises `CacheUnavailable`.
-            codec: "neutral", which Swift reads too, or "pickle". Default: neutral for None, bool, int, float,
-                str, bytes, lists and dicts of these, and NumPy arrays; pickle for everything else.
+            codec: "neutral", which Swift reads too, or "pickle". Default: neutral if that keeps the types;
+                otherwise a pickle, which Swift reads if it is small.
 
         The first four apply to all users of the cache, and None leaves one as it is. At first, a cache is
         strong, and has 2 replicas (all if it is eventual), 1 GiB and 1 second.

@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 import cloudpickle
 
-from isthmus_bridge import arrays, by_value, mapped
+from isthmus_bridge import arrays, by_value, mapped, sources
 from isthmus_bridge.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.graphs import Listing
 from isthmus_bridge.pickles.bundles import bundled
@@ -138,6 +138,7 @@ def pack(
         if MAIN in data:
             current.buffers = current.dependencies = None
             data = by_value.dumps(value, _take_buffer, is_owner=is_call, is_compared=is_compared)
+        data = sources.included(data)
         if _MANAGERS in sys.modules and _MANAGERS.encode() in data:
             client.share_authkey()
         buffers, dependencies = current.buffers, current.dependencies
