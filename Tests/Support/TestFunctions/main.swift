@@ -147,6 +147,7 @@ if CommandLine.arguments.dropFirst().first == "refetch" {
 registerMetricFunctions(in: &registry)
 registerFrameFunctions(in: &registry)
 registerSpans(in: &registry)
+registerSignatures(in: &registry)
 registry.registerGraphKernels()
 if CommandLine.arguments.dropFirst().first == "record-metrics" {
     try await recordMetrics(at: CommandLine.arguments[2])

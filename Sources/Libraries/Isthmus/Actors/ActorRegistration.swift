@@ -10,18 +10,26 @@ extension TaskRegistry {
     ///
     /// - Parameters:
     ///   - name: no function may have the same.
+    ///   - parameters: the names of the constructor's arguments, which callers can use as keywords.
+    ///   - documentation: the docstring in generated bindings.
     ///   - constructor: makes the actor from any number of arguments. It may be `async`, and may throw.
     ///   - methods: registers what clients can call.
     public mutating func registerActor<Instance: Actor, each Argument: Decodable & Sendable>(
-        _ name: String, _ constructor: @escaping @Sendable (repeat each Argument) async throws -> Instance,
+        _ name: String, parameters: [String]? = nil, documentation: String? = nil,
+        _ constructor: @escaping @Sendable (repeat each Argument) async throws -> Instance,
         methods: (inout ActorRegistration<Instance>) -> Void
     ) {
         var registration = ActorRegistration<Instance>(name: name)
         methods(&registration)
-        let reading = ArgumentList(name: name)
+        let signature = Signature(
+            .actor, name, parameters, documentation,
+            takes: Signature.list(repeat (each Argument).self), returns: NoValue.self)
+        let reading = ArgumentList(signature: signature)
         add(
-            name,
-            actor: RegisteredActor { [registration] values, host in
+            signature,
+            actor: RegisteredActor(methods: registration.methods.mapValues { $0.signature }) {
+                [registration] call, host in
+                let values = try signature.bind(call)
                 let arguments = try reading.read(values, as: repeat (each Argument).self)
                 let instance = try await constructor(repeat each arguments)
                 return try await LivingActor(instance, registration, host: host)
@@ -33,6 +41,11 @@ extension TaskRegistry {
 public struct ActorRegistration<Instance: Actor>: Sendable {
     typealias Method = @Sendable (isolated Instance, [NeutralValue]) async throws -> NeutralValue
 
+    struct Registered {
+        let signature: Signature
+        let body: Method
+    }
+
     struct Checkpointing {
         let interval: Int
         let save: @Sendable (isolated Instance) async throws -> NeutralValue
@@ -40,19 +53,22 @@ public struct ActorRegistration<Instance: Actor>: Sendable {
     }
 
     let name: String
-    private(set) var methods: [String: Method] = [:]
+    private(set) var methods: [String: Registered] = [:]
     private(set) var checkpointing: Checkpointing?
 
     /// Registers a method under a name.
     ///
     /// - Parameter body: gets the actor and any number of arguments. It may be `async`, and may throw.
     public mutating func method<each Argument: Decodable & Sendable, Value: Encodable & Sendable>(
-        _ name: String,
+        _ name: String, parameters: [String]? = nil, documentation: String? = nil,
         _ body: @escaping @Sendable (isolated Instance, repeat each Argument) async throws -> Value
     ) {
-        let reading = ArgumentList(name: "\(self.name).\(name)")
+        let signature = Signature(
+            .function, "\(self.name).\(name)", parameters, documentation,
+            takes: Signature.list(repeat (each Argument).self), returns: Value.self)
+        let reading = ArgumentList(signature: signature)
         let result = ResultWriting<Value>("\(self.name).\(name)")
-        addMethod(name) { instance, values in
+        addMethod(name, signature) { instance, values in
             let arguments = try reading.read(values, as: repeat (each Argument).self)
             return try result.write(try await body(instance, repeat each arguments))
         }
@@ -60,11 +76,14 @@ public struct ActorRegistration<Instance: Actor>: Sendable {
 
     /// Registers a method that returns nothing. Its value is `NoValue`, in Python `None`.
     public mutating func method<each Argument: Decodable & Sendable>(
-        _ name: String,
+        _ name: String, parameters: [String]? = nil, documentation: String? = nil,
         _ body: @escaping @Sendable (isolated Instance, repeat each Argument) async throws -> Void
     ) {
-        let reading = ArgumentList(name: "\(self.name).\(name)")
-        addMethod(name) { instance, values in
+        let signature = Signature(
+            .function, "\(self.name).\(name)", parameters, documentation,
+            takes: Signature.list(repeat (each Argument).self), returns: NoValue.self)
+        let reading = ArgumentList(signature: signature)
+        addMethod(name, signature) { instance, values in
             let arguments = try reading.read(values, as: repeat (each Argument).self)
             try await body(instance, repeat each arguments)
             return .null
@@ -90,15 +109,15 @@ public struct ActorRegistration<Instance: Actor>: Sendable {
             restore: { try await restore($0, try reading.read($1)) })
     }
 
-    mutating func addMethod(_ name: String, _ body: @escaping Method) {
+    mutating func addMethod(_ name: String, _ signature: Signature, _ body: @escaping Method) {
         precondition(methods[name] == nil, "two methods of \(self.name) are registered as \"\(name)\"")
-        methods[name] = body
+        methods[name] = Registered(signature: signature, body: body)
     }
 }
 
 /// Decodes the arguments of one call.
 struct ArgumentList: Sendable {
-    let name: String
+    let signature: Signature
 
     func read<each Argument: Decodable & Sendable>(
         _ values: [NeutralValue], as types: repeat (each Argument).Type
@@ -106,12 +125,13 @@ struct ArgumentList: Sendable {
         var count = 0
         for _ in repeat each types { count += 1 }
         guard values.count == count else {
-            throw CallFailure.miscounted(name, wanted: count, given: values.count, last: values.last)
+            throw CallFailure.miscounted(
+                signature.name, wanted: count, given: values.count, last: values.last)
         }
         var position = 0
         func next<One: Decodable & Sendable>(_ type: One.Type) throws -> One {
             position += 1
-            return try ArgumentReading<One>(name, position).read(values[position - 1])
+            return try ArgumentReading<One>(signature, position).read(values[position - 1])
         }
         return (repeat try next(each types))
     }

@@ -2,8 +2,9 @@ import Wire
 
 /// An actor of a registry, without its type.
 struct RegisteredActor: Sendable {
+    let methods: [String: Signature]
     /// Takes the arguments of the constructor, and the context of the task that keeps the executor.
-    let construct: @Sendable ([NeutralValue], TaskContext) async throws -> any HostedActor
+    let construct: @Sendable (CallArguments, TaskContext) async throws -> any HostedActor
 }
 
 /// The actor that lives in this executor.
@@ -11,7 +12,7 @@ protocol HostedActor: Sendable {
     /// - Parameters:
     ///   - arguments: the name of a method, then its arguments.
     ///   - entered: called on the actor just before the method begins.
-    func call(_ arguments: [NeutralValue], entered: @Sendable () -> Void) async throws -> NeutralValue
+    func call(_ arguments: CallArguments, entered: @Sendable () -> Void) async throws -> NeutralValue
     /// Saves what a successor needs.
     func end() async throws
 }
@@ -40,8 +41,8 @@ struct LivingActor<Instance: Actor>: HostedActor {
         self.checkpoints = checkpoints
     }
 
-    func call(_ arguments: [NeutralValue], entered: @Sendable () -> Void) async throws -> NeutralValue {
-        let name = arguments.first?.string ?? ""
+    func call(_ arguments: CallArguments, entered: @Sendable () -> Void) async throws -> NeutralValue {
+        let name = arguments.positional.first?.string ?? ""
         guard let method = registration.methods[name] else {
             let offered = registration.methods.keys.sorted().joined(separator: ", ")
             throw MethodNotFound(
@@ -49,7 +50,9 @@ struct LivingActor<Instance: Actor>: HostedActor {
         }
         let value: NeutralValue
         do {
-            value = try await run(method, on: instance, Array(arguments.dropFirst()), entered)
+            let own = CallArguments(
+                positional: Array(arguments.positional.dropFirst()), keywords: arguments.keywords)
+            value = try await run(method.body, on: instance, method.signature.bind(own), entered)
         } catch {
             // It may have changed the state before it threw. Its own error matters more than that of saving.
             try? await checkpoints?.callEnded()

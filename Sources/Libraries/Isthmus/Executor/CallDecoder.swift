@@ -2,7 +2,7 @@ import ExecutorRuntime
 import TaskModel
 import Wire
 
-/// Decodes the positional arguments of an attempt and replaces dependency placeholders with their values.
+/// Decodes the arguments of an attempt and replaces dependency placeholders with their values.
 struct CallDecoder {
     private let record: ReceivedRecord
     private let payload: ReceivedPayload
@@ -22,21 +22,26 @@ struct CallDecoder {
         dependencies = []
     }
 
-    mutating func arguments() throws(NeutralError) -> [NeutralValue] {
+    mutating func arguments() throws(NeutralError) -> CallArguments {
         let call = try value(payload, "the arguments")
         switch call {
         case .array(let elements):
             // Without dependencies there are no placeholders to replace.
-            if dependencies.isEmpty { return elements }
+            if dependencies.isEmpty { return CallArguments(positional: elements) }
             var arguments: [NeutralValue] = []
             for element in elements { arguments.append(try resolved(element)) }
-            return arguments
+            return CallArguments(positional: arguments)
         case .map:
-            guard case .array(let elements)? = call["args"], call["kwargs"] == .map([]) else {
-                throw NeutralError("Swift functions take positional arguments only")
+            guard case .array(let elements)? = call["args"], case .map(let pairs)? = call["kwargs"] else {
+                throw NeutralError("the arguments are a map without args and kwargs")
             }
-            var arguments: [NeutralValue] = []
-            for element in elements { arguments.append(try resolved(element)) }
+            var arguments = CallArguments(positional: [])
+            for element in elements { arguments.positional.append(try resolved(element)) }
+            for pair in pairs {
+                guard let name = pair.key.string else { throw NeutralError("a keyword is \(pair.key.kind)") }
+                arguments.keywords.append(
+                    (name, dependencies.isEmpty ? pair.value : try resolved(pair.value)))
+            }
             return arguments
         case .null, .bool, .int, .unsigned, .float, .string, .bytes, .ndArray, .uuid, .decimal,
             .instant, .dependency:

@@ -5,12 +5,18 @@ import Wire
 struct ArgumentReading<Argument: Decodable & Sendable>: Sendable {
     private let name: String
     private let position: Int
+    private var parameter: String?
     private let reading = NeutralReading<Argument>()
 
     /// - Parameter position: the position of the argument, from 1.
     init(_ name: String, _ position: Int) {
         self.name = name
         self.position = position
+    }
+
+    init(_ signature: Signature, _ position: Int) {
+        self.init(signature.name, position)
+        parameter = signature.parameters?[position - 1]
     }
 
     func column(_ rows: CallRows) -> ArgumentColumn<Argument> {
@@ -25,8 +31,9 @@ struct ArgumentReading<Argument: Decodable & Sendable>: Sendable {
         do throws(NeutralError) {
             return try reading.read(value)
         } catch {
+            let place = parameter.map { "\"\($0)\"" } ?? "\(position)"
             throw .argumentsNotDecodable(
-                "argument \(position) of \(name) is not a \(Argument.self): \(error)")
+                "argument \(place) of \(name) is not a \(Argument.self): \(error)")
         }
     }
 }
@@ -94,12 +101,15 @@ struct ResultWriting<Value: Encodable & Sendable>: Sendable {
 // compiler knows the types and can inline the function into the loop.
 extension TaskRegistry {
     @usableFromInline mutating func add<Argument: Decodable & Sendable, Value: Encodable & Sendable>(
-        _ name: String, _ calls: @escaping @Sendable ([Argument], inout [Value]) throws -> Void
+        _ name: String, _ parameters: [String]?, _ documentation: String?,
+        _ calls: @escaping @Sendable ([Argument], inout [Value]) throws -> Void
     ) {
-        let reading = ArgumentReading<Argument>(name, 1)
+        let signature = Signature(
+            .function, name, parameters, documentation, takes: [Argument.self], returns: Value.self)
+        let reading = ArgumentReading<Argument>(signature, 1)
         let result = ResultWriting<Value>(name)
         add(
-            name,
+            signature,
             .plain { rows, results in
                 try rows.expect(1, name)
                 let (arguments, unread) = reading.column(rows).read()
@@ -115,12 +125,15 @@ extension TaskRegistry {
     mutating func add<
         First: Decodable & Sendable, Second: Decodable & Sendable, Value: Encodable & Sendable
     >(
-        _ name: String, _ calls: @escaping @Sendable ([First], [Second], inout [Value]) throws -> Void
+        _ name: String, _ parameters: [String]?, _ documentation: String?,
+        _ calls: @escaping @Sendable ([First], [Second], inout [Value]) throws -> Void
     ) {
-        let readings = (ArgumentReading<First>(name, 1), ArgumentReading<Second>(name, 2))
+        let signature = Signature(
+            .function, name, parameters, documentation, takes: [First.self, Second.self], returns: Value.self)
+        let readings = (ArgumentReading<First>(signature, 1), ArgumentReading<Second>(signature, 2))
         let result = ResultWriting<Value>(name)
         add(
-            name,
+            signature,
             .plain { rows, results in
                 try rows.expect(2, name)
                 let (first, unread) = readings.0.column(rows).read()

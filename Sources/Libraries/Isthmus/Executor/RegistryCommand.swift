@@ -1,4 +1,5 @@
 import ExecutorRuntime
+import FoundationEssentials
 import Posix
 
 extension TaskRegistry {
@@ -6,6 +7,7 @@ extension TaskRegistry {
     func run(_ arguments: [String]) async -> Int32 {
         switch arguments.first {
         case "--isthmus-executor": return await serveWorker()
+        case "--isthmus-signatures": return describe(avoiding: Set(arguments.dropFirst()))
         case "worker": return becomeWorker(Array(arguments.dropFirst()))
         case "--help", "-h", "help":
             StandardStream.output.write(Self.usage + "\n\nFunctions: \(names)\n")
@@ -17,6 +19,21 @@ extension TaskRegistry {
     }
 
     private var names: String { functions.keys.sorted().joined(separator: ", ") }
+
+    private func describe(avoiding types: Set<String>) -> Int32 {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = .sortedKeys
+        do {
+            let json = try encoder.encode(RegistryDescription(self, avoiding: types))
+            // The mark sets it apart from what the program prints itself.
+            BufferedOutput.flush()
+            StandardStream.output.write("\nisthmus signatures: \(String(decoding: json, as: UTF8.self))\n")
+            return 0
+        } catch {
+            StandardStream.error.write("the signatures cannot be written: \(error)\n")
+            return 70
+        }
+    }
 
     private func serveWorker() async -> Int32 {
         BufferedOutput.flushAtLineEnds()
@@ -84,6 +101,8 @@ extension TaskRegistry {
               `\(name) worker --help` lists every option
           isthmus up --swift \(CommandLine.arguments[0])
               serves them in a cluster of this machine
+          isthmus bindings --swift \(CommandLine.arguments[0]) -o functions.py
+              writes a typed Python module that calls them
         """
     }
 }

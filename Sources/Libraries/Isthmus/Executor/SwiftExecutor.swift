@@ -46,16 +46,16 @@ final class SwiftExecutor: Sendable {
     /// An attempt whose function was found, and whose arguments were read.
     struct Call: Sendable {
         let name: String
-        let body: TaskRegistry.Body
+        let function: TaskRegistry.Function
         let isChunked: Bool
-        let arguments: [NeutralValue]
+        let arguments: CallArguments
         let actor: (any HostedActor)?
 
         /// - Parameter entered: see `HostedActor.call`.
         func run(entered: @Sendable () -> Void = {}) async throws -> NeutralValue {
             if let actor { return try await actor.call(arguments, entered: entered) }
-            if isChunked { return try await ChunkedCall(body).run(arguments) }
-            return try await body.call(arguments)
+            if isChunked { return try await ChunkedCall(function).run(arguments.positional) }
+            return try await function.call(arguments)
         }
     }
 
@@ -159,7 +159,7 @@ final class SwiftExecutor: Sendable {
         }
         let key = FunctionKey(session: session, function: attempt.assignment.function)
         let definition = known.definitions[key]
-        guard let definition, let body = registry.functions[definition.name] else {
+        guard let definition, let function = registry.functions[definition.name] else {
             let offered = registry.functions.keys.sorted().joined(separator: ", ")
             return .failed(
                 Self.failure(
@@ -174,7 +174,7 @@ final class SwiftExecutor: Sendable {
                     "\(definition.name): there is no memory in this executor for \(attempt.record.missing) "
                         + "bytes of arguments"))
         }
-        let arguments: [NeutralValue]
+        let arguments: CallArguments
         do {
             var decoder = CallDecoder(attempt)
             arguments = try decoder.arguments()
@@ -185,24 +185,25 @@ final class SwiftExecutor: Sendable {
         }
         return .ready(
             Call(
-                name: definition.name, body: body, isChunked: definition.isChunked, arguments: arguments,
+                name: definition.name, function: function, isChunked: definition.isChunked,
+                arguments: arguments,
                 actor: known.actor))
     }
 
     /// Runs an initializer. If it fails, returns the error text for the tasks of its session.
     private func problem(of setup: ReceivedSetup, _ name: String) -> String? {
         let opening = "the initializer \(name) of the session failed: "
-        guard let body = registry.functions[name] else {
+        guard let function = registry.functions[name] else {
             return opening + "no Swift function of this name is registered in \(executable)"
         }
-        let arguments: [NeutralValue]
+        let arguments: CallArguments
         do {
             var decoder = CallDecoder(setup)
             arguments = try decoder.arguments()
         } catch {
             return opening + "\(error)"
         }
-        let result = perform(nil) { try await body.call(arguments) }
+        let result = perform(nil) { try await function.call(arguments) }
         // Output of an initializer belongs to no task, so it is attributed to the next one.
         BufferedOutput.flush()
         guard case .failure(let error) = result else { return nil }

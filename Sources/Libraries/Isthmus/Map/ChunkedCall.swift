@@ -6,9 +6,9 @@ import Wire
 /// element that failed, and a description of that failure (docs/internals/wire-protocol.md, "Chunks").
 /// Elements after the failed one are not run.
 struct ChunkedCall {
-    private let body: TaskRegistry.Body
+    private let function: TaskRegistry.Function
 
-    init(_ body: TaskRegistry.Body) { self.body = body }
+    init(_ function: TaskRegistry.Function) { self.function = function }
 
     @Sendable func run(_ arguments: [NeutralValue]) async throws -> NeutralValue {
         guard case .array(let lists)? = arguments.first, !lists.isEmpty else {
@@ -22,7 +22,7 @@ struct ChunkedCall {
         }
         var results = CallColumn.values([])
         do {
-            try await body.call(CallRows(columns: columns), &results)
+            try await function.body.call(function.signature.bind(CallRows(columns: columns)), &results)
         } catch {
             // A cancellation is not the failure of one element: the whole chunk ends as cancelled.
             if Task.isCancelled { throw error }

@@ -7,14 +7,17 @@ extension ActorRegistration {
     ///
     /// - Parameter body: gets the actor and any number of arguments, and returns an `AsyncSequence`.
     public mutating func stream<each Argument: Decodable & Sendable, Items: AsyncSequence & Sendable>(
-        _ name: String,
+        _ name: String, parameters: [String]? = nil, documentation: String? = nil,
         _ body: @escaping @Sendable (isolated Instance, repeat each Argument) async throws -> Items
     ) where Items.AsyncIterator: SendableMetatype, Items.Element: Encodable {
-        let reading = ArgumentList(name: "\(self.name).\(name)")
-        addMethod(name) { instance, values in
-            let (ticket, values) = try StreamProducer.split(values, reading.name)
+        let signature = Signature(
+            .stream, "\(self.name).\(name)", parameters, documentation,
+            takes: Signature.list(repeat (each Argument).self), returns: Items.Element.self)
+        let reading = ArgumentList(signature: signature)
+        addMethod(name, signature) { instance, values in
+            let (ticket, values) = try StreamProducer.split(values, signature.name)
             let arguments = try reading.read(values, as: repeat (each Argument).self)
-            var producer = try await StreamProducer(reading.name, ticket)
+            var producer = try await StreamProducer(signature.name, ticket)
             try await producer.run(try await body(instance, repeat each arguments))
             return .null
         }

@@ -11,17 +11,21 @@ extension TaskRegistry {
     ///
     /// - Parameter body: a function with any number of arguments, which returns an `AsyncSequence`.
     public mutating func registerStream<each Argument: Decodable & Sendable, Items: AsyncSequence>(
-        _ name: String, _ body: @escaping @Sendable (repeat each Argument) async throws -> Items
+        _ name: String, parameters: [String]? = nil, documentation: String? = nil,
+        _ body: @escaping @Sendable (repeat each Argument) async throws -> Items
     ) where Items: SendableMetatype, Items.AsyncIterator: SendableMetatype, Items.Element: Encodable {
+        let signature = Signature(
+            .stream, name, parameters, documentation,
+            takes: Signature.list(repeat (each Argument).self), returns: Items.Element.self)
         var count = 0
         func next<One: Decodable & Sendable>(_ type: One.Type) -> ArgumentReading<One> {
             count += 1
-            return ArgumentReading(name, count)
+            return ArgumentReading(signature, count)
         }
         let readings = (repeat next((each Argument).self))
         let wanted = count
         add(
-            name,
+            signature,
             .suspending { rows, results in
                 let (ticket, values) = try StreamProducer.split(
                     rows.isChunk ? [] : rows.columns.flatMap(\.values), name)
