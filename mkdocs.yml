@@ -34,6 +34,7 @@ nav:
       - guides/code.md
       - guides/swift-client.md
       - guides/swift-functions.md
+      - guides/typed-swift-functions.md
       - guides/commands.md
       - guides/retries.md
       - guides/resources.md
@@ -99,6 +100,7 @@ nav:
       - reference/scaling.md
       - reference/python-client.md
       - reference/swift-client.md
+      - reference/swift-signatures.md
       - reference/object-stores.md
       - reference/backends.md
       - reference/batches.md

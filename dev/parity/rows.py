@@ -295,7 +295,7 @@ ROWS: dict[str, list[Row]] = {
         Row(
             "its class",
             "",
-            "ActorRegistration; ActorRegistration.method; ActorRegistration.checkpoint*",
+            "ActorRegistration; ActorRegistration.method*; ActorRegistration.checkpoint*",
             "In Python, any class does",
         ),
         Row(
@@ -321,7 +321,7 @@ ROWS: dict[str, list[Row]] = {
         Row(
             "yielding items",
             "",
-            "TaskRegistry.registerStream; ActorRegistration.stream",
+            "TaskRegistry.registerStream*; ActorRegistration.stream*",
             "In Python, any generator does",
         ),
         Row("a stream of an actor", "ActorMethod.stream", "RemoteActor.stream*"),

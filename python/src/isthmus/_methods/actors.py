@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from .._actors.creation import Recipe, Settings
     from .._actors.handle import Actor
     from .._actors.listing import ActorStatus
     from .._actors.pool import ActorPool
@@ -52,11 +53,11 @@ class ActorMethods:
             get_if_exists: if an actor has this name, return that one.
             kwargs: further arguments of the constructor.
         """
-        from .._actors.creation import Recipe, Settings
+        from .._actors.creation import Settings
         from .._actors.handle import Actor
 
         settings = Settings(name, restarts, concurrency, detached, repeat_calls, get_if_exists)
-        recipe = Recipe(self._root(), self._task_options, cls, settings)
+        recipe = recipe_of(self, cls, settings)
         recipe.check_keywords(settings.given(), args)
         return Actor(recipe.make(args, kwargs))
 
@@ -72,14 +73,14 @@ class ActorMethods:
         **kwargs: Any,
     ) -> ActorPool:
         """Make `size` equal actors that share the calls; see `actor`. Each has the resources of the view."""
-        from .._actors.creation import Recipe, Settings
+        from .._actors.creation import Settings
         from .._actors.limits import POOL_SIZE_MAX
         from .._actors.pool import ActorPool
         from .._services.handle import check_integer
 
         check_integer("size", size, 1, POOL_SIZE_MAX)
         settings = Settings(restarts=restarts, concurrency=concurrency, repeat_calls=repeat_calls)
-        recipe = Recipe(self._root(), self._task_options, cls, settings)
+        recipe = recipe_of(self, cls, settings)
         recipe.check_keywords(["size", *settings.given()], args)
         return ActorPool([recipe.make(args, kwargs) for _ in range(size)], recipe.concurrency)
 
@@ -95,3 +96,10 @@ class ActorMethods:
         from .._actors.listing import listed
 
         return listed(self._root())
+
+
+def recipe_of(view: ActorMethods, cls: Callable[..., Any], settings: Settings) -> Recipe:
+    """The request for actors with the options of a client or a view."""
+    from .._actors.creation import Recipe
+
+    return Recipe(view._root(), view._task_options, cls, settings)

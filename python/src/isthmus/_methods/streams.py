@@ -16,7 +16,7 @@ class StreamMethods:
     """Runs generators."""
 
     @overload
-    def stream(self, fn: SwiftFunction, /, *args: Any) -> Stream[Any]: ...
+    def stream(self, fn: SwiftFunction, /, *args: Any, **kwargs: Any) -> Stream[Any]: ...
 
     @overload
     def stream(
