@@ -13,7 +13,7 @@ package import Wire
 public struct DataFrame: Hashable, Sendable {
     /// Each key is a string, and each value a list, or an array with at least one dimension.
     private var columns: [NeutralPair] = []
-    /// Python's descriptions of the columns that are as they came, by name. With them, it restores their types.
+    /// Python's descriptions of the columns that Swift has not set, with which it restores their types.
     private var types: [NeutralPair] = []
     /// Its description of the labels of rows and columns; null if the frame was made in Swift.
     private var axes = NeutralValue.null

@@ -88,7 +88,7 @@ def _pickled(value: Any, pieces: list[Piece]) -> tuple[list[Piece], list[Ranges]
             known[_address(piece)] = end, len(piece)
         end += len(piece)
     rest: list[Piece] = []
-    table = []
+    table: list[Ranges] = []
     for part in (memoryview(data), *(buffer.raw() for buffer in buffers)):
         ranges = _among(known, part) if known else None
         if ranges is None:

@@ -43,7 +43,7 @@ def plain(value: Any) -> Any:
 def _record(value: Any) -> Any:
     kind = type(value)
     if issubclass(kind, (tuple, list)):
-        return Labelled(list(value), lambda: {"keys": list(value._fields)})
+        return Labelled(list(value), lambda: {"keys": list(getattr(value, "_fields", ()))})
     if dataclasses.is_dataclass(kind):
         return _fields(value, [field.name for field in dataclasses.fields(kind)])
     if hasattr(kind, "__attrs_attrs__"):
