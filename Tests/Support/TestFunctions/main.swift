@@ -29,6 +29,8 @@ registry.register("flipped") { (point: Point) in Point(x: point.y, y: point.x) }
 registry.register("add1") { (a: Int) in a + 1 }
 registry.register("nothing") { (_: Int) in }
 registry.register("throws") { (text: String) throws -> Int in throw Oops(description: text) }
+struct EmptyShelf: LocalizedError { var errorDescription: String? { "the shelf is empty" } }
+registry.register("throwsLocalized") { (_: Int) throws -> Int in throw EmptyShelf() }
 registry.register("traps") { (index: Int) -> Int in
     print("about to trap")
     guard [1, 2, 3].indices.contains(index) else { fatalError("the index is out of range") }

@@ -11,7 +11,7 @@ A cancellation is not a failure of an element: the whole chunk ends as cancelled
 function are awaited one after another in a single coroutine.
 
 A client in another language defines its function with the entry `chunks` and receives the pair in neutral
-form. `failure` is then None or a map with `class`, `message`, `traceback` and `problem`. `problem` is true if
+form. `failure` is then None or `Failure.summary` with `traceback` and `problem`. `problem` is true if
 the function returned a value without a neutral form.
 """
 
@@ -96,8 +96,7 @@ def run_neutral_chunk(
     values, failure = done
     told: dict[str, object] | None = None
     if failure is not None:
-        told = {"class": failure.class_name, "message": failure.message, "traceback": failure.traceback}
-        told |= {"problem": False}
+        told = failure.summary() | {"traceback": failure.traceback, "problem": False}
     try:
         packed = neutral.pack(columns.packed(values))
     except neutral.NeutralError:

@@ -45,6 +45,21 @@ class Failure(NamedTuple):
     """The text that Python prints, without the frames of the bridge."""
     bases: tuple[str, ...] = ()
     """The names of the class and its base classes, in the order of the MRO, without `object`."""
+    attributes: tuple[tuple[str, bytes | None], ...] = ()
+    """See `values.exception_fields`."""
+
+    def summary(self) -> dict[str, object]:
+        """What the scheduler and clients in other languages learn, besides the traceback."""
+        return {
+            "class": self.class_name,
+            "message": self.message,
+            "bases": list(self.bases),
+            "attributes": [list(pair) for pair in self.attributes],
+        }
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # Who unpickles it has the exception itself, and may be a release that knows no `attributes`.
+        return Failure, self[:5]
 
 
 def exception_name(error: BaseException) -> str:
@@ -66,7 +81,17 @@ def describe(error: BaseException) -> Failure:
         message=_message(error),
         traceback=_traceback(error),
         bases=tuple(_class_name(kind) for kind in type(error).__mro__[:-1][:EXCEPTION_BASES_MAX]),
+        attributes=_attributes(error),
     )
+
+
+def _attributes(error: BaseException) -> tuple[tuple[str, bytes | None], ...]:
+    try:
+        from isthmus_bridge.values.exception_fields import fields
+
+        return fields(error)
+    except _RAISED_BY_CLASSES:
+        return ()
 
 
 def _message(error: BaseException) -> str:

@@ -127,8 +127,7 @@ def exception_parts(error: BaseException) -> tuple[Part, ...]:
 
 def failure_parts(failure: Failure) -> tuple[Part, ...]:
     """Encode an exception that was already described."""
-    facts = {"class": failure.class_name, "message": failure.message, "bases": list(failure.bases)}
-    summary = neutral.pack(facts)
+    summary = neutral.pack(failure.summary())
     parts: tuple[Part, ...] = (
         (TRACEBACK_PART, RAW, failure.traceback.encode(), ()),
         (SUMMARY_PART, NEUTRAL, summary, ()),

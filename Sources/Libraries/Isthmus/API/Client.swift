@@ -17,6 +17,7 @@ public final class Client: Sendable {
 
     let lease: SessionLease
     let settings: ClientSettings
+    let interpreter = Mutex<PythonInterpreter?>(nil)
     /// Keeps the embedded cluster of a detached client running.
     private let owner: Client?
     /// The address of the scheduler, with which other clients can join the same cluster.
@@ -189,8 +190,8 @@ public final class Client: Sendable {
     ///   - arguments: positional arguments, as `Codable` values. In Python, arrays become lists,
     ///     dictionaries and structs become dictionaries, `[UInt8]` becomes `bytes`, and `NDArray` becomes a
     ///     NumPy array. A `RemoteTask` is replaced by its value, which does not pass through this client.
-    ///     Inside arrays and dictionaries, use its `argument`.
-    ///   - keywords: keyword arguments, for Python functions only.
+    ///     Inside arrays and dictionaries, use its `argument`. A `PythonObject` stands for a copy.
+    ///   - keywords: keyword arguments. A Swift function takes them if it names its parameters.
     ///   - type: the type of the value.
     ///   - options: how to run the task.
     /// - Throws: `IsthmusError.argumentNotEncodable`, `limit`, `invalidFunction`, `invalidOptions`,

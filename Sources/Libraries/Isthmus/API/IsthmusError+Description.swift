@@ -59,6 +59,13 @@ extension PythonException: CustomStringConvertible {
     }
 }
 
+extension SwiftFailure {
+    /// The text that the author of an error has meant for people.
+    static func text(of error: any Error) -> String {
+        (error as? any LocalizedError)?.errorDescription ?? "\(error)"
+    }
+}
+
 extension SwiftFailure: CustomStringConvertible {
     /// The task, type and message.
     public var description: String {

@@ -1,3 +1,5 @@
+import Wire
+
 /// Why a task has no value, or could not be submitted.
 ///
 /// Every `description` says what happened, where, and what to do about it.
@@ -69,9 +71,25 @@ public enum IsthmusError: Error, Sendable, Hashable {
             false
         }
     }
+
+    /// The task that has failed; nil if the error is not about one.
+    var taskFailure: TaskFailure? {
+        switch self {
+        case .python(let exception): exception.task
+        case .swift(let failure): failure.task
+        case .executorCrashed(let task), .memoryLimit(let task), .timedOut(let task),
+            .deadlineExceeded(let task), .cancelled(let task), .lost(let task), .workerLost(let task),
+            .valueLost(let task), .initializerFailed(let task), .dependencyFailed(let task, _),
+            .refused(let task), .resultNotDecodable(let task):
+            task
+        case .limit, .argumentNotEncodable, .invalidFunction, .invalidOptions, .connection, .sessionLost,
+            .sessionRefused, .closed:
+            nil
+        }
+    }
 }
 
-/// An exception that a Python function raised, as text: the exception object itself cannot leave Python.
+/// An exception that a Python function raised, as a description: the exception object itself cannot leave Python.
 public struct PythonException: Sendable, Hashable {
     /// The class with its module, which is omitted for built-in classes: `ValueError`,
     /// `json.decoder.JSONDecodeError`.
@@ -82,13 +100,37 @@ public struct PythonException: Sendable, Hashable {
     public let traceback: String
     /// The task that raised it.
     public let task: TaskFailure
+    /// The base classes, named like `type`, the nearest first: `OSError`, `Exception`, `BaseException`.
+    public let bases: [String]
+    /// The public fields of the exception, such as `args`, `errno`, `filename` and those of a user's class.
+    public let attributes: [String: DynamicValue]
+    /// The names of the fields that are too large, or that Swift cannot read.
+    public let omittedAttributes: [String]
+
+    /// Whether `except name:` would catch it. The class is named like `type`.
+    public func isInstance(of name: String) -> Bool { type == name || bases.contains(name) }
+
+    /// An attribute as a Swift type; nil if it is `None` or is not among `attributes`.
+    ///
+    /// - Throws: `IsthmusError.resultNotDecodable` if it does not fit the type.
+    public func attribute<Value: Decodable>(_ name: String, as type: Value.Type = Value.self) throws -> Value? {
+        guard let value = attributes[name], value != .null else { return nil }
+        do {
+            return try NeutralValue(encoding: value).decoded(as: type)
+        } catch {
+            throw IsthmusError.resultNotDecodable(
+                TaskFailure(
+                    task: task.task, function: task.function, attempt: task.attempt, worker: task.worker,
+                    detail: "the attribute \(name) of \(self.type) does not fit: \(error)", output: ""))
+        }
+    }
 }
 
 /// An error that a registered Swift function threw.
 public struct SwiftFailure: Sendable, Hashable {
     /// The type of the error.
     public let type: String
-    /// `String(describing:)` of the error.
+    /// The `errorDescription` of a `LocalizedError`, otherwise `String(describing:)` of the error.
     public let message: String
     /// The task that threw it.
     public let task: TaskFailure

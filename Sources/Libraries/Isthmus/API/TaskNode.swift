@@ -114,15 +114,18 @@ struct GraphSubmission: ~Copyable {
     }
 
     nonisolated(nonsending) private func send(_ node: GraphNode, isWanted: Bool) async throws -> TaskHandle {
-        let tasks = node.call.dependencies.map { dependency in
+        var tasks: [TaskHandle] = []
+        defer { withExtendedLifetime(tasks) {} }
+        for dependency in node.call.dependencies {
             switch dependency {
-            case .task(let handle): handle.entry.id
-            case .node(let needed): submitted[needed.place]!.entry.id
+            case .task(let handle): tasks.append(handle)
+            case .node(let needed): tasks.append(submitted[needed.place]!)
+            case .object(let copy): tasks.append(try await copy.submit())
             }
         }
         var options = node.options ?? options
         options.isQuiet = !isWanted
         return try await lease.session.submit(
-            node.function, options, node.call.encoding, dependencies: tasks, lease: lease)
+            node.function, options, node.call.encoding, dependencies: tasks.map(\.entry.id), lease: lease)
     }
 }

@@ -202,24 +202,35 @@ struct ReceivedOutcome: Sendable {
     }
 
     private func exception(_ failure: TaskFailure, isSwift: Bool) -> IsthmusError {
-        let summary = summary
-        let type = summary?["class"]?.string ?? "an exception"
-        let message = summary?["message"]?.string ?? failure.detail
-        return exception(type, message, text(.traceback), failure, isSwift: isSwift)
+        exception(summary, text(.traceback), failure, isSwift: isSwift)
     }
 
     /// The error for what the function of a task raised or threw.
-    func exception(
-        _ type: String, _ message: String, _ traceback: String, _ entry: TaskEntry
-    ) -> IsthmusError {
-        exception(type, message, traceback, failure(of: entry), isSwift: entry.function.kind != .python)
+    func exception(_ summary: NeutralValue, _ traceback: String, _ entry: TaskEntry) -> IsthmusError {
+        exception(summary, traceback, failure(of: entry), isSwift: entry.function.kind != .python)
     }
 
     private func exception(
-        _ type: String, _ message: String, _ traceback: String, _ failure: TaskFailure, isSwift: Bool
+        _ summary: NeutralValue?, _ traceback: String, _ failure: TaskFailure, isSwift: Bool
     ) -> IsthmusError {
+        let type = summary?["class"]?.string ?? "an exception"
+        let message = summary?["message"]?.string ?? failure.detail
         if isSwift { return .swift(SwiftFailure(type: type, message: message, task: failure)) }
-        return .python(PythonException(type: type, message: message, traceback: traceback, task: failure))
+        var attributes: [String: DynamicValue] = [:]
+        var omitted: [String] = []
+        for case .array(let pair) in summary?["attributes"]?.listed ?? [] {
+            guard let name = pair.first?.string else { continue }
+            if case .bytes(let bytes)? = pair.last, let value = try? DynamicValue(NeutralValue(viewing: bytes)) {
+                attributes[name] = value
+            } else {
+                omitted.append(name)
+            }
+        }
+        let bases = summary?["bases"]?.listed.dropFirst().compactMap(\.string) ?? []
+        return .python(
+            PythonException(
+                type: type, message: message, traceback: traceback, task: failure, bases: bases,
+                attributes: attributes, omittedAttributes: omitted))
     }
 
     /// The error of the task that failed first, which the scheduler passes on to all dependent tasks.

@@ -51,7 +51,7 @@ extension Client {
         let about = try ActorAbout(constructor, repeatsCalls: options.repeatsCalls)
         let ofHost = try options.ofHost(about)
         guard options.outlivesClient, !lease.session.isDetached else {
-            let host = try await submitHost(constructor, call, ofHost)
+            let host = try await lease.submitHost(constructor, call, ofHost)
             return RemoteActor(id: host.entry.id.description, about: about, boundClient: self, host: host)
         }
         guard call.dependencies.isEmpty else {
@@ -63,7 +63,7 @@ extension Client {
         // The batch keeps no results, so it goes away with the actor.
         let keeper = try await detached(discardResults: true)
         do {
-            let id = try await keeper.submitHost(constructor, call, ofHost).entry.id
+            let id = try await keeper.lease.submitHost(constructor, call, ofHost).entry.id
             await keeper.close()
             return RemoteActor(id: id.description, about: about, boundClient: self)
         } catch {
@@ -71,13 +71,14 @@ extension Client {
             throw error
         }
     }
+}
 
-    private func submitHost(
+extension SessionLease {
+    func submitHost(
         _ constructor: TaskFunction, _ call: EncodedCall, _ options: TaskOptions
     ) async throws -> TaskHandle {
-        let session = lease.session
         let host = try await session.submit(
-            constructor, options, call.encoding, dependencies: try call.tasks(), lease: lease)
+            constructor, options, call.encoding, dependencies: try call.tasks(), lease: self)
         defer { session.stopAwaiting(host.entry.id) }
         do {
             try await session.flush()

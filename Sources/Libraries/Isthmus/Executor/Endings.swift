@@ -46,7 +46,7 @@ extension SwiftExecutor {
             case CallFailure.resultNotEncodable(let text):
                 return failure("ResultNotEncodable", .notSerializable, text)
             default:
-                return failure("\(type(of: error))", .none, "\(error)")
+                return failure("\(type(of: error))", .none, SwiftFailure.text(of: error))
             }
         }
     }

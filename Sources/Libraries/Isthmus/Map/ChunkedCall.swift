@@ -36,7 +36,7 @@ struct ChunkedCall {
             switch error {
             case CallFailure.argumentsNotDecodable(let text): ("ArgumentsNotDecodable", text, false)
             case CallFailure.resultNotEncodable(let text): ("ResultNotEncodable", text, true)
-            default: ("\(Swift.type(of: error))", "\(error)", false)
+            default: ("\(Swift.type(of: error))", SwiftFailure.text(of: error), false)
             }
         return .map([
             NeutralPair(.string("class"), .string(type)), NeutralPair(.string("message"), .string(message)),

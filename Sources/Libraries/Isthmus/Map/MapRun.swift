@@ -152,7 +152,7 @@ final class MapRun {
         } else {
             arguments = .array((target?.submission.leading ?? []) + rows.row(0))
         }
-        let call = try EncodedCall(arguments, dependencies)
+        let call = try EncodedCall(arguments, dependencies, for: function.kind)
         let task = try await lease.session.submit(
             function, target?.submission.options ?? options, call.encoding, dependencies: try call.tasks(),
             lease: lease)
@@ -232,11 +232,10 @@ extension ReceivedOutcome {
             throw unreadable("The value is \(value.kind) instead of the values of a chunk", nil, entry)
         }
         guard case .map = pair[1] else { return (values, nil) }
-        let type = pair[1]["class"]?.string ?? "an exception"
         let message = pair[1]["message"]?.string ?? ""
         if pair[1]["problem"] == .bool(true) {
             return (values, .resultNotDecodable(failure(of: entry, detail: message)))
         }
-        return (values, exception(type, message, pair[1]["traceback"]?.string ?? "", entry))
+        return (values, exception(pair[1], pair[1]["traceback"]?.string ?? "", entry))
     }
 }

@@ -480,6 +480,6 @@ struct KnownOfTask {
 extension IsthmusError {
     static let foreignDependency = IsthmusError.argumentNotEncodable(
         path: "",
-        problem: "it is a task of another client: "
+        problem: "it is a task of another client, or one of its Python objects: "
             + "await its value and pass that")
 }

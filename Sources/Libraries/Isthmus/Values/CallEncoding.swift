@@ -3,25 +3,26 @@ import Wire
 
 /// The encoded arguments of one call, and the tasks or nodes whose values they contain.
 struct EncodedCall: Sendable {
-    /// A submitted task, or a graph node that is not submitted yet, whose value is part of an argument.
+    /// A submitted task, or one that is not submitted yet, whose value is part of an argument.
     enum Dependency: Sendable {
         case task(TaskHandle)
         case node(GraphNode)
+        case object(PythonCopy)
     }
 
     let encoding: NeutralEncoding
     let dependencies: [Dependency]
 
     /// The ids of the tasks that this call depends on. Throws for nodes, which only `compute` can submit.
-    func tasks() throws(IsthmusError) -> [TaskID] {
+    nonisolated(nonsending) func tasks() async throws -> [TaskID] {
         var tasks: [TaskID] = []
         tasks.reserveCapacity(dependencies.count)
         for dependency in dependencies {
-            guard case .task(let handle) = dependency else {
-                throw .argumentNotEncodable(
-                    path: "", problem: "a TaskNode is an argument of other nodes; submit it with compute")
+            switch dependency {
+            case .task(let handle): tasks.append(handle.entry.id)
+            case .object(let copy): tasks.append(try await copy.task())
+            case .node: throw IsthmusError.misplacedNode
             }
-            tasks.append(handle.entry.id)
         }
         return tasks
     }
@@ -41,18 +42,11 @@ struct CallEncoder {
     mutating func finish(
         keywords: [String: any Encodable & Sendable] = [:]
     ) throws(IsthmusError) -> EncodedCall {
-        var call = NeutralValue.array(positional)
-        if !keywords.isEmpty {
-            guard kind != .swift else {
-                throw .argumentNotEncodable(path: "", problem: "Swift functions have no keyword arguments")
-            }
-            var named: [NeutralPair] = []
-            for (name, argument) in keywords.sorted(by: { $0.key < $1.key }) {
-                named.append(NeutralPair(.string(name), try encode(argument, "argument \(name)")))
-            }
-            call = .map([NeutralPair(.string("args"), call), NeutralPair(.string("kwargs"), .map(named))])
+        var named: [NeutralPair] = []
+        for (name, argument) in keywords.sorted(by: { $0.key < $1.key }) {
+            named.append(NeutralPair(.string(name), try encode(argument, "argument \(name)")))
         }
-        return try EncodedCall(call, dependencies)
+        return try EncodedCall(.call(positional, named), dependencies, for: kind)
     }
 
     /// Encodes the value of `put`. Nil if it contains tasks, whose values only an executor can insert.
@@ -76,23 +70,47 @@ struct CallEncoder {
     }
 }
 
+extension NeutralValue {
+    /// The arguments of a task.
+    static func call(_ positional: [NeutralValue], _ named: [NeutralPair]) -> NeutralValue {
+        if named.isEmpty { return .array(positional) }
+        return .map([
+            NeutralPair(.string("args"), .array(positional)), NeutralPair(.string("kwargs"), .map(named)),
+        ])
+    }
+}
+
+extension IsthmusError {
+    static let misplacedNode = IsthmusError.argumentNotEncodable(
+        path: "", problem: "a TaskNode is an argument of other nodes; submit it with compute")
+}
+
 extension EncodedCall {
-    init(_ call: NeutralValue, _ dependencies: NeutralDependencies) throws(IsthmusError) {
-        guard dependencies.tasks.count <= Limits.dependenciesPerTaskMax else {
+    static func check(dependencies count: Int) throws(IsthmusError) {
+        guard count <= Limits.dependenciesPerTaskMax else {
             throw .limit(
-                "the arguments contain \(dependencies.tasks.count) tasks, at most "
+                "the arguments contain \(count) tasks, at most "
                     + "\(Limits.dependenciesPerTaskMax) are allowed: gather them in several steps")
         }
+    }
+
+    init(_ call: NeutralValue, _ dependencies: NeutralDependencies, for kind: ExecutorKind) throws(IsthmusError) {
+        try Self.check(dependencies: dependencies.tasks.count)
         do {
             encoding = try NeutralEncoding(payload: call)
         } catch {
             throw .limit("the arguments cannot be sent: \(error)")
         }
-        self.dependencies = dependencies.owners.map { owner in
+        self.dependencies = try dependencies.owners.map { owner throws(IsthmusError) in
             switch owner {
-            case let handle as TaskHandle: .task(handle)
-            case let node as GraphNode: .node(node)
-            default: preconditionFailure("only tasks and nodes are dependencies")
+            case let handle as TaskHandle: return .task(handle)
+            case let node as GraphNode: return .node(node)
+            case let placeholder as PythonPlaceholder:
+                guard case .object(let object) = placeholder.content else {
+                    throw .argumentNotEncodable(path: "", problem: PythonFunction.misplaced)
+                }
+                return .object(PythonCopy(object, for: kind))
+            default: preconditionFailure("only tasks, nodes and handles are dependencies")
             }
         }
     }
@@ -122,7 +140,7 @@ public struct TaskInitializer: Sendable {
         self.arguments = try call.finish(keywords: keywords)
         guard self.arguments.dependencies.isEmpty else {
             throw IsthmusError.argumentNotEncodable(
-                path: "", problem: "an initializer runs before all tasks and takes no task as an argument")
+                path: "", problem: "an initializer runs before all tasks and takes no task as an argument, and no Python object")
         }
     }
 }

@@ -1,0 +1,162 @@
+import TaskModel
+import Wire
+
+/// One call of an interpreter. It is one task, unless Python calls a closure: that ends the task, and the
+/// closure's result is the argument of another, in which the call goes on.
+struct PythonCall: Sendable {
+    /// Whether this code runs in a closure that Python waits for.
+    @TaskLocal private static var isInClosure = false
+
+    private let process: PythonProcess
+    private let number: Int
+    private let began = ContinuousClock.now
+    private var hasTurn = false
+    /// The last callback that has arrived; 0 if there was none.
+    private var callback = 0
+    private var thrown: (callback: Int, error: any Error)?
+
+    private init(_ process: PythonProcess) {
+        self.process = process
+        number = process.nextNumber()
+    }
+
+    nonisolated(nonsending) static func run(_ request: PythonRequest) async throws -> PythonReply {
+        try Task.checkCancellation()
+        var call = PythonCall(request.process)
+        do {
+            let reply = try await call.converse(request)
+            call.finish(hasWaited: call.callback != 0)
+            return reply
+        } catch {
+            throw await call.fail(error, request)
+        }
+    }
+
+    nonisolated(nonsending) private mutating func converse(_ first: PythonRequest) async throws -> PythonReply {
+        var request = first
+        defer { withExtendedLifetime(first) {} }
+        if Self.isInClosure {
+            request.flags.insert(.isNested)
+        } else if !request.closures.isEmpty {
+            try await takeTurn()
+        }
+        var reply = try await deliver(request)
+        guard reply.kind == .callback else { return reply }
+        let started = ContinuousClock.now - .microseconds(Int64(reply.outcome.head.ranMicroseconds))
+        while reply.kind == .callback {
+            let answer = try await answer(reply)
+            try checkTime(started, reply)
+            do {
+                reply = try await deliver(answer)
+            } catch let error as IsthmusError where error == process.end {
+                // Another error than `end`, which says that a call has not begun.
+                throw IsthmusError.lost(reply.outcome.failure(of: reply.entry, detail: "\(error)"))
+            }
+        }
+        return reply
+    }
+
+    nonisolated(nonsending) private mutating func takeTurn() async throws {
+        try await process.turns.enter()
+        hasTurn = true
+    }
+
+    /// Sends a request until the interpreter takes it.
+    nonisolated(nonsending) private mutating func deliver(
+        _ request: PythonRequest
+    ) async throws -> PythonReply {
+        while true {
+            try Task.checkCancellation()
+            let change = process.turns.nextChange
+            let reply = try await process.send(request, number: number)
+            if reply.kind != .later { return reply }
+            // One at a time, or all of them would be sent again after each change.
+            if !hasTurn, !request.flags.contains(.isAnswer) { try await takeTurn() }
+            await change.wait()
+        }
+    }
+
+    /// Runs the closure that Python has called.
+    nonisolated(nonsending) private mutating func answer(_ reply: PythonReply) async throws -> PythonRequest {
+        let parts = reply.content.listed
+        guard parts.count == 5, let function = process.closure(try parts[1].decoded(as: Int.self)) else {
+            throw process.end ?? reply.outcome.unreadable("Python calls an unknown closure", nil, reply.entry)
+        }
+        callback = try parts[0].decoded(as: Int.self)
+        let objects = zip(try parts[2].decoded(as: [Int].self), parts[3].listed).map { [process] in
+            PythonReference(process, $0, form: $1).object
+        }
+        let names = parts[4].listed.compactMap(\.string)
+        let keywords = Dictionary(zip(names, objects.suffix(names.count))) { $1 }
+        do {
+            return try await Self.$isInClosure.withValue(true) { [process] in
+                var answer = PythonRequest(process, verb: "returned", .isAnswer)
+                try await answer.add([try await function.body(objects.dropLast(names.count), keywords)])
+                return answer
+            }
+        } catch {
+            thrown = (callback, error)
+            var answer = PythonRequest(process, verb: "threw", .isAnswer)
+            try await answer.add(PythonFunction.told(error, number: callback))
+            return answer
+        }
+    }
+
+    /// The cluster limits each task, but the limits are meant for the whole call.
+    private func checkTime(_ started: ContinuousClock.Instant, _ reply: PythonReply) throws(IsthmusError) {
+        func failure(_ limit: Duration) -> TaskFailure {
+            reply.outcome.failure(of: reply.entry, detail: "with its closures, it took over \(limit.shown)")
+        }
+        if let limit = process.callOptions.timeout, .now - started > limit { throw .timedOut(failure(limit)) }
+        if let limit = process.callOptions.deadline, .now - began > limit {
+            throw .deadlineExceeded(failure(limit))
+        }
+    }
+
+    private func finish(hasWaited: Bool) {
+        if hasWaited { process.turns.change() }
+        if hasTurn { process.turns.leave() }
+    }
+
+    /// Cleans up, and returns the error for the caller.
+    private func fail(_ error: any Error, _ request: PythonRequest) async -> any Error {
+        if process.hasClosures {
+            let unwound = Promise<Void>()
+            Task.detached {
+                var call = self
+                await call.abandon()
+                withExtendedLifetime(request) { unwound.resolve(.success(())) }
+            }
+            // The caller's next call should not find the locks of this one still taken.
+            if !request.closures.isEmpty || callback != 0 {
+                await Task { await unwound.wait(within: Limits.pythonUnwindWait) }.value
+            }
+        } else {
+            // A call that was stopped too late has stored its result.
+            process.release([number])
+            finish(hasWaited: false)
+        }
+        guard let thrown, case IsthmusError.python(let exception) = error,
+            exception.attributes["swift_callback"]?.int == thrown.callback
+        else { return error }
+        return thrown.error
+    }
+
+    /// Python may wait for a closure of this call, even if no callback has arrived here. This ends the wait.
+    private mutating func abandon() async {
+        var request = PythonRequest(process, verb: "abandoned", .isAnswer)
+        request.isCleanup = true
+        try? await request.add([callback])
+        while true {
+            do {
+                _ = try await deliver(request)
+            } catch IsthmusError.cancelled {
+                // The call has ended so, or `cancelAll` has caught the request. Repeating it does no harm.
+                continue
+            } catch {}
+            break
+        }
+        process.release([number])
+        finish(hasWaited: true)
+    }
+}

@@ -1,0 +1,80 @@
+/// A Swift closure that Python can call.
+///
+///     let cost = PythonFunction { (x: [Double]) in (x[0] - 3) * (x[0] - 3) }
+///     let best = try await optimize.minimize(cost, [0.0])
+///
+/// The closure runs in this program, and may use handles. It returns anything that can be an argument. It is
+/// kept for as long as Python refers to it. What it throws is a `SwiftError` in Python; if Python does not
+/// catch that, the call throws the original error.
+public final class PythonFunction: Sendable {
+    /// Thrown by a closure to raise a certain exception: `throw PythonFunction.Raise(python.StopIteration)`.
+    public struct Raise: Error {
+        /// An exception or its class.
+        public let exception: PythonObject
+
+        /// Makes the error.
+        public init(_ exception: PythonObject) { self.exception = exception }
+    }
+
+    typealias Body =
+        nonisolated(nonsending) @Sendable ([PythonObject], [String: PythonObject]) async throws -> Any?
+
+    let number = PythonPlaceholder.nextNumber()
+    /// Python refuses another number of arguments, and keywords. Nil: anything is accepted.
+    let parameters: Int?
+    let body: Body
+
+    private init(parameters: Int?, _ body: @escaping Body) {
+        self.parameters = parameters
+        self.body = body
+    }
+
+    /// A function with any arguments and keywords.
+    public static func variadic<Result>(
+        _ body: @escaping @Sendable ([PythonObject], [String: PythonObject]) async throws -> sending Result
+    ) -> PythonFunction {
+        PythonFunction(parameters: nil) { try await body($0, $1) }
+    }
+
+    /// A function without arguments.
+    public convenience init<Result>(_ body: @escaping @Sendable () async throws -> sending Result) {
+        self.init(parameters: 0) { _, _ in try await body() }
+    }
+
+    /// A function of one object.
+    public convenience init<Result>(
+        _ body: @escaping @Sendable (PythonObject) async throws -> sending Result
+    ) {
+        self.init(parameters: 1) { all, _ in try await body(all[0]) }
+    }
+
+    /// A function of one value.
+    public convenience init<First: Decodable & Sendable, Result>(
+        _ body: @escaping @Sendable (First) async throws -> sending Result
+    ) {
+        self.init(parameters: 1) { all, _ in try await body(all[0].value()) }
+    }
+
+    /// A function of two objects.
+    public convenience init<Result>(
+        _ body: @escaping @Sendable (PythonObject, PythonObject) async throws -> sending Result
+    ) {
+        self.init(parameters: 2) { all, _ in try await body(all[0], all[1]) }
+    }
+
+    /// A function of two values.
+    public convenience init<First: Decodable & Sendable, Second: Decodable & Sendable, Result>(
+        _ body: @escaping @Sendable (First, Second) async throws -> sending Result
+    ) {
+        self.init(parameters: 2) { all, _ in try await body(all[0].value(), all[1].value()) }
+    }
+
+    /// The argument from which `isthmus_bridge.objects.thrown` makes an exception.
+    ///
+    /// - Parameter number: by which the error is recognised if it comes back.
+    static func told(_ error: any Error, number: Int = 0) -> [Any?] {
+        if let raise = error as? Raise { return ["raise", raise.exception] }
+        let task = if case IsthmusError.python(let exception) = error { exception.task.task } else { "" }
+        return ["error", "\(type(of: error))", SwiftFailure.text(of: error), number, task]
+    }
+}

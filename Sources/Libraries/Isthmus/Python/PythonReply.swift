@@ -1,0 +1,50 @@
+import Wire
+
+/// The value of one task of an interpreter; see docs/internals/python-objects.md.
+struct PythonReply: Sendable {
+    enum Kind: Int {
+        case object, value, exhausted
+        /// The call waits for the result of a closure.
+        case callback
+        /// Nothing was done. The request can be sent again when a call that waits for a closure has ended.
+        case later
+    }
+
+    let kind: Kind
+    let content: NeutralValue
+    let outcome: ReceivedOutcome
+    let entry: TaskEntry
+    /// Made at once, so that the object is released even if nobody asks for it.
+    private let reference: PythonReference?
+
+    init(_ outcome: ReceivedOutcome, _ entry: TaskEntry, _ process: PythonProcess, number: Int) throws {
+        let form = try outcome.neutralValue(of: entry)
+        (self.outcome, self.entry) = (outcome, entry)
+        let parts = form.listed
+        if parts.isEmpty {
+            (kind, content, reference) = (.object, form, PythonReference(process, number, form: form))
+        } else if parts.count == 2, let kind = Kind(rawValue: try parts[0].decoded(as: Int.self)) {
+            (self.kind, content, reference) = (kind, parts[1], nil)
+        } else {
+            throw outcome.unreadable("The interpreter's reply is of another version", nil, entry)
+        }
+    }
+
+    func object() throws(IsthmusError) -> PythonObject {
+        guard let reference else { throw outcome.unreadable("The reply names no object", nil, entry) }
+        return reference.object
+    }
+
+    func value<Value: Decodable>() throws(IsthmusError) -> Value {
+        do throws(NeutralError) {
+            return try content.decoded(as: Value.self)
+        } catch {
+            throw outcome.unreadable("The value does not fit: \(error)", Value.self, entry)
+        }
+    }
+}
+
+extension NeutralValue {
+    /// The elements of a list; none for anything else.
+    var listed: [NeutralValue] { if case .array(let elements) = self { elements } else { [] } }
+}

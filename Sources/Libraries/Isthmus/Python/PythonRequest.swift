@@ -1,0 +1,148 @@
+import TaskModel
+import Wire
+
+/// The arguments of one task of an interpreter; see docs/internals/python-objects.md.
+struct PythonRequest: Sendable {
+    struct Flags: OptionSet {
+        let rawValue: Int
+
+        /// The reply is the value of the result, which is not kept.
+        static let wantsValue = Flags(rawValue: 1)
+        /// The last argument lists the places of recipes.
+        static let hasPlaces = Flags(rawValue: 2)
+        /// It comes from a closure that Python waits for, so it cannot be put off.
+        static let isNested = Flags(rawValue: 4)
+        /// It continues a call that waits for a closure.
+        static let isAnswer = Flags(rawValue: 8)
+    }
+
+    /// What a placeholder has become.
+    private enum Replacement {
+        case dependency(Int)
+        /// A list from which Python makes the object.
+        case recipe(String, [NeutralValue])
+    }
+
+    let process: PythonProcess
+    var flags: Flags
+    /// Whether it cleans up. Then it has no deadline, which could pass behind a long call.
+    var isCleanup = false
+    private let target: Int
+    private let path: [String]
+    private var positional: [NeutralValue] = []
+    private var named: [NeutralPair] = []
+    private(set) var tasks: [TaskHandle] = []
+    private(set) var closures: [PythonProcess.ClosureUse] = []
+    /// These must not be released before the request has been sent for the last time.
+    private var objects: [PythonObject] = []
+
+    init(_ process: PythonProcess, calling object: PythonObject, _ flags: Flags) {
+        (self.process, self.flags, target, path) = (process, flags, object.rootNumber, object.attributePath)
+        objects = [object]
+    }
+
+    init(_ process: PythonProcess, verb: String, _ flags: Flags) {
+        (self.process, self.flags, target, path) = (process, flags, PythonReference.verbs, [verb])
+    }
+
+    /// Encodes the arguments, and waits for the tasks among them.
+    nonisolated(nonsending) mutating func add(
+        _ arguments: [Any?], _ keywords: [(String, Any?)] = []
+    ) async throws {
+        let encoder = PythonArguments()
+        for argument in arguments {
+            positional.append(try encoder.encode(argument, placeOfNextArgument))
+        }
+        for (name, argument) in keywords {
+            guard !named.contains(where: { $0.key == .string(name) }) else {
+                throw IsthmusError.argumentNotEncodable(path: "argument \(name)", problem: "it is given twice")
+            }
+            named.append(NeutralPair(.string(name), try encoder.encode(argument, "argument \(name)")))
+        }
+        if encoder.dependencies.owners.isEmpty { return }
+        var rewriter = Rewriter()
+        for owner in encoder.dependencies.owners { rewriter.replacements.append(try await replace(owner)) }
+        positional = rewriter.rewrite(positional)
+        named = rewriter.rewrite(named)
+        positional.append(.array(rewriter.places))
+        flags.insert(.hasPlaces)
+        try EncodedCall.check(dependencies: tasks.count)
+        // In the actor's queue, a call that waits for a value would hold up all later ones.
+        for task in tasks { await task.session.lendingSlot { [entry = task.entry] in await entry.ended() } }
+    }
+
+    private var placeOfNextArgument: String {
+        if flags.contains(.isAnswer) { return "the result of the closure" }
+        return target == PythonReference.verbs ? "an operand" : "argument \(positional.count + 1)"
+    }
+
+    nonisolated(nonsending) private mutating func replace(
+        _ owner: (any AnyObject & Sendable)?
+    ) async throws -> Replacement {
+        switch (owner as? PythonPlaceholder)?.content {
+        case .built(let type, let parts): return .recipe(type, parts)
+        case .function(let function):
+            closures.append(PythonProcess.ClosureUse(function, process))
+            let parameters = function.parameters.map { NeutralValue($0) } ?? .null
+            return .recipe("closure", [NeutralValue(function.number), parameters])
+        case .object(let object):
+            if try await object.owningProcess() === process {
+                objects.append(object)
+                let path = object.attributePath.map { NeutralValue.string($0) }
+                return .recipe("object", [NeutralValue(object.rootNumber)] + path)
+            }
+            tasks.append(try await PythonCopy(object, for: .python).submit())
+        case nil:
+            guard let task = owner as? TaskHandle else { throw IsthmusError.misplacedNode }
+            tasks.append(task)
+        }
+        return .dependency(tasks.count - 1)
+    }
+
+    /// - Parameter number: names the call, and the entry of its result.
+    func encoding(number: Int, released: [Int]) throws(IsthmusError) -> NeutralEncoding {
+        // Python reads one string of bytes faster than several numbers.
+        var head = ByteWriter()
+        for word in [number, flags.rawValue, target] + released {
+            head.uint64(UInt64(truncatingIfNeeded: word))
+        }
+        let names: NeutralValue = path.count == 1 ? .string(path[0]) : .array(path.map { .string($0) })
+        let call = NeutralValue.call([.bytes(head.bytes), names] + positional, named)
+        do {
+            return try NeutralEncoding(payload: call)
+        } catch {
+            throw .limit("the arguments cannot be sent: \(error)")
+        }
+    }
+
+    /// Replaces placeholders, and notes where the recipes are, inner ones first. So Python need not search
+    /// the arguments, and cannot mistake data for a recipe.
+    private struct Rewriter {
+        var replacements: [Replacement] = []
+        var places: [NeutralValue] = []
+        var place: [NeutralValue] = []
+
+        mutating func rewrite(_ elements: [NeutralValue]) -> [NeutralValue] {
+            elements.enumerated().map { rewrite($1, at: .int(Int64($0))) }
+        }
+
+        mutating func rewrite(_ pairs: [NeutralPair]) -> [NeutralPair] {
+            pairs.map { NeutralPair($0.key, rewrite($0.value, at: $0.key)) }
+        }
+
+        private mutating func rewrite(_ value: NeutralValue, at key: NeutralValue) -> NeutralValue {
+            place.append(key)
+            defer { place.removeLast() }
+            if case .array(let elements) = value { return .array(rewrite(elements)) }
+            if case .map(let pairs) = value { return .map(rewrite(pairs)) }
+            guard case .dependency(let index) = value else { return value }
+            switch replacements[Int(index)] {
+            case .dependency(let index): return .dependency(UInt32(index))
+            case .recipe(let type, let parts):
+                let recipe = rewrite([.string(type)] + parts)
+                places.append(.array(place))
+                return .array(recipe)
+            }
+        }
+    }
+}

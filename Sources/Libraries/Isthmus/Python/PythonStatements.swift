@@ -1,0 +1,115 @@
+import TaskModel
+import Wire
+
+// What Python writes as a statement or a subscript. A Swift assignment cannot suspend or throw, so most of
+// them are methods.
+
+extension PythonObject {
+    /// `object[index]`. Several indices are a tuple, and a range of integers is a slice.
+    public subscript(indices: (any Sendable)?...) -> PythonObject {
+        get async throws { try await perform(.verb("get_item"), [self] + Self.keys(indices)).object() }
+    }
+
+    /// `object[index] = value`
+    nonisolated(nonsending) public func setItem(_ indices: Any?..., to value: Any?) async throws {
+        _ = try await perform(.verb("set_item"), [self, value] + Self.keys(indices))
+    }
+
+    /// `del object[index]`
+    nonisolated(nonsending) public func deleteItem(_ indices: Any?...) async throws {
+        _ = try await perform(.verb("delete_item"), [self] + Self.keys(indices))
+    }
+
+    private static func keys(_ indices: [Any?]) -> [Any?] { indices.map { PythonSlice(range: $0) ?? $0 } }
+
+    /// `object.name = value`
+    nonisolated(nonsending) public func setAttribute(_ name: String, to value: Any?) async throws {
+        _ = try await perform(.verb("set_attribute"), [self, name, value])
+    }
+
+    /// `del object.name`
+    nonisolated(nonsending) public func deleteAttribute(_ name: String) async throws {
+        _ = try await perform(.verb("delete_attribute"), [self, name])
+    }
+
+    /// `await object`, for a future or another awaitable. A call awaits its coroutine by itself.
+    @discardableResult
+    nonisolated(nonsending) public func awaited() async throws -> PythonObject {
+        try await perform(.verb("awaited"), [self]).object()
+    }
+
+    /// The elements of a tuple or another iterable. Python raises `ValueError` unless there are `count`.
+    nonisolated(nonsending) public func unpacked(count: Int) async throws -> [PythonObject] {
+        guard (0...Limits.unpackedObjectsMax).contains(count) else {
+            throw IsthmusError.limit(
+                "from 0 to \(Limits.unpackedObjectsMax) elements can be unpacked, not \(count): iterate")
+        }
+        let whole = if case .names = pathRoot { try await resolved() } else { self }
+        let process = try await whole.owningProcess()
+        let numbers = (0..<count).map { _ in process.nextNumber() }
+        do {
+            let forms = try await whole.perform(.verb("unpack"), [whole, numbers], [], .wantsValue).content
+            return zip(numbers, forms.listed).map { PythonReference(process, $0, form: $1).object }
+        } catch {
+            process.release(numbers)
+            throw error
+        }
+    }
+
+    /// `a, b = object`
+    public var tuple2: (PythonObject, PythonObject) {
+        get async throws {
+            let all = try await unpacked(count: 2)
+            return (all[0], all[1])
+        }
+    }
+
+    /// `a, b, c = object`
+    public var tuple3: (PythonObject, PythonObject, PythonObject) {
+        get async throws {
+            let all = try await unpacked(count: 3)
+            return (all[0], all[1], all[2])
+        }
+    }
+
+    /// `a, b, c, d = object`
+    public var tuple4: (PythonObject, PythonObject, PythonObject, PythonObject) {
+        get async throws {
+            let all = try await unpacked(count: 4)
+            return (all[0], all[1], all[2], all[3])
+        }
+    }
+
+    /// `with object as entered:`, or `async with`. The context is left also if `body` throws or is cancelled.
+    ///
+    /// If the context manager suppresses the error, the result is `()`, nil or `None`. A body with another
+    /// type of result has none to give then, so its error is thrown all the same.
+    @discardableResult
+    nonisolated(nonsending) public func with<Result>(
+        _ body: nonisolated(nonsending) (PythonObject) async throws -> Result
+    ) async throws -> Result {
+        // It knows whether it was entered, which a cancelled caller does not.
+        let context = try await perform(.verb("Context"), [self]).object()
+        let result: Result
+        do {
+            result = try await body(try await context.callAttribute("enter"))
+        } catch {
+            let process = try await context.owningProcess()
+            guard process.end == nil, try await context.leaveContext(after: error) else { throw error }
+            let none = PythonReference(process, 0, form: .null).object
+            let empty = (Result.self as? any ExpressibleByNilLiteral.Type)?.init(nilLiteral: ())
+            for case let nothing as Result in [empty ?? (), none] as [Any] { return nothing }
+            throw error
+        }
+        _ = try await context.leaveContext(after: nil)
+        return result
+    }
+
+    /// Returns whether the error is suppressed. It runs in a task of its own, which is not cancelled.
+    private func leaveContext(after error: (any Error)?) async throws -> Bool {
+        try await Task {
+            let told = error.map { $0 is CancellationError ? ["cancelled"] : PythonFunction.told($0) }
+            return try await callAttribute("leave", arguments: [told], as: Bool.self)
+        }.value
+    }
+}

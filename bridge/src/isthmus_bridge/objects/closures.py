@@ -1,0 +1,276 @@
+"""Calls Swift closures.
+
+An executor can only speak to a client by ending a task. So a callback ends the running task with a question,
+and the calling thread then runs the interpreter's tasks until one brings the answer. The call goes on as that
+task. What the closure does with handles thus runs in the thread that has called it, as it would in Python.
+"""
+
+from __future__ import annotations
+
+import atexit
+import itertools
+import os
+import sys
+import threading
+import weakref
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import _isthmus
+from isthmus_bridge import calls, endings, executor, neutral
+from isthmus_bridge.cancellation import TaskCancelled, coroutine
+from isthmus_bridge.objects import awaiting, table, thrown
+from isthmus_bridge.objects.limits import STACK_RESERVE, WAITING_CALLS_MAX
+from isthmus_bridge.runtime import output, work
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+_numbers = itertools.count(1)
+_PROCESS = os.getpid()
+
+
+class Answer(NamedTuple):
+    """How a closure has ended."""
+
+    how: str
+    """`returned`, `threw`, or `abandoned` if Swift no longer waits for the call."""
+    parts: Callable[[], Sequence[Any]]
+
+
+class _Call:
+    """A call from Swift that has not ended."""
+
+    def __init__(self, number: int) -> None:
+        self.number = number
+        self.is_open = True
+        self.is_abandoned = False
+        self.thread = threading.current_thread()
+        self.waiting: _Callback | None = None
+
+
+class _Callback:
+    """A call of a closure that has not ended."""
+
+    def __init__(self) -> None:
+        self.number = next(_numbers)
+        self.thread = threading.current_thread()
+        self.call: _Call | None = None
+
+
+class _Stack:
+    """The calls that have not ended. All but the last wait for a closure."""
+
+    def __init__(self) -> None:
+        self.is_used = False
+        """Until the first closure arrives, calls save the time to enter themselves."""
+        self._calls: list[_Call] = []
+        self._queued: set[_Callback] = set()
+        self._changed = threading.Condition()
+
+    def is_occupied(self) -> bool:
+        """Whether a call that has nothing to do with the waiting ones must be put off."""
+        return bool(self._calls) and (
+            len(self._calls) >= WAITING_CALLS_MAX
+            or awaiting.is_running()
+            or threading.current_thread() is not threading.main_thread()
+        )
+
+    def run(self, number: int, perform: Callable[[], Any]) -> Any:
+        """Make a call, during which any thread may call closures."""
+        self.is_used = True
+        call = _Call(number)
+        try:
+            try:
+                with self._changed:
+                    self._calls.append(call)
+                    self._changed.notify_all()
+                return perform()
+            finally:
+                self._leave(call)
+        finally:
+            # A request to stop may have interrupted the first try.
+            if call in self._calls:
+                self._leave(call)
+
+    def _leave(self, call: _Call) -> None:
+        stop = None
+        with self._changed:
+            call.is_open = False
+            while call.waiting is not None:
+                try:
+                    self._changed.wait()
+                except TaskCancelled as error:  # noqa: PERF203 - there is no task to end while another thread waits
+                    stop = error
+            if call in self._calls:
+                self._calls.remove(call)
+        if stop is not None:
+            raise stop
+
+    def deliver(self, number: int, answer: Answer) -> Any:
+        """Return the answer if its call can go on, and otherwise the reply to Swift."""
+        if any(call.number == number for call in self._calls):
+            return answer if self._calls[-1].number == number else table.LATER
+        if answer.how != "abandoned":
+            raise RuntimeError("the call was interrupted while it waited for a Swift closure")
+        return None
+
+    def serve_threads(self) -> bool:
+        """Lend the running call to the threads that wait for one. Returns whether there were any."""
+        with self._changed:
+            queued = self._queued.copy() if len(self._calls) == 1 else set()
+            self._changed.wait_for(lambda: queued.isdisjoint(self._queued) or self._calls[0].is_abandoned)
+        return bool(queued)
+
+    def suspend(self, callback: _Callback) -> _Call:
+        """Take the running call for a callback. Waits until there is one."""
+        with self._changed:
+            self._queued.add(callback)
+            while True:
+                last = self._calls[-1] if self._calls else None
+                if last is not None and last.is_open and last.waiting is None:
+                    break
+                if callback.thread is ((last.waiting or last).thread if last else threading.main_thread()):
+                    raise RuntimeError("a Swift closure cannot be called between the calls of an interpreter")
+                self._changed.wait()
+            if last.is_abandoned:
+                raise TaskCancelled
+            callback.call, last.waiting = last, callback
+            return last
+
+    def resume(self, callback: _Callback) -> None:
+        """Undo as much as `suspend` has done."""
+        with self._changed:
+            self._queued.discard(callback)
+            if callback.call is not None and callback.call.waiting is callback:
+                callback.call.waiting = None
+            self._changed.notify_all()
+
+
+stack = _Stack()
+
+
+class SwiftClosure:
+    """A closure in a Swift program."""
+
+    def __init__(self, number: int, parameters: int | None) -> None:
+        self._number, self._parameters = number, parameters
+        self.__name__ = self.__qualname__ = "swift_closure"
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Run it there, and wait for its result."""
+        if self._parameters is not None and (kwargs or len(args) != self._parameters):
+            raise TypeError(
+                f"the Swift closure has {self._parameters} parameters, but got {len(args)} arguments and the "
+                f"keywords {list(kwargs)}: change it, or use PythonFunction.variadic"
+            )
+        if os.getpid() != _PROCESS:
+            raise RuntimeError("a Swift closure cannot be called in a child process: use threads")
+        _check_depth()
+        callback = _Callback()
+        try:
+            try:
+                answer = _ask(callback, self._number, [*args, *kwargs.values()], list(kwargs))
+                # Before another thread can end this task, after which Swift releases the objects in it.
+                parts = answer.parts()
+            finally:
+                stack.resume(callback)
+            if answer.how == "threw":
+                raise thrown.exception(*parts)
+            return parts[0]
+        finally:
+            # A request to stop may have interrupted the first try.
+            stack.resume(callback)
+            thrown.end_catching(callback)
+
+    def __deepcopy__(self, _memo: object = None) -> SwiftClosure:
+        # As for a function. scikit-learn copies the parameters of an estimator.
+        return self
+
+    __copy__ = __deepcopy__
+
+    def __reduce__(self) -> Any:
+        raise TypeError("a Swift closure cannot leave the interpreter that it was passed to")
+
+
+living: weakref.WeakValueDictionary[int, SwiftClosure] = weakref.WeakValueDictionary()
+
+
+def function(number: int, parameters: int | None) -> SwiftClosure:
+    """The closure with this number. It is the same object each time that Swift passes it."""
+    return living.setdefault(number, SwiftClosure(number, parameters))
+
+
+def _check_depth() -> None:
+    try:
+        sys._getframe(sys.getrecursionlimit() - STACK_RESERVE)
+    except ValueError:
+        return
+    raise RecursionError("calls are nested too deeply to call a Swift closure")
+
+
+def _ask(callback: _Callback, closure: int, values: list[Any], names: list[str]) -> Answer:
+    # A long call may see nothing but answers, and must not pile up the arguments of its callbacks.
+    table.free()
+    call = stack.suspend(callback)
+    thrown.begin_catching(callback)
+    numbers = [-next(_numbers) for _ in values]
+    is_main, cancel = callback.thread is threading.main_thread(), coroutine.cancel
+    try:
+        forms = list(map(table.keep, numbers, values))
+        question = neutral.pack([table.CALLBACK, [callback.number, closure, numbers, forms, names]])
+        _finish(endings.of_value(neutral.Packed(question), None, calls.NEUTRAL))
+    except BaseException:
+        table.released.extend(numbers)
+        raise
+    try:
+        if is_main:
+            # A request to stop one of the following tasks is not meant for a coroutine that has called.
+            coroutine.cancel = None
+        answer = _serve()
+    finally:
+        if is_main:
+            coroutine.cancel = cancel
+    if answer.how == "abandoned":
+        call.is_abandoned = True
+        if answer.parts()[0] != callback.number:
+            table.released.extend(numbers)
+        raise TaskCancelled
+    return answer
+
+
+def _finish(ending: endings.Ending) -> None:
+    output.flush()
+    _isthmus.finish(*ending)
+
+
+def _serve() -> Answer:
+    """Run tasks until the answer comes. Whatever they raise must not reach the call that waits."""
+    raised: BaseException | None = None
+    while True:
+        try:
+            error, raised = raised, None
+            if error is not None and _isthmus.running() is not None:
+                _finish(endings.of_error(error))
+            del error
+            while True:
+                if (answer := _serve_one()) is not None:
+                    return answer
+        except BaseException as caught:  # noqa: PERF203 - the inner loop does the work
+            raised = caught
+
+
+def _serve_one() -> Answer | None:
+    item = _isthmus.next()
+    if item is None:
+        atexit._run_exitfuncs()
+        output.flush()
+        os._exit(0)
+    if item[0] not in {work.CALL, work.PLAIN_CALL}:
+        executor.current[0].handle(*item)
+        return None
+    task, args, kwargs, codec = executor.current[0].load(item)
+    value = task(*args, **kwargs)
+    if type(value) is Answer:
+        return value
+    _finish(endings.of_value(value, task, codec))
+    return None

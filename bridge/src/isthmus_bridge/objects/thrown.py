@@ -1,0 +1,58 @@
+"""Makes an exception of what Swift has thrown in a closure or in the body of `with`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import _isthmus
+from isthmus_bridge.cancellation import TaskCancelled
+from isthmus_bridge.objects.limits import RAISED_KEPT_MAX
+
+
+class SwiftError(Exception):
+    """An error of Swift, with its text."""
+
+    swift_type = ""
+    swift_callback = 0
+    """By this, Swift finds the original error if Python does not catch this one."""
+
+
+_raised: dict[str, BaseException] = {}
+"""The latest exceptions of calls, by the id of their task."""
+
+_catchers: set[int] = set()
+
+
+def begin_catching(catcher: object) -> None:
+    """Keep exceptions from now on, because they may pass through Swift code and come back."""
+    _catchers.add(id(catcher))
+
+
+def end_catching(catcher: object) -> None:
+    """Undo `begin_catching`, if it was called."""
+    _catchers.discard(id(catcher))
+    if not _catchers:
+        _raised.clear()
+
+
+def remember(error: BaseException) -> None:
+    """The running task ends with this exception."""
+    if _catchers and (attempt := _isthmus.running()) is not None:
+        _raised[f"{attempt[0]:016x}-{attempt[1]}"] = error
+        if len(_raised) > RAISED_KEPT_MAX:
+            del _raised[next(iter(_raised))]
+
+
+def exception(kind: str, *parts: Any) -> BaseException:
+    """The exception for a description by `PythonFunction.told`."""
+    if kind == "cancelled":
+        return TaskCancelled()
+    if kind == "raise":
+        made = parts[0]() if isinstance(parts[0], type) and issubclass(parts[0], BaseException) else parts[0]
+        return made if isinstance(made, BaseException) else TypeError(f"{made!r} is not an exception")
+    swift_type, text, callback, task = parts
+    if task in _raised:
+        return _raised[task]
+    error = SwiftError(text)
+    error.swift_type, error.swift_callback = swift_type, callback
+    return error
