@@ -31,6 +31,6 @@ struct Verbs: AsyncParsableCommand {
                     Scaling.self,
                 ]),
             CommandGroup(name: "Acting on it:", subcommands: [Cancel.self, Drain.self]),
-            CommandGroup(name: "Other:", subcommands: [Simulate.self, Version.self]),
+            CommandGroup(name: "Other:", subcommands: [Bindings.self, Simulate.self, Version.self]),
         ])
 }

@@ -32,13 +32,15 @@ NAMES_SHOWN_MAX = 40
 class _Resident:
     """The actor that lives in this process."""
 
-    __slots__ = ("around", "instance", "is_here")
+    __slots__ = ("around", "bind", "instance", "is_here")
 
     def __init__(self) -> None:
         self.is_here = False
         self.instance: Any = None
         self.around: Callable[[Callable[[], Any]], Any] | None = None
         """Makes each call, if the actor has checkpoints."""
+        self.bind: Callable[..., Any] | None = None
+        """Builds the arguments of each call from type hints, if those of the constructor were built."""
 
 
 resident = _Resident()
@@ -49,6 +51,8 @@ def call(method: str, /, *args: Any, **kwargs: Any) -> Any:
     bound = getattr(resident.instance, method, None)
     if not callable(bound) or not resident.is_here:
         raise _not_callable(method)
+    if resident.bind is not None:
+        args, kwargs = resident.bind(bound, args, kwargs)
     if resident.around is None:
         return bound(*args, **kwargs)
     return resident.around(functools.partial(bound, *args, **kwargs))

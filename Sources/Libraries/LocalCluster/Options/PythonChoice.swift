@@ -21,21 +21,29 @@ struct PythonOptions: ParsableArguments {
     /// The path of the selected `python`; nil if no Python tasks are to be run.
     func choose() throws -> String? {
         if noPython { return nil }
-        if let given = python ?? ClusterPlaces.environment("ISTHMUS_PYTHON") { return try resolve(given) }
-        let candidates =
-            [ClusterPlaces.environment("VIRTUAL_ENV").map { $0 + "/bin/python" }, Self.besidePackage]
-            .compactMap { $0 } + Self.onPath("python3")
-        guard let found = candidates.first(where: ClusterPlaces.isProgram) else {
+        guard let found = try PythonChoice.find(python) else {
             throw CommandFailure(
                 "no Python was found: give --python PATH (the python of the environment in which tasks run), "
                     + "or --no-python for a worker of Swift functions only")
         }
         return found
     }
+}
+
+/// Finds a Python environment.
+package enum PythonChoice {
+    /// The path of the `python` that was given, or else of the default one; nil if there is none.
+    package static func find(_ python: String?) throws -> String? {
+        if let given = python ?? ClusterPlaces.environment("ISTHMUS_PYTHON") { return try resolve(given) }
+        let candidates =
+            [ClusterPlaces.environment("VIRTUAL_ENV").map { $0 + "/bin/python" }, Self.besidePackage]
+            .compactMap { $0 } + Self.onPath("python3")
+        return candidates.first(where: ClusterPlaces.isProgram)
+    }
 
     /// Looks up a bare name on the PATH. A path is used unchanged, because resolving the symbolic links of a
     /// virtual environment's python would lead out of that environment.
-    private func resolve(_ given: String) throws -> String {
+    private static func resolve(_ given: String) throws -> String {
         let candidates = given.contains("/") ? [ClusterPlaces.absolute(given)] : Self.onPath(given)
         guard let found = candidates.first(where: ClusterPlaces.isProgram) else {
             if given.contains("/"), ClusterPlaces.isFolder(given) {

@@ -9,14 +9,15 @@ package enum Repetition {
     private static let flags: Set = [
         "--json", "--watch", "--metrics", "--embedded", "--no-python", "--help", "--version", "--wait",
         "--forget", "--mine", "--state-repair", "--purge", "--refill", "--remove", "--once", "--follow",
-        "--dashboard", "--add-gossip", "--commands",
+        "--dashboard", "--add-gossip", "--commands", "--check",
     ]
 
     package static func check(_ arguments: [String]) throws {
         var given: [String: String] = [:]
         var index = 0
         while index < arguments.count, arguments[index] != "--" {
-            let word = arguments[index]
+            let word =
+                arguments[index] == "-o" && arguments.first == "bindings" ? "--output" : arguments[index]
             index += 1
             guard word.hasPrefix("--") else { continue }
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)

@@ -5,6 +5,7 @@ docs/reference/bindings.md has the rules.
 
 from __future__ import annotations
 
+import functools
 import weakref
 from collections.abc import Callable, Sequence
 from inspect import Parameter
@@ -14,6 +15,7 @@ from isthmus_bridge.hints.builders import builder_of
 from isthmus_bridge.hints.forms import UNPACKED, resolve
 from isthmus_bridge.hints.limits import CACHED_MAX
 from isthmus_bridge.hints.misfits import Builder, Misfit, unchanged
+from isthmus_bridge.hints.record_builder import for_converter
 from isthmus_bridge.hints.scopes import Scope
 from isthmus_bridge.hints.signatures import Signature, target
 
@@ -80,6 +82,8 @@ class _Plan:
             place = f"{self.name}, argument {parameter.name}"
             if hint is not None and hint.origin == UNPACKED and parameter is self.more_named:
                 found = builder_of(hint.arg(0)), place, True
+            elif hint is not None and parameter.name in self.signature.converted:
+                found = functools.partial(for_converter, builder_of(hint)), place, False
             else:
                 found = unchanged if hint is None else builder_of(hint), place, False
             self.builders[parameter.name] = found

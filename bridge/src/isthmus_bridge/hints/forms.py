@@ -83,7 +83,7 @@ def special_name(form: Any) -> str:
     """The name of something in `typing` or `typing_extensions`, which may have two objects for it."""
     if getattr(form, "__module__", "") not in ("typing", "typing_extensions"):
         return ""
-    return getattr(form, "_name", None) or getattr(form, "__name__", "")
+    return str(getattr(form, "_name", None) or getattr(form, "__name__", ""))
 
 
 def resolve(annotation: Any, scope: Scope) -> Hint:

@@ -38,6 +38,8 @@ def leaf(hint: Hint) -> Builder:
         build = _buffer
     elif library_name(kind) == ARRAY:
         build = _array
+    elif kind.__module__ == "numpy" and kind in sys.modules["numpy"].sctypeDict.values():
+        build = _element
     elif library_name(kind) in FRAMES:
         build = _frame
     return functools.partial(build, hint)
@@ -102,12 +104,22 @@ def _array(hint: Hint, value: Any, strict: bool) -> Any:
     dtype = element if element in numpy.sctypeDict.values() else None
     if type(value) is bytes:
         value, dtype = list(value), dtype or numpy.uint8
+    return _exact_array(value, dtype)
+
+
+def _element(hint: Hint, value: Any, strict: bool) -> Any:
+    if type(value) in (bool, int, float) and sys.modules["numpy"].dtype(hint.origin).kind in "biuf":
+        return _exact_array(value, hint.origin)[()]
+    return _instance(hint, value, strict)
+
+
+def _exact_array(value: Any, dtype: Any) -> Any:
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
-            array = numpy.array(value, dtype)
+            array = sys.modules["numpy"].array(value, dtype)
     except (ValueError, TypeError, OverflowError) as error:
-        raise Misfit(f"this list is no array: {error}") from None
+        raise Misfit(f"NumPy refuses it: {error}") from None
     _compare(value, array.tolist(), array.dtype)
     return array
 
@@ -124,7 +136,8 @@ def _compare(given: Any, stored: Any, dtype: Any) -> None:
                 misfit.inside(f"[{index}]")
                 raise
     elif type(given) in PLAIN and given is not stored and given != stored:
-        if not (type(given) is float and dtype.kind in "fc" and abs(stored) != float("inf")):
+        is_rounded = type(given) is float and dtype.kind in "fc" and abs(stored) != float("inf")
+        if not is_rounded:
             raise expected(f"an element of an array of {dtype}", given)
 
 

@@ -36,7 +36,7 @@ class RecordBuilder:
         """See `Builder`."""
         if not self.is_dict and isinstance(value, self.kind):
             return value
-        if self.is_root:
+        if self.is_root and type(value) is not object:
             return self._construct({"root": _field(*self.fields["root"], value)})
         if type(value) in (list, tuple) and records.is_named_tuple(self.kind):
             if len(value) > len(self.fields):
@@ -97,8 +97,13 @@ def _field(field: Field, build: Builder, value: Any) -> Any:
         return None
     if not field.is_converted or field.hint.origin == LITERAL:
         return build(value, type(value) in PLAIN)
+    return for_converter(build, value, False)
+
+
+def for_converter(build: Builder, value: Any, strict: bool) -> Any:
+    """Build the value of a field that its class converts or validates."""
     try:
-        return build(value, False)
+        return build(value, strict)
     except Misfit:
         # A validator may take text for an enum, or the like. But pydantic would drop unknown fields.
         if type(value) in (dict, list):

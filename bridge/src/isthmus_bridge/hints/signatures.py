@@ -9,7 +9,7 @@ import types
 from typing import Any
 
 from isthmus_bridge.hints import records
-from isthmus_bridge.hints.forms import ANY, NONE, Hint, resolve, union
+from isthmus_bridge.hints.forms import NONE, Hint, resolve, union
 from isthmus_bridge.hints.limits import WRAPPERS_MAX
 from isthmus_bridge.hints.scopes import scope_of
 
@@ -60,7 +60,9 @@ class Signature:
 
     def __init__(self, function: Any, owner: type | None) -> None:
         """Raises `ValueError` or `TypeError` if Python does not know the parameters."""
-        self._fields: dict[str | None, Hint] = {}
+        self._field_hints: dict[str | None, Hint] = {}
+        self.converted: set[str | None] = set()
+        """The parameters that the class checks itself."""
         skipped = 0
         if isinstance(function, type):
             owner, constructor = function, constructor_of(function)
@@ -71,7 +73,9 @@ class Signature:
             )
             if records.is_record(function) and (not is_written or records.is_model(function)):
                 for field in records.fields_of(Hint(function)):
-                    self._fields[field.keyword] = ANY if field.is_converted else field.hint
+                    self._field_hints[field.keyword] = field.hint
+                    if field.is_converted:
+                        self.converted.add(field.keyword)
             elif constructor is not None:
                 function, skipped = constructor, 1
         if sys.version_info >= (3, 14):
@@ -91,8 +95,8 @@ class Signature:
 
     def hint(self, parameter: inspect.Parameter) -> Hint | None:
         """None if it has none. A default of None makes it optional."""
-        if parameter.name in self._fields:
-            hint = self._fields[parameter.name]
+        if parameter.name in self._field_hints:
+            hint = self._field_hints[parameter.name]
         elif parameter.annotation is parameter.empty:
             return None
         else:

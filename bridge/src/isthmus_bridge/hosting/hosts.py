@@ -7,7 +7,7 @@ from types import CoroutineType
 from typing import TYPE_CHECKING, Any
 
 import _isthmus
-from isthmus_bridge import actors
+from isthmus_bridge import actors, calls
 from isthmus_bridge.actors import resident
 from isthmus_bridge.hosting.house import House, Loaded, Loader
 from isthmus_bridge.runtime import guests, work
@@ -120,8 +120,12 @@ class Host:
         finally:
             guests.host.actions.clear()
             guests.host.attempt, guests.host.is_serial = None, False
-            resident.instance = resident.around = self._checkpoints = None
+            resident.instance = resident.around = resident.bind = self._checkpoints = None
 
 
 def _construct(constructor: Loaded) -> None:
+    if isinstance(constructor.call, calls.Hinted):
+        from isthmus_bridge import hints
+
+        resident.bind = hints.bind
     resident.instance = constructor.call(*constructor.args, **constructor.kwargs)

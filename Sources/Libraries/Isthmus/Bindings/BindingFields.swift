@@ -1,0 +1,133 @@
+// How generated types read and write themselves. Synthesised `Codable` would not do: it leaves out a field
+// that is nil, which then gets Python's default instead of `None`.
+
+extension PythonBinding {
+    /// An optional field that may also be left to Python, or that contains its own struct.
+    @propertyWrapper
+    public struct Field<Value: Codable & Hashable & Sendable>: Hashable, Sendable {
+        /// Empty if it is omitted. An array also gives a recursive struct a finite size.
+        fileprivate var given: [Value?]
+
+        /// Nil for `None`, and for a field that is left to Python.
+        public var wrappedValue: Value? {
+            get { given.isEmpty ? nil : given[0] }
+            set { given = [newValue] }
+        }
+
+        /// A value. nil is `None`.
+        public init(_ value: Value?) { given = [value] }
+
+        /// A value, or Python's default for nil.
+        public init(unlessNil value: Value?) { given = value == nil ? [] : [value] }
+
+        /// A value, `None` or Python's default.
+        public init(unlessOmitted value: Omittable<Value>) {
+            switch value {
+            case .none: given = [nil]
+            case .some(.none): given = []
+            case .some(.some(let inner)): given = [inner]
+            }
+        }
+    }
+
+    private struct Key: CodingKey {
+        let stringValue: String
+        var intValue: Int? { nil }
+
+        init(_ name: String) { stringValue = name }
+        init(stringValue: String) { self.init(stringValue) }
+        init?(intValue: Int) { nil }
+    }
+
+    /// Reads fields by their Python names.
+    public struct Reader {
+        private let fields: KeyedDecodingContainer<Key>
+
+        /// Throws if the value has no fields.
+        public init(_ decoder: any Decoder) throws { fields = try decoder.container(keyedBy: Key.self) }
+
+        /// A field that must be there.
+        public func value<Value: Decodable>(_ name: String) throws -> Value {
+            try fields.decode(Value.self, forKey: Key(name))
+        }
+
+        /// A field that may be absent or `None`.
+        public func optional<Value: Decodable>(_ name: String) throws -> Value? {
+            try fields.decodeIfPresent(Value.self, forKey: Key(name))
+        }
+
+        /// Like `optional`, but an absent field stays absent.
+        public func field<Value>(_ name: String) throws -> Field<Value> {
+            fields.contains(Key(name)) ? Field(try optional(name)) : Field(unlessNil: nil)
+        }
+
+        /// The fields that are not declared.
+        public func others(than known: Set<String>) throws -> [String: DynamicValue] {
+            var others: [String: DynamicValue] = [:]
+            for key in fields.allKeys where !known.contains(key.stringValue) {
+                others[key.stringValue] = try fields.decode(DynamicValue.self, forKey: key)
+            }
+            return others
+        }
+    }
+
+    /// Writes fields under their Python names.
+    public struct Writer {
+        private var fields: KeyedEncodingContainer<Key>
+
+        /// Begins a map.
+        public init(_ encoder: any Encoder) { fields = encoder.container(keyedBy: Key.self) }
+
+        /// nil is `None`.
+        public mutating func write(_ name: String, _ value: some Encodable) throws {
+            try fields.encode(value, forKey: Key(name))
+        }
+
+        /// nil is left out.
+        public mutating func write(_ name: String, unlessNil value: (some Encodable)?) throws {
+            if let value { try write(name, value) }
+        }
+
+        /// nil is `None`, unless the field is omitted.
+        public mutating func write<Value>(_ name: String, field: Field<Value>) throws {
+            for value in field.given { try write(name, value) }
+        }
+
+        /// Throws if one of them would replace a declared field.
+        public mutating func write(others: [String: DynamicValue], than known: Set<String>) throws {
+            for (name, value) in others.sorted(by: { $0.key < $1.key }) {
+                guard !known.contains(name) else {
+                    let problem = "the extra field \(name) is a declared one: set that instead"
+                    throw EncodingError.invalidValue(
+                        value, .init(codingPath: fields.codingPath, debugDescription: problem))
+                }
+                try write(name, value)
+            }
+        }
+    }
+
+    /// The elements of a tuple. Throws if their number differs.
+    public static func elements(_ decoder: any Decoder, _ count: Int) throws -> any UnkeyedDecodingContainer {
+        let elements = try decoder.unkeyedContainer()
+        if let found = elements.count, found != count {
+            throw misfit(decoder, "expected a tuple of \(count) elements, found \(found)")
+        }
+        return elements
+    }
+
+    /// The first member of a union that can be read. The generator has checked that they cannot be confused.
+    public static func member<Union>(
+        _ decoder: any Decoder, _ readers: [(any SingleValueDecodingContainer) throws -> Union]
+    ) throws -> Union {
+        var errors: [any Error] = []
+        for read in readers {
+            do { return try read(decoder.singleValueContainer()) } catch { errors.append(error) }
+        }
+        let reasons = errors.map { "\($0)" }.joined(separator: "; ")
+        throw misfit(decoder, "it fits no case of \(Union.self) (\(reasons))")
+    }
+
+    private static func misfit(_ decoder: any Decoder, _ problem: String) -> DecodingError {
+        .dataCorrupted(.init(codingPath: decoder.codingPath, debugDescription: problem))
+    }
+}

@@ -1,0 +1,144 @@
+/// One call in the code that `isthmus bindings` writes. Programs use that code, and not this type.
+///
+/// Generated files are committed and outlive a release, so this is as stable as any other public API.
+public struct PythonBinding {
+    /// A Python module, and how its functions are run.
+    public struct Module: Sendable {
+        let name: String
+        let client: Client
+        let options: TaskOptions
+        let interpreter: PythonInterpreter
+
+        /// Starts nothing. The client's interpreter is used only if no options would be lost.
+        public init(
+            _ name: String, _ client: Client, _ options: TaskOptions, _ interpreter: PythonInterpreter?
+        ) {
+            (self.name, self.client, self.options) = (name, client, options)
+            self.interpreter =
+                interpreter
+                ?? (options == TaskOptions() ? client.python : client.makeInterpreter(options: options))
+        }
+
+        /// The module in the interpreter.
+        public func imported() async throws -> PythonObject { try await interpreter.import(name) }
+    }
+
+    private let name: String
+    private var positional: [Any?] = []
+    private var keywords: [(String, Any?)] = []
+
+    /// A call of a function, a class or a method.
+    public init(_ name: String, _ arguments: [Argument]) {
+        self.name = name
+        for (keyword, value) in arguments.flatMap(\.entries) {
+            if let keyword {
+                if !(value is Omitted) { keywords.append((keyword, value)) }
+            } else {
+                positional.append(value)
+            }
+        }
+        while let last = positional.last, last is Omitted { positional.removeLast() }
+    }
+
+    /// The reading of a property.
+    public init(property: String) { self.init("__getattribute__", [.pass(property)]) }
+
+    /// Runs a function as a task, and waits for its value.
+    nonisolated(nonsending) public func value<Value: Decodable & Sendable>(
+        _ type: Value.Type, in module: Module, _ options: TaskOptions?
+    ) async throws -> Value {
+        try await submit(function(in: module.name), [], module.client, options ?? module.options)
+    }
+
+    /// Calls a method of an actor, and waits for its value.
+    nonisolated(nonsending) public func value<Value: Decodable & Sendable>(
+        _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?
+    ) async throws -> Value {
+        let submission = try actor.submission(of: name, options ?? TaskOptions())
+        return try await submit(submission.function, [name], actor.client, submission.options)
+    }
+
+    /// Calls an attribute of an object, and returns the value of the result.
+    nonisolated(nonsending) public func value<Value: Decodable & Sendable>(
+        _ type: Value.Type, in object: PythonObject
+    ) async throws -> Value {
+        try await object.callAttribute(name, arguments: positional, keywords: keywords, as: type)
+    }
+
+    /// Calls an attribute of an object, and returns the handle of the result.
+    nonisolated(nonsending) public func object(in object: PythonObject) async throws -> PythonObject {
+        try await object.callAttribute(name, arguments: positional, keywords: keywords)
+    }
+
+    /// Runs a generator as a task.
+    nonisolated(nonsending) public func stream<Item>(
+        in module: Module, _ options: TaskOptions?
+    ) async throws -> RemoteStream<Item> {
+        try await module.client.startStream(
+            function(in: module.name), listed(), named(), resumes: false, options: options ?? module.options)
+    }
+
+    /// Calls a generator of an actor.
+    nonisolated(nonsending) public func stream<Item>(
+        in actor: RemoteActor, _ options: TaskOptions?
+    ) async throws -> RemoteStream<Item> {
+        let submission = try actor.submission(of: name, options ?? TaskOptions())
+        return try await actor.client.startStream(
+            submission.function, [name] + listed(), named(), resumes: false, options: submission.options)
+    }
+
+    /// Calls a generator of an object. Each item is made when it is asked for.
+    nonisolated(nonsending) public func stream<Item: Decodable & Sendable>(
+        in object: PythonObject
+    ) async throws -> AsyncThrowingStream<Item, any Error> {
+        let items = try await self.object(in: object)
+        let iterator = try await items.perform(.verb("iterate"), [items]).object()
+        return AsyncThrowingStream {
+            let reply = try await iterator.perform(.verb("advance"), [iterator])
+            return reply.kind == .exhausted ? .none : .some(try await reply.object().value(as: Item.self))
+        }
+    }
+
+    /// Makes an actor of a class.
+    nonisolated(nonsending) public func actor(
+        of module: String, _ client: Client, _ options: ActorOptions
+    ) async throws -> RemoteActor {
+        let constructor = function(in: module)
+        return try await client.createActor(constructor, encoded(for: constructor, []), options)
+    }
+
+    private func function(in module: String) -> TaskFunction { .python("\(module):\(name)", hints: true) }
+
+    nonisolated(nonsending) private func submit<Value: Decodable & Sendable>(
+        _ function: TaskFunction, _ leading: [any Encodable], _ client: Client, _ options: TaskOptions
+    ) async throws -> Value {
+        let call = try encoded(for: function, leading)
+        let handle = try await client.lease.session.submit(
+            function, options, call.encoding, dependencies: try call.tasks(), lease: client.lease)
+        return try await RemoteTask<Value>(handle: handle).value
+    }
+
+    private func encoded(for function: TaskFunction, _ leading: [any Encodable]) throws -> EncodedCall {
+        var encoder = CallEncoder(function)
+        for argument in try leading + listed() { try encoder.append(argument) }
+        return try encoder.finish(keywords: named())
+    }
+
+    private func listed() throws -> [any Encodable] { try positional.map { try Self.typed($0) } }
+
+    private func named() throws -> [String: any Encodable & Sendable] {
+        var named: [String: any Encodable & Sendable] = [:]
+        for (keyword, value) in keywords
+        where named.updateValue(try Self.typed(value), forKey: keyword) != nil {
+            throw IsthmusError.argumentNotEncodable(path: "argument \(keyword)", problem: "it is given twice")
+        }
+        return named
+    }
+
+    private static func typed(_ value: Any?) throws -> any Encodable & Sendable {
+        if let argument = value as? TaskArgument { return argument }
+        if value is Omitted { return Omitted() }
+        throw IsthmusError.argumentNotEncodable(
+            path: "", problem: "only an interpreter takes arguments of any type")
+    }
+}

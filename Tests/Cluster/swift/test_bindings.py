@@ -1,0 +1,103 @@
+"""`isthmus bindings` for Python modules. BindingTests.swift compiles and calls what it writes."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from kit.cluster import BINARY, ROOT
+
+MODULES = ROOT / "Tests/Support/BoundModules"
+GENERATED = ROOT / "Tests/Swift/Libraries/IsthmusTests/Generated"
+GENERATOR = (sys.executable, "-m", "isthmus_bridge.bindings")
+
+
+@pytest.fixture(autouse=True)
+def _folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("tiny.py").write_text("def double(number: int) -> int: ...\n")
+
+
+def run(*command: str | Path, status: int = 0) -> str:
+    """Returns the output, or the errors of a failure."""
+    done = subprocess.run(command, capture_output=True, encoding="utf-8", check=False)
+    assert done.returncode == status, done.stderr
+    assert "Traceback" not in done.stderr
+    return done.stderr if status else done.stdout
+
+
+@pytest.mark.parametrize("name", ["Shop", "Awkward"])
+def test_the_committed_files_are_up_to_date(name: str) -> None:
+    run(*GENERATOR, MODULES / f"{name.lower()}.py", "-o", GENERATED / f"{name}.swift", "--check")
+
+
+def test_the_verb_writes_and_checks() -> None:
+    # It must not hide the module of that name from the generator.
+    Path("difflib.py").write_text("raise SystemExit(9)")
+    verb = (BINARY, "bindings", "--python", sys.executable, "--name", "Small", "-o", "Small.swift")
+    run(*verb, "--check", "tiny", status=1)
+    run(*verb, "tiny")
+    run(*verb, "--check", "tiny")
+    assert "struct Small: Sendable" in Path("Small.swift").read_text()
+    assert "either" in run(*verb, status=2)
+    assert "twice" in run(*verb, "tiny", "-o", "Other.swift", status=2)
+
+
+def test_check_shows_a_change_and_a_failure_keeps_the_file() -> None:
+    file = Path("Sources/Tiny.swift")
+    command = (*GENERATOR, "tiny", "-o", file)
+    run(*command)
+    file.write_bytes(converted := b"\xef\xbb\xbf" + file.read_bytes().replace(b"\n", b"\r\n"))
+    run(*command, "--check")
+    Path("tiny.py").write_text("def double(number: str) -> int: ...\n")
+    assert "\n+    func double(number: String" in run(*command, "--check", status=1)
+    Path("tiny.py").write_text("\n1 / 0")
+    assert 'tiny.py", line 2' in run(*command, status=1)
+    assert [one.read_bytes() for one in file.parent.iterdir()] == [converted]
+
+
+def test_what_a_module_does_stays_out_of_the_output() -> None:
+    Path("loud.py").write_text(
+        "import os, threading\n"
+        "print('noise'); os.write(1, b'noise')\n"
+        "threading.Thread(target=threading.Event().wait).start()\n"
+        "def f(token: str = 'NOISE'.lower()) -> None: ..."
+    )
+    text = run(*GENERATOR, "loud")
+    assert "token: String? = nil" in text
+    assert "noise" not in text
+
+
+def test_handles_are_listed_for_a_file_in_a_package() -> None:
+    Path("app").mkdir()
+    Path("app/__init__.py").touch()
+    Path("app/client.py").write_text(
+        "from json import loads\ndef f(a, b: list[int] | set[str]) -> complex: ..."
+    )
+    listing = run(*GENERATOR, "app/client.py", "-o", "C.swift").splitlines()[2:]
+    assert listing == [
+        "  f, parameter a: no hint",
+        "  f, parameter b: Swift cannot tell list[int] from set[str]",
+        "  f, result: complex has no mapping",
+    ]
+    assert all(
+        one in Path("C.swift").read_text() for one in [*listing, "struct ClientModule", '"app.client"']
+    )
+
+
+@pytest.mark.parametrize(
+    ("arguments", "status", "message"),
+    [
+        ("absent", 1, "has a module absent"),
+        ("absent.py", 1, "there is no"),
+        ("tiny -o tiny.py", 1, "made from"),
+        ("tiny -o .", 1, "not a file"),
+        ("tiny --check", 2, "give -o"),
+        ("tiny --name String", 2, "no name of a Swift type"),
+        ("--swift absent", 1, "absent"),
+    ],
+)
+def test_a_mistake_is_explained(arguments: str, status: int, message: str) -> None:
+    assert message in run(*GENERATOR, *arguments.split(), status=status)

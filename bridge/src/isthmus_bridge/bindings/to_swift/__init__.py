@@ -1,0 +1,1 @@
+"""Writes Swift from the type hints of a Python module. docs/reference/bindings.md has the rules."""

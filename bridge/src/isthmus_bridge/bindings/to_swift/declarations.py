@@ -1,0 +1,176 @@
+"""Declares the types of values: structs, enums and tuples."""
+
+from __future__ import annotations
+
+import enum
+from typing import Any, NamedTuple
+
+from isthmus_bridge.bindings.to_swift import defaults, mappings, spelling
+from isthmus_bridge.bindings.to_swift.catalog import ALWAYS, UNLESS_OMITTED, Catalog, Slot, case_names
+from isthmus_bridge.bindings.to_swift.spelling import block, comment, docstring, listed, quoted
+from isthmus_bridge.hints import records
+from isthmus_bridge.hints.forms import LITERAL, UNION, Hint
+
+_VALUE = "Codable, Hashable, Sendable"
+_DECODE = "init(from decoder: any Decoder) throws"
+_ENCODE = "func encode(to encoder: any Encoder) throws"
+
+
+def declare_all(catalog: Catalog) -> list[list[str]]:
+    """The declarations of the types that were used, and of those that they use."""
+    done: dict[Hint, list[str]] = {}
+    while waiting := [hint for hint in catalog.declared if hint not in done]:
+        for hint in waiting:
+            declare = _union if hint.origin == UNION else _choices if mappings.is_choice(hint) else _record
+            about = docstring(hint.origin) if isinstance(hint.origin, type) else f"`{hint}`"
+            done[hint] = comment(about) + declare(catalog, hint, catalog.declared[hint])
+    return [*done.values(), *(_tuple(*one) for one in sorted(catalog.tuples.items()))]
+
+
+def _choices(_: Catalog, hint: Hint, name: str) -> list[str]:
+    names, choices, raw = case_names(hint), mappings.choices(hint), mappings.raw_type(hint)
+    if hint.origin != LITERAL and issubclass(hint.origin, enum.Flag):
+        flags = [
+            f"static let {names[one]} = Self({f'rawValue: {bits}' if bits else '[]'})"
+            for one, bits in choices
+        ]
+        return block(f"struct {name}: OptionSet, {_VALUE}", ["let rawValue: Int"], flags)
+    first: dict[Any, str] = {}
+    lines = [
+        f"case {names[one]} = {spelling.literal(value)}"
+        if first.setdefault(value, one) == one
+        else f"static let {names[one]} = Self.{names[first[value]]}"
+        for one, value in choices
+    ]
+    return block(f"enum {name}: {raw}, CaseIterable, {_VALUE}", lines)
+
+
+def _union(catalog: Catalog, hint: Hint, name: str) -> list[str]:
+    names = spelling.Names(["hashValue", "encode", "hash"])
+    # Swift also reads a float from an integer, so that is tried last.
+    members = sorted(hint.args, key=lambda one: one.origin is float)
+    cases = {
+        names.claim(spelling.lower(catalog.title(one, "choice"))): catalog.type_of(one, f"{name}_Choice")
+        for one in members
+    }
+    readers = [f"{{ .{case}(try $0.decode({kind}.self)) }}" for case, kind in cases.items()]
+    writers = [f"case .{case}(let value): try container.encode(value)" for case in cases]
+    return block(
+        f"indirect enum {name}: {_VALUE}",
+        [f"case {case}({kind})" for case, kind in cases.items()],
+        block(_DECODE, listed("self = try PythonBinding.member(decoder, [", readers, "])")),
+        block(_ENCODE, ["var container = encoder.singleValueContainer()", "switch self {", *writers, "}"]),
+    )
+
+
+def _tuple(count: int, name: str) -> list[str]:
+    numbers = range(count)
+
+    def each(pattern: str) -> list[str]:
+        return [pattern.replace("#", str(number)) for number in numbers]
+
+    return comment("A Python tuple, where Swift needs a `Codable` type.") + block(
+        listed(f"struct {name}<", each("T#: Codable & Hashable & Sendable"), f">: {_VALUE}"),
+        each("var _#: T#"),
+        [f"var values: ({', '.join(each('T#'))}) {{ ({', '.join(each('_#'))}) }}"],
+        block(listed("init(", each("_ _#: T#"), ")"), each("self._# = _#")),
+        block(
+            _DECODE,
+            [
+                f"var elements = try PythonBinding.elements(decoder, {count})",
+                *each("_# = try elements.decode(T#.self)"),
+            ],
+        ),
+        block(_ENCODE, ["var elements = encoder.unkeyedContainer()", *each("try elements.encode(_#)")]),
+    )
+
+
+class _Property(NamedTuple):
+    """What one field adds to each part of a struct."""
+
+    declaration: list[str]
+    parameter: str
+    assignment: str
+    reading: str
+    writing: str
+    is_tag: bool = False
+
+
+def _property(catalog: Catalog, record: Hint, field: records.Field, name: str) -> _Property:
+    source = defaults.written(record.origin, field.name) if field.keyword else None
+    context = f"{catalog.declared[record]}_{field.name}"
+    slot = catalog.slot(field.hint, field.default, source, context)
+    is_recursive = mappings.contains_itself(record, field.hint)
+    # A `Field` remembers an omission, so it would differ from the None that comes back.
+    is_none = slot.default is None or (is_recursive and field.default is None and slot.default == "nil")
+    if is_none and slot.type.endswith("?"):
+        slot = Slot(slot.type, "nil", ALWAYS)
+    described = (
+        getattr(record.origin, "model_fields", {}).get(field.name)
+        if records.is_model(record.origin)
+        else None
+    )
+    about = comment(getattr(described, "description", None) or "", slot.note)
+    optional = catalog.type_of(field.hint, context).removesuffix("?") + "?"
+    key, stored, value, sent = quoted(field.name), f"self.{name}", name, slot.sent
+    # An `InitVar` does not come back from Python.
+    if sent == UNLESS_OMITTED or not field.is_stored or is_recursive:
+        declaration = f"@PythonBinding.Field var {name}: {optional}"
+        stored, value, sent = f"self._{name.strip('`')}", f".init({sent}{name})", "field: "
+        reading = f"{stored} = try fields.field({key})"
+    else:
+        declaration = f"var {name}: {slot.type}"
+        reading = f"{stored} = try fields.{'optional' if slot.type.endswith('?') else 'value'}({key})"
+    return _Property(
+        [*about, declaration],
+        slot.declared(name),
+        f"{stored} = {value}",
+        reading,
+        f"try fields.write({key}, {sent}{stored})",
+        field.hint.origin == LITERAL,
+    )
+
+
+def _extras(name: str, fields: list[records.Field]) -> _Property:
+    known = f"[{', '.join(quoted(field.name) for field in fields)}]"
+    return _Property(
+        [*comment("The fields that the model does not declare."), f"var {name}: [String: DynamicValue]"],
+        f"{name}: [String: DynamicValue] = [:]",
+        f"self.{name} = {name}",
+        f"self.{name} = try fields.others(than: {known})",
+        f"try fields.write(others: self.{name}, than: {known})",
+    )
+
+
+def _record(catalog: Catalog, hint: Hint, name: str) -> list[str]:
+    fields, scope = mappings.fields_of(hint), spelling.Names(["hashValue"])
+    if records.is_root_model(hint.origin):
+        return _root(name, catalog.type_of(fields[0].hint, f"{name}_Root"))
+    names = scope.members(field.name for field in fields)
+    properties = [_property(catalog, hint, field, names[field.name]) for field in fields]
+    if records.is_model(hint.origin) and hint.origin.model_config.get("extra") == "allow":
+        properties.append(_extras(scope.claim("extraFields"), fields))
+    if not properties:
+        return block(f"struct {name}: {_VALUE}")
+    # Tags first: they rule out the wrong member of a union before its other fields are read.
+    readings = [one.reading for one in sorted(properties, key=lambda one: not one.is_tag)]
+    return block(
+        f"struct {name}: {_VALUE}",
+        [line for one in properties for line in one.declaration],
+        block(
+            listed("init(", [one.parameter for one in properties], ")"),
+            [one.assignment for one in properties],
+        ),
+        block(_DECODE, ["let fields = try PythonBinding.Reader(decoder)", *readings]),
+        block(_ENCODE, ["var fields = PythonBinding.Writer(encoder)", *(one.writing for one in properties)]),
+    )
+
+
+def _root(name: str, kind: str) -> list[str]:
+    return block(
+        f"struct {name}: {_VALUE}",
+        [f"var root: {kind}"],
+        [f"init(_ root: {kind}) {{ self.root = root }}"],
+        block(_DECODE, [f"root = try decoder.singleValueContainer().decode({kind}.self)"]),
+        block(_ENCODE, ["var container = encoder.singleValueContainer()", "try container.encode(root)"]),
+    )
