@@ -10,6 +10,7 @@ import copy
 import itertools
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
+from types import TracebackType
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeAlias, TypedDict, TypeVar
 
 from isthmus_bridge import hints
@@ -223,8 +224,10 @@ class ActorBase:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *ending: object) -> None:
-        self.handle.__exit__(*ending)
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.handle.__exit__(kind, error, trace)
 
     def __isthmus_neutral__(self) -> dict[str, str]:
         return self.handle.__isthmus_neutral__()

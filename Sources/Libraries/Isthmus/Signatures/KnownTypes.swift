@@ -89,11 +89,15 @@ func plainCases<Value>(of type: Value.Type) -> [Value]? {
         let mirror = Mirror(reflecting: value)
         return mirror.displayStyle == .enum && mirror.children.isEmpty
     }
+    // With `unsafeBitCast` to a generic type, the optimiser of Swift 6.3.1 crashes.
+    func stored(_ number: UInt16) -> Value {
+        unsafe withUnsafeBytes(of: number.littleEndian) { unsafe $0.load(as: type) }
+    }
     func numbered<Tag: FixedWidthInteger>(by tag: Tag.Type) -> [Value]? {
         // Zero is a valid value of any type of this size. Cases with associated values come first.
-        guard isPlain(unsafe unsafeBitCast(Tag.zero, to: type)) else { return nil }
-        let count = Int(unsafe unsafeBitCast(Value?.none, to: tag))
-        return (0..<count).map { unsafe unsafeBitCast(Tag($0), to: type) }
+        guard isPlain(stored(0)) else { return nil }
+        let count = Int(unsafe withUnsafeBytes(of: Value?.none) { unsafe $0.load(as: tag) })
+        return (0..<count).map { stored(UInt16($0)) }
     }
     guard !(type is any CustomReflectable.Type) else { return nil }
     switch (MemoryLayout<Value>.size, MemoryLayout<Value?>.size) {
@@ -101,7 +105,7 @@ func plainCases<Value>(of type: Value.Type) -> [Value]? {
     case (2, 2): return numbered(by: UInt16.self)
     // An enum without cases has this size too, but it has no raw type.
     case (0, _) where type is any RawRepresentable.Type:
-        let only = unsafe unsafeBitCast((), to: type)
+        let only = stored(0)
         return isPlain(only) ? [only] : nil
     default: return nil
     }
