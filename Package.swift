@@ -484,6 +484,7 @@ folder(
             name: "ScalingBenchmark", dependencies: ["ScalingCore", "VirtualCloud"], swiftSettings: settings),
         .executableTarget(
             name: "GossipBenchmark", dependencies: ["GossipCore", "VirtualGossip"], swiftSettings: settings),
+        .executableTarget(name: "SwiftCallsBenchmark", dependencies: ["Isthmus"], swiftSettings: settings),
         .target(name: "CAllocationCount"),
         .executableTarget(
             name: "SchedulerServerBenchmark",

@@ -37,6 +37,7 @@ _KINDS = "benchmarks --only graphs,own,swift,metg,chunks"
 #: The most important parts come first, so that a run that is cut short has them.
 PARTS = [
     Part("tasks", "Small tasks", 170, ["benchmarks --only start,submit,map,chain,roundtrip,array"]),
+    Part("swift_calls", "Swift calls Python", 150, ["benchmarks.swift_calls"]),
     Part("transfers", "Large values", 330, ["benchmarks.transfers"]),
     Part(
         "behind",

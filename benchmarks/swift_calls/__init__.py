@@ -1,0 +1,1 @@
+"""A Swift program that calls Python, through Isthmus and over HTTP."""
