@@ -33,6 +33,7 @@ nav:
       - guides/notebooks.md
       - guides/code.md
       - guides/swift-client.md
+      - guides/python-objects.md
       - guides/swift-functions.md
       - guides/typed-swift-functions.md
       - guides/commands.md
@@ -100,6 +101,7 @@ nav:
       - reference/scaling.md
       - reference/python-client.md
       - reference/swift-client.md
+      - reference/python-objects.md
       - reference/swift-signatures.md
       - reference/object-stores.md
       - reference/backends.md
@@ -116,6 +118,7 @@ nav:
       - internals/values.md
       - internals/services.md
       - internals/shared-executors.md
+      - internals/python-objects.md
       - internals/cache.md
       - internals/redis-broker.md
       - internals/gossip.md

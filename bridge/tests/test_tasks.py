@@ -230,6 +230,7 @@ class TestExceptions:
             "class": "KeyError",
             "message": "'missing'",
             "bases": ["KeyError", "LookupError", "Exception", "BaseException"],
+            "attributes": [["args", neutral.pack(["missing"])]],
         }
 
     def test_an_exception_whose_constructor_needs_more_than_args(self, executor: Executor) -> None:

@@ -282,6 +282,13 @@ ROWS: dict[str, list[Row]] = {
     ],
     "Actors": [
         Row(
+            "handles of Python objects",
+            "",
+            "Client.python; Client.makeInterpreter*; PythonInterpreter*; PythonObject*; PythonFunction*; "
+            "PythonSlice*",
+            "Swift only: a Python program has the objects themselves",
+        ),
+        Row(
             "making one",
             "Client.actor; Client.actor(*; TaskView.actor; TaskView.actor(*",
             "Client.actor; Client.actor(*; ActorOptions*",

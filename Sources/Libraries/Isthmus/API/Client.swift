@@ -204,8 +204,6 @@ public final class Client: Sendable {
     ) async throws -> RemoteTask<Value> {
         var encoder = CallEncoder(function)
         for argument in repeat each arguments { try encoder.append(argument) }
-        // `call` keeps the handles of the arguments alive until the task is sent, so their outcomes are not
-        // released.
         let call = try encoder.finish(keywords: keywords)
         let handle = try await lease.session.submit(
             function, options, call.encoding, dependencies: try call.tasks(), lease: lease)

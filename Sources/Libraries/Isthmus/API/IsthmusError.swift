@@ -113,7 +113,8 @@ public struct PythonException: Sendable, Hashable {
     /// An attribute as a Swift type; nil if it is `None` or is not among `attributes`.
     ///
     /// - Throws: `IsthmusError.resultNotDecodable` if it does not fit the type.
-    public func attribute<Value: Decodable>(_ name: String, as type: Value.Type = Value.self) throws -> Value? {
+    public func attribute<Value: Decodable>(_ name: String, as type: Value.Type = Value.self) throws -> Value?
+    {
         guard let value = attributes[name], value != .null else { return nil }
         do {
             return try NeutralValue(encoding: value).decoded(as: type)

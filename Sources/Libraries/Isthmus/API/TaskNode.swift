@@ -115,17 +115,16 @@ struct GraphSubmission: ~Copyable {
 
     nonisolated(nonsending) private func send(_ node: GraphNode, isWanted: Bool) async throws -> TaskHandle {
         var tasks: [TaskHandle] = []
-        defer { withExtendedLifetime(tasks) {} }
         for dependency in node.call.dependencies {
             switch dependency {
             case .task(let handle): tasks.append(handle)
             case .node(let needed): tasks.append(submitted[needed.place]!)
-            case .object(let copy): tasks.append(try await copy.submit())
+            case .object(let object, let reader): tasks.append(try await object.submitCopy(for: reader))
             }
         }
         var options = node.options ?? options
         options.isQuiet = !isWanted
         return try await lease.session.submit(
-            node.function, options, node.call.encoding, dependencies: tasks.map(\.entry.id), lease: lease)
+            node.function, options, node.call.encoding, dependencies: tasks, lease: lease)
     }
 }

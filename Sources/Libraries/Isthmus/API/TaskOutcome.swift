@@ -220,7 +220,9 @@ struct ReceivedOutcome: Sendable {
         var omitted: [String] = []
         for case .array(let pair) in summary?["attributes"]?.listed ?? [] {
             guard let name = pair.first?.string else { continue }
-            if case .bytes(let bytes)? = pair.last, let value = try? DynamicValue(NeutralValue(viewing: bytes)) {
+            if case .bytes(let bytes)? = pair.last,
+                let value = try? DynamicValue(NeutralValue(viewing: bytes))
+            {
                 attributes[name] = value
             } else {
                 omitted.append(name)

@@ -32,7 +32,8 @@ struct PythonCall: Sendable {
         }
     }
 
-    nonisolated(nonsending) private mutating func converse(_ first: PythonRequest) async throws -> PythonReply {
+    nonisolated(nonsending) private mutating func converse(_ first: PythonRequest) async throws -> PythonReply
+    {
         var request = first
         defer { withExtendedLifetime(first) {} }
         if Self.isInClosure {
@@ -48,7 +49,7 @@ struct PythonCall: Sendable {
             try checkTime(started, reply)
             do {
                 reply = try await deliver(answer)
-            } catch let error as IsthmusError where error == process.end {
+            } catch let error as IsthmusError where error == process.end && error != .closed {
                 // Another error than `end`, which says that a call has not begun.
                 throw IsthmusError.lost(reply.outcome.failure(of: reply.entry, detail: "\(error)"))
             }
@@ -151,7 +152,7 @@ struct PythonCall: Sendable {
             do {
                 _ = try await deliver(request)
             } catch IsthmusError.cancelled {
-                // The call has ended so, or `cancelAll` has caught the request. Repeating it does no harm.
+                // `cancelAll` has caught the request. Repeating it does no harm.
                 continue
             } catch {}
             break

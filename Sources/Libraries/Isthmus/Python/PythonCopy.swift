@@ -1,32 +1,7 @@
-import Synchronization
 import TaskModel
 
-/// A handle among the arguments of a task. Its interpreter runs a task whose value is the object, and which
-/// becomes a dependency. So the copy does not pass through this program.
-final class PythonCopy: Sendable {
-    private let object: PythonObject
-    private let codec: TaskOptions.ResultCodec
-    private let submitted = Mutex<TaskHandle?>(nil)
-
-    init(_ object: PythonObject, for reader: ExecutorKind) {
-        self.object = object
-        codec = reader == .python ? .pickle : .neutral
-    }
-
-    /// Copies the object once. The value is kept for as long as this instance.
-    func task() async throws -> TaskID {
-        if let known = submitted.withLock({ $0 }) { return known.entry.id }
-        let handle = try await submit()
-        return submitted.withLock { first in
-            let kept = first ?? handle
-            first = kept
-            return kept.entry.id
-        }
-    }
-
-    /// Copies the object as it is after the calls that were made so far.
-    func submit() async throws -> TaskHandle { try await object.submitCopy(codec, isQuiet: true) }
-}
+// A handle among the arguments of a task. Its interpreter runs a task whose value is the object, and which
+// becomes a dependency. So the copy does not pass through this program.
 
 extension PythonObject {
     /// Copies the object into the cluster once, as it is now, to be an argument of many tasks. A handle that
@@ -37,7 +12,12 @@ extension PythonObject {
         RemoteTask(handle: try await submitCopy(.neutral, isQuiet: false))
     }
 
-    fileprivate func submitCopy(_ codec: TaskOptions.ResultCodec, isQuiet: Bool) async throws -> TaskHandle {
+    /// Copies the object as it is after the calls that were made so far.
+    func submitCopy(for reader: ExecutorKind) async throws -> TaskHandle {
+        try await submitCopy(reader == .python ? .pickle : .neutral, isQuiet: true)
+    }
+
+    private func submitCopy(_ codec: TaskOptions.ResultCodec, isQuiet: Bool) async throws -> TaskHandle {
         let process = try await owningProcess()
         if let end = process.end { throw end }
         let function = TaskFunction.python("isthmus_bridge.objects.entry:copy_of_handle")

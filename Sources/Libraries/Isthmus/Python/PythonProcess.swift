@@ -44,7 +44,8 @@ final class PythonProcess: Sendable {
                 "handles end with this program, so a detached client has no interpreter: use an ordinary one")
         }
         let constructor = TaskFunction.python("isthmus_bridge.objects.entry:PythonInterpreter")
-        let actor = ActorOptions(resources: options.resources, placement: options.placement, grace: options.grace)
+        let actor = ActorOptions(
+            resources: options.resources, placement: options.placement, grace: options.grace)
         var ofHost = try actor.ofHost(ActorAbout(constructor, repeatsCalls: false))
         (ofHost.name, ofHost.priority) = (options.name ?? ofHost.name, options.priority)
         var encoder = CallEncoder(constructor)
@@ -54,9 +55,20 @@ final class PythonProcess: Sendable {
             priority: options.priority, name: ofHost.name)
         ofCalls.role = .call(actor: host.entry.id.description)
         (self.lease, callOptions) = (lease, ofCalls)
+        let end: @Sendable () -> Void = { [weak self] in self?.kill() }
+        lease.interpreters.withLock { $0[host.entry.id] = end }
     }
 
-    deinit { if end == nil { _ = try? endpoint.post("kill", [:], kind: .awaited) { _ in } } }
+    deinit {
+        lease.interpreters.withLock { $0[host.entry.id] = nil }
+        kill()
+    }
+
+    private func kill() {
+        guard end == nil else { return }
+        ended(with: .closed)
+        _ = try? endpoint.post("kill", [:], kind: .awaited) { _ in }
+    }
 
     private var id: String { host.entry.id.description }
     private var endpoint: ServiceEndpoint { ServiceEndpoint(lease.session, "actors", id, isOfTasks: false) }
@@ -78,10 +90,14 @@ final class PythonProcess: Sendable {
             + "process when it is used. The reason: \(reason)"
         let failure = TaskFailure(
             task: id, function: "Python interpreter", attempt: 0, worker: "", detail: detail, output: "")
+        return ended(with: .lost(failure))
+    }
+
+    @discardableResult private func ended(with error: IsthmusError) -> IsthmusError {
         // The closures are dropped outside the lock, because they may hold handles.
-        let before = state.withLock { exchange(&$0, with: State(end: $0.end ?? .lost(failure))) }
+        let before = state.withLock { exchange(&$0, with: State(end: $0.end ?? error)) }
         turns.change()
-        return before.end ?? .lost(failure)
+        return before.end ?? error
     }
 
     /// Runs one task.
@@ -99,7 +115,7 @@ final class PythonProcess: Sendable {
         do {
             let task = try await lease.session.submit(
                 Self.entry, options, try request.encoding(number: number, released: released),
-                dependencies: request.tasks.map(\.entry.id), lease: lease)
+                dependencies: request.tasks, lease: lease)
             switch await task.value() {
             case .outcome(let outcome): return try PythonReply(outcome, task.entry, self, number: number)
             case .failed(let error): throw error
@@ -133,13 +149,17 @@ extension PythonProcess {
         init(_ function: PythonFunction, _ process: PythonProcess) {
             (number, self.process) = (function.number, process)
             process.state.withLock { state in
-                if state.end == nil { state.closures[number, default: Closure(function: function)].begun += 1 }
+                if state.end == nil {
+                    state.closures[number, default: Closure(function: function)].begun += 1
+                }
             }
         }
 
         deinit {
             process.state.withLock { state in
-                if let index = state.closures.index(forKey: number) { state.closures.values[index].ended += 1 }
+                if let index = state.closures.index(forKey: number) {
+                    state.closures.values[index].ended += 1
+                }
             }
             process.release([])
         }

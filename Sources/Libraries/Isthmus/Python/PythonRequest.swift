@@ -55,7 +55,8 @@ struct PythonRequest: Sendable {
         }
         for (name, argument) in keywords {
             guard !named.contains(where: { $0.key == .string(name) }) else {
-                throw IsthmusError.argumentNotEncodable(path: "argument \(name)", problem: "it is given twice")
+                throw IsthmusError.argumentNotEncodable(
+                    path: "argument \(name)", problem: "it is given twice")
             }
             named.append(NeutralPair(.string(name), try encoder.encode(argument, "argument \(name)")))
         }
@@ -91,7 +92,7 @@ struct PythonRequest: Sendable {
                 let path = object.attributePath.map { NeutralValue.string($0) }
                 return .recipe("object", [NeutralValue(object.rootNumber)] + path)
             }
-            tasks.append(try await PythonCopy(object, for: .python).submit())
+            tasks.append(try await object.submitCopy(for: .python))
         case nil:
             guard let task = owner as? TaskHandle else { throw IsthmusError.misplacedNode }
             tasks.append(task)

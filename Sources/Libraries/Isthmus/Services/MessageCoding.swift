@@ -60,7 +60,7 @@ extension NeutralWriting {
         }
         guard dependencies?.tasks.isEmpty ?? true else {
             throw IsthmusError.argumentNotEncodable(
-                path: what, problem: "it contains a task: await its value and send that")
+                path: what, problem: "it contains a task or a Python object: await its value and send that")
         }
         return encoding
     }

@@ -111,15 +111,18 @@ final class ClientSession: Sendable {
     /// - Parameter isValue: whether `arguments` is the value of the task instead.
     nonisolated(nonsending) func submit(
         _ function: TaskFunction, _ options: TaskOptions, _ arguments: NeutralEncoding,
-        dependencies: [TaskID], isValue: Bool = false, lease: SessionLease
+        dependencies: [TaskHandle], isValue: Bool = false, lease: SessionLease
     ) async throws -> TaskHandle {
         if let problem = options.problem { throw IsthmusError.invalidOptions(problem) }
         let definition = try function.definition()
         let counted = min(arguments.count, Limits.countedPayloadBytesMax)
         if try !takeCredit(counted) { try await waitForCredit(counted) }
         let payload = OutgoingPayload(arguments, isLocal: isLocal)
+        // Their values must not be released before the scheduler knows that this task needs them.
+        defer { withExtendedLifetime(dependencies) {} }
         let entry = try post(
-            function, options, definition, payload, counted: counted, dependencies, isValue: isValue)
+            function, options, definition, payload, counted: counted, dependencies.map { $0.entry.id },
+            isValue: isValue)
         return TaskHandle(entry: entry, session: self, lease: lease)
     }
 

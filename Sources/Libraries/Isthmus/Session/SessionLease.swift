@@ -8,6 +8,8 @@ import TaskModel
 /// references; the session ends when the last one is released.
 final class SessionLease: Sendable {
     let session: ClientSession
+    /// What ends the interpreters, by the ids of their actors. In a batch, these would outlive the client.
+    let interpreters = Mutex<[TaskID: @Sendable () -> Void]>([:])
     private let thread: Mutex<OSThread?>
     private let finished = Finished()
 
@@ -66,6 +68,7 @@ final class SessionLease: Sendable {
     /// Sends a goodbye, which ends unfinished tasks, and waits until the loop and the embedded cluster have
     /// ended.
     func close() async {
+        for end in interpreters.withLock({ Array($0.values) }) { end() }
         MetricReporter.shared.close(for: session)
         for finished in session.streams.close() { await finished.wait() }
         session.requestClose()

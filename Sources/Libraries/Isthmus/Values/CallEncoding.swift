@@ -7,20 +7,20 @@ struct EncodedCall: Sendable {
     enum Dependency: Sendable {
         case task(TaskHandle)
         case node(GraphNode)
-        case object(PythonCopy)
+        case object(PythonObject, reader: ExecutorKind)
     }
 
     let encoding: NeutralEncoding
     let dependencies: [Dependency]
 
-    /// The ids of the tasks that this call depends on. Throws for nodes, which only `compute` can submit.
-    nonisolated(nonsending) func tasks() async throws -> [TaskID] {
-        var tasks: [TaskID] = []
+    /// The tasks that this call depends on. Throws for nodes, which only `compute` can submit.
+    nonisolated(nonsending) func tasks() async throws -> [TaskHandle] {
+        var tasks: [TaskHandle] = []
         tasks.reserveCapacity(dependencies.count)
         for dependency in dependencies {
             switch dependency {
-            case .task(let handle): tasks.append(handle.entry.id)
-            case .object(let copy): tasks.append(try await copy.task())
+            case .task(let handle): tasks.append(handle)
+            case .object(let object, let reader): tasks.append(try await object.submitCopy(for: reader))
             case .node: throw IsthmusError.misplacedNode
             }
         }
@@ -94,7 +94,9 @@ extension EncodedCall {
         }
     }
 
-    init(_ call: NeutralValue, _ dependencies: NeutralDependencies, for kind: ExecutorKind) throws(IsthmusError) {
+    init(_ call: NeutralValue, _ dependencies: NeutralDependencies, for kind: ExecutorKind)
+        throws(IsthmusError)
+    {
         try Self.check(dependencies: dependencies.tasks.count)
         do {
             encoding = try NeutralEncoding(payload: call)
@@ -109,7 +111,7 @@ extension EncodedCall {
                 guard case .object(let object) = placeholder.content else {
                     throw .argumentNotEncodable(path: "", problem: PythonFunction.misplaced)
                 }
-                return .object(PythonCopy(object, for: kind))
+                return .object(object, reader: kind)
             default: preconditionFailure("only tasks, nodes and handles are dependencies")
             }
         }
@@ -140,7 +142,9 @@ public struct TaskInitializer: Sendable {
         self.arguments = try call.finish(keywords: keywords)
         guard self.arguments.dependencies.isEmpty else {
             throw IsthmusError.argumentNotEncodable(
-                path: "", problem: "an initializer runs before all tasks and takes no task as an argument, and no Python object")
+                path: "",
+                problem: "an initializer runs before all tasks and takes no task as an argument, "
+                    + "and no Python object")
         }
     }
 }

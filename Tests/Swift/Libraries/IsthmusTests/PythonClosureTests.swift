@@ -1,6 +1,5 @@
 import Foundation
 import Isthmus
-import Synchronization
 import TestSupport
 import Testing
 
@@ -52,11 +51,19 @@ import Testing
         let throwing = PythonFunction { () -> Int in throw OutOfStock() }
         #expect(try await module.caught(throwing).value() == "SwiftError: no apples are left")
         await #expect(throws: OutOfStock()) { try await module.locked(throwing) }
-        #expect(try await module.caught(PythonFunction { try await python.dict()[1] }).value() == "KeyError: 1")
+        #expect(
+            try await module.caught(PythonFunction { try await python.dict()[1] }).value() == "KeyError: 1")
         let raising = PythonFunction { () -> Int in throw PythonFunction.Raise(python.StopIteration) }
         #expect(try await module.caught(raising).value() == "StopIteration: ")
         #expect(try await pythonException { try await module.locked(throwing, 1) }.type == "TypeError")
-        #expect(await failureText { try await module.locked(PythonFunction { OutOfStock() }) }.contains("result"))
+        #expect(
+            await failureText { try await module.locked(PythonFunction { OutOfStock() }) }.contains("result"))
+    }
+
+    @Test func `Endless recursion through a closure is an exception`() async throws {
+        try await module.kept.append(PythonFunction { try await module.call_kept($0) })
+        #expect(try await pythonException { try await module.call_kept(1) }.type == "RecursionError")
+        try await module.kept.clear()
     }
 
     @Test func `A registered function keeps the text of its error`() async throws {
@@ -86,7 +93,8 @@ import Testing
         try await withThrowingDiscardingTaskGroup { group in
             for number in 0..<40 {
                 group.addTask {
-                    let result = try await number < 10 ? module.locked(double, number) : module.call_kept(number)
+                    let result =
+                        try await number < 10 ? module.locked(double, number) : module.call_kept(number)
                     #expect(try await result.value() == 2 * number)
                 }
             }
@@ -95,7 +103,8 @@ import Testing
     }
 
     @Test func `Threads call closures, also while no call runs`() async throws {
-        let doubled: [Int] = try await python.import("concurrent.futures").ThreadPoolExecutor(4).with { pool in
+        let doubled: [Int] = try await python.import("concurrent.futures").ThreadPoolExecutor(4).with {
+            pool in
             try await python.list(pool.map(PythonFunction { try await $0 * 2 }, 0..<20)).value()
         }
         #expect(doubled == (0..<20).map { 2 * $0 })

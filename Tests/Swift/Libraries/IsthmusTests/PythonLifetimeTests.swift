@@ -6,7 +6,9 @@ import Testing
 /// How objects travel, and how they and their interpreters end.
 @Suite(.timeLimit(.minutes(3))) struct PythonLifetimeTests {
     private func waitForEnd(of process: Int) async throws {
-        try await eventually("the process ends") { !FileManager.default.fileExists(atPath: "/proc/\(process)") }
+        try await eventually("the process ends") {
+            !FileManager.default.fileExists(atPath: "/proc/\(process)")
+        }
     }
 
     @Test func `An object is freed with its last handle, without a further call`() async throws {
@@ -67,8 +69,18 @@ import Testing
         let text = await failureText { _ = try await client.submit(length, lock, as: Int.self).value }
         #expect(text.contains("_thread.lock") && text.contains("pickle"))
         let closure = PythonFunction { 1 }
-        #expect(await failureText { _ = try await client.submit(length, closure, as: Int.self) }.contains("register"))
+        #expect(
+            await failureText { _ = try await client.submit(length, closure, as: Int.self) }.contains(
+                "register"))
         #expect(throws: EncodingError.self) { try JSONEncoder().encode(list) }
+        struct Parcel: Codable {
+            var object: PythonObject?
+
+            init(_ object: PythonObject) { self.object = object }
+            init(from decoder: any Decoder) {}
+        }
+        let queue: MessageQueue<Parcel> = client.queue(UUID().uuidString)
+        #expect(await failureText { try await queue.put(Parcel(list)) }.contains("Python object"))
     }
 
     @Test func `An interpreter has its options, and ends with its last handle`() async throws {
@@ -80,7 +92,9 @@ import Testing
             process = try await other.import("os").getpid().value()
             let set = try await other.set([1])
             #expect(await failureText { try await other.import("time").sleep(100) }.contains("timeout"))
-            #expect(await failureText { try await other.list(other.iter(PythonFunction { 0 }, 1)) }.contains("timeout"))
+            #expect(
+                await failureText { try await other.list(other.iter(PythonFunction { 0 }, 1)) }.contains(
+                    "timeout"))
             #expect(try await client.python.repr([set]).value() == "[{1}]")
             copy = try await client.submit(.python("builtins:len"), set)
         }
@@ -108,6 +122,32 @@ import Testing
         let closing = PythonFunction { _ in await python.close() }
         #expect(await failureText { try await python.sorted([1], key: closing) }.contains("it was closed"))
         try await waitForEnd(of: third)
+    }
+
+    @Test func `Closing the client frees the closures, and handles say that it is closed`() async throws {
+        let client = try await Client(connecting: SharedCluster.client.address)
+        let list = try await client.python.list()
+        weak var watched: PythonFunction?
+        do {
+            let function = PythonFunction { list }
+            watched = function
+            try await list.append(function)
+        }
+        await client.shutdown()
+        try await eventually("the closure is freed") { watched == nil }
+        await #expect(throws: IsthmusError.closed) { try await list.pop() }
+        await #expect(throws: IsthmusError.closed) { try await client.python.list() }
+    }
+
+    @Test func `A cancelled coroutine stops`() async throws {
+        let module = try await PythonInterpreter.shared.makeModule(
+            "import asyncio\nasync def wait(path):\n open(path, 'w').close()\n await asyncio.Event().wait()")
+        let marker = Marker()
+        let call = Task { try await module.wait(marker.path) }
+        try await eventually("it runs") { marker.isThere }
+        call.cancel()
+        await #expect(throws: CancellationError.self) { try await call.value }
+        #expect(try await module.asyncio.sleep(0, 5).value() == 5)
     }
 
     @Test func `An interpreter does not keep its client alive`() async throws {

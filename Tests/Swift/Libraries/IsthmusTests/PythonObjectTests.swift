@@ -107,7 +107,10 @@ struct OutOfStock: LocalizedError, Equatable {
         #expect(try await pythonException { _ = try await grid.shape.tuple3 }.type == "ValueError")
         let list = try await grid[1].tolist()
         try await list.deleteItem(0)
-        #expect(try await [list.isEqual(to: [4, 5]), list.hasElement(4), list.clear().isNone()] == [true, true, true])
+        #expect(
+            try await [list.isEqual(to: [4, 5]), list.hasElement(4), list.clear().isNone()] == [
+                true, true, true,
+            ])
         #expect(try await !list.isTruthy())
     }
 
@@ -127,8 +130,18 @@ struct OutOfStock: LocalizedError, Equatable {
         for try await item in try await module.items() where try await item.isTruthy() { break }
         #expect(try await module.log.repr() == "[None, 1, -1]")
         var all: [Int?] = []
-        for try await item in try await module.items().map({ try await $0.value(as: Int?.self) }) { all.append(item) }
+        for try await item in try await module.items().map({ try await $0.value(as: Int?.self) }) {
+            all.append(item)
+        }
         #expect(all == [nil, 1, 2])
+    }
+
+    @Test func `Large arrays stay valid after their call`() async throws {
+        let python = try await PythonInterpreter.shared
+        let ones = try await python.import("numpy").ones(500_000)
+        let kept = try await python.makeObject(ones.value(as: NDArray.self))
+        let doubled = try await (kept + ones).value(as: NDArray.self)
+        #expect(try await (kept + doubled).sum().value(as: Double.self) == 1_500_000)
     }
 
     @Test func `Coroutines share one loop`() async throws {
@@ -183,7 +196,11 @@ struct OutOfStock: LocalizedError, Equatable {
             { try await client.python.makeModule(source).fail(1) },
             { _ = try await failed.value },
             { for try await _ in client.map(fail, over: [1, 2], as: Int.self, chunkSize: 2) {} },
-            { for try await _ in try await client.stream(.python(source: source, name: "items"), 1, as: Int.self) {} },
+            {
+                for try await _ in try await client.stream(
+                    .python(source: source, name: "items"), 1, as: Int.self)
+                {}
+            },
             {
                 do { try await client.python.abs(failed) } catch IsthmusError.dependencyFailed(_, let cause) {
                     throw cause

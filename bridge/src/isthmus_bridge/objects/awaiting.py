@@ -73,5 +73,5 @@ def close_generators() -> None:
     while unclosed and not is_running():
         try:
             run(unclosed.pop().aclose())
-        except Exception:  # noqa: PERF203 - one must not keep the others from closing
+        except Exception:
             traceback.print_exc()

@@ -85,6 +85,11 @@ class _Stack:
                     self._calls.append(call)
                     self._changed.notify_all()
                 return perform()
+            except TaskCancelled:
+                # Nobody has cancelled the task that says so, and the scheduler would count it as lost.
+                if not call.is_abandoned:
+                    raise
+                return None
             finally:
                 self._leave(call)
         finally:
@@ -99,7 +104,7 @@ class _Stack:
             while call.waiting is not None:
                 try:
                     self._changed.wait()
-                except TaskCancelled as error:  # noqa: PERF203 - there is no task to end while another thread waits
+                except TaskCancelled as error:
                     stop = error
             if call in self._calls:
                 self._calls.remove(call)
@@ -255,7 +260,7 @@ def _serve() -> Answer:
             while True:
                 if (answer := _serve_one()) is not None:
                     return answer
-        except BaseException as caught:  # noqa: PERF203 - the inner loop does the work
+        except BaseException as caught:
             raised = caught
 
 

@@ -65,7 +65,7 @@ def call(head: bytes, path: Any, /, *given: Any, **kwargs: Any) -> Any:
     return stack.run(number, lambda: _perform(number, flags, target, path, given, kwargs))
 
 
-def _perform(  # noqa: PLR0913, PLR0917 - the parts of a request; an object for them would slow each call down
+def _perform(
     number: int, flags: int, target: int, path: Any, args: Sequence[Any], kwargs: dict[str, Any]
 ) -> Any:
     if released:

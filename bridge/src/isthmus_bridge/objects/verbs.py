@@ -1,4 +1,4 @@
-"""What Swift does with objects besides calling them. It names these functions, so they must keep names."""
+"""What Swift does with objects besides calling them. Clients name these functions, so they must stay."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ class Context:
         names = ("__aenter__", "__aexit__") if self._is_asynchronous else ("__enter__", "__exit__")
         if not all(hasattr(type(manager), name) for name in names):
             raise TypeError(f"an object of type {type(manager).__name__} is not a context manager")
-        self._enter, self._exit = (getattr(manager, name) for name in names)
+        self._enter, self._leave = (getattr(manager, name) for name in names)
         self._is_entered = False
 
     def enter(self) -> Any:
@@ -101,7 +101,7 @@ class Context:
         thrown.end_catching(self)
         details = (None, None, None) if error is None else (type(error), error, error.__traceback__)
         try:
-            result = awaiting.run(self._exit(*details)) if self._is_asynchronous else self._exit(*details)
+            result = awaiting.run(self._leave(*details)) if self._is_asynchronous else self._leave(*details)
         except BaseException as raised:
             if raised is error:
                 return False
@@ -124,15 +124,15 @@ def script_globals() -> dict[str, Any]:
     return vars(sys.modules["__main__"])
 
 
-def _evaluate(source: Any, mode: str, names: Any, local_names: Any) -> Any:
+def _run(source: Any, mode: str, names: Any, local_names: Any) -> Any:
     if isinstance(source, (str, bytes)):
         source = compile(source.lstrip() if mode == "eval" else source, "<string>", mode, dont_inherit=True)
     return eval(source, script_globals() if names is None else names, local_names)
 
 
 SCOPED: dict[str, Any] = {
-    "eval": lambda source, globals=None, locals=None: _evaluate(source, "eval", globals, locals),
-    "exec": lambda source, globals=None, locals=None: _evaluate(source, "exec", globals, locals),
+    "eval": lambda source, globals=None, locals=None: _run(source, "eval", globals, locals),  # noqa: A006
+    "exec": lambda source, globals=None, locals=None: _run(source, "exec", globals, locals),  # noqa: A006
     "globals": script_globals,
     "locals": script_globals,
 }

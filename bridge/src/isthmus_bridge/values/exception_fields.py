@@ -51,7 +51,12 @@ def fields(error: BaseException) -> Fields:
 
 
 def _is_public(name: object) -> bool:
-    return type(name) is str and len(name) < FIELDS_BYTES_MAX // FIELDS_MAX and name.isidentifier() and name[0] != "_"
+    return (
+        type(name) is str
+        and len(name) < FIELDS_BYTES_MAX // FIELDS_MAX
+        and name.isidentifier()
+        and name[0] != "_"
+    )
 
 
 def _declared(kind: type) -> list[str]:
@@ -60,7 +65,8 @@ def _declared(kind: type) -> list[str]:
         name
         for base in reversed(kind.__mro__[:-1])
         for name, member in vars(base).items()
-        if name[0] != "_" and isinstance(member, (MemberDescriptorType, GetSetDescriptorType, int, float, str, enum.Enum))
+        if name[0] != "_"
+        and isinstance(member, (MemberDescriptorType, GetSetDescriptorType, int, float, str, enum.Enum))
     ]
 
 
@@ -75,7 +81,7 @@ def _is_small(value: Any) -> bool:
         elif hasattr(type(part), "shape"):
             size += part.size
         else:
-            parts.extend(itertools.islice(_inside(part), FIELD_PARTS_MAX))  # noqa: B909 - a queue
+            parts.extend(itertools.islice(_inside(part), FIELD_PARTS_MAX))
         if size > FIELDS_BYTES_MAX or len(parts) > FIELD_PARTS_MAX:
             return False
     return True
@@ -88,5 +94,6 @@ def _inside(value: Any) -> Any:
         return value
     slots = (name for base in type(value).__mro__ for name in vars(base).get("__slots__", ()))
     return itertools.chain(
-        getattr(value, "__dict__", {}).values(), (getattr(value, name, None) for name in slots if name[0] != "_")
+        getattr(value, "__dict__", {}).values(),
+        (getattr(value, name, None) for name in slots if name[0] != "_"),
     )
