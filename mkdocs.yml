@@ -34,6 +34,7 @@ nav:
       - guides/code.md
       - guides/swift-client.md
       - guides/python-objects.md
+      - guides/bindings.md
       - guides/swift-functions.md
       - guides/typed-swift-functions.md
       - guides/commands.md
@@ -102,6 +103,7 @@ nav:
       - reference/python-client.md
       - reference/swift-client.md
       - reference/python-objects.md
+      - reference/bindings.md
       - reference/swift-signatures.md
       - reference/object-stores.md
       - reference/backends.md

@@ -282,10 +282,10 @@ ROWS: dict[str, list[Row]] = {
     ],
     "Actors": [
         Row(
-            "handles of Python objects",
+            "handles of Python objects, and bindings",
             "",
             "Client.python; Client.makeInterpreter*; PythonInterpreter*; PythonObject*; PythonFunction*; "
-            "PythonSlice*",
+            "PythonSlice*; PythonBinding*; Omittable; Optional.pythonDefault",
             "Swift only: a Python program has the objects themselves",
         ),
         Row(
