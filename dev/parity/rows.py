@@ -6,17 +6,8 @@ reason. A name that ends in `*` stands for all names with this prefix.
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
-
-class Row(NamedTuple):
-    """The names of one feature in both clients."""
-
-    what: str
-    python: str = ""
-    swift: str = ""
-    remark: str = ""
-
+from row import Row
+from service_rows import SERVICE_ROWS
 
 _TYPED = "In Swift, the caller specifies the type of a value"
 _CONCURRENT = "From Python's `concurrent.futures`; Swift has `await`, task groups and streams"
@@ -333,89 +324,7 @@ ROWS: dict[str, list[Row]] = {
         ),
         Row("a stream of an actor", "ActorMethod.stream", "RemoteActor.stream*"),
     ],
-    "Queues and topics": [
-        Row("a queue", "Client.queue; Queue; Queue(*_max)", "Client.queue; MessageQueue; MessageQueue.name"),
-        Row("its settings", "Client.queue(max_*)", "Client.queue(max*)"),
-        Row(
-            "on Redis",
-            "Client.queue(broker); Client.topic(broker)",
-            "Client.queue(broker); Client.topic(broker)",
-            "Swift has it in the library IsthmusRedis",
-        ),
-        Row(
-            "form of the messages",
-            "Client.queue(codec); Client.topic(codec); Queue(codec); Topic(codec)",
-            "Client.queue(of); Client.topic(of)",
-            "Swift writes only neutral values",
-        ),
-        Row("putting", "Queue.put*", "MessageQueue.put*; MessageQueue.WhenFull*"),
-        Row("confirmation of a change", "Confirmation*", "ServiceConfirmation*"),
-        Row("taking one message", "Queue.get*", "MessageQueue.get*"),
-        Row("consuming", "Queue.consume*; Consumer*", "MessageQueue.consume*; QueueConsumer"),
-        Row("a message", "Message; Message.*; Queue.ack", "QueueMessage*; MessageQueue.ack"),
-        Row(
-            "a task for each message",
-            "Queue.serve*; Queue.unserve",
-            "MessageQueue.serve*; MessageQueue.unserve",
-        ),
-        Row(
-            "dead letters",
-            "Queue.dead_letters; Queue.refill",
-            "MessageQueue.deadLetters; MessageQueue.refill",
-        ),
-        Row(
-            "looking at a queue",
-            "Queue.peek*; Queue.status; QueueStatus*",
-            "MessageQueue.peek*; MessageQueue.status; QueueStatus*",
-        ),
-        Row("emptying it", "Queue.purge; Queue.delete", "MessageQueue.purge; MessageQueue.delete"),
-        Row("a topic", "Client.topic; Topic", "Client.topic; MessageTopic; MessageTopic.name"),
-        Row("publishing", "Topic.publish*", "MessageTopic.publish*"),
-        Row(
-            "subscribing",
-            "Topic.subscribe*; Subscription*",
-            "MessageTopic.subscribe*; MessageTopic.WhenSlow*; TopicSubscription*",
-        ),
-    ],
-    "Coordination and schedules": [
-        Row(
-            "lock and semaphore",
-            "Client.lock*; Client.semaphore*; Lock*",
-            "Client.lock; Client.semaphore*; ClusterLock*",
-        ),
-        Row("holding one", "Held*", "HeldLock*"),
-        Row("event", "Client.event; Event*", "Client.event; ClusterEvent*"),
-        Row("counter", "Client.counter; Counter*", "Client.counter; ClusterCounter*"),
-        Row(
-            "schedule",
-            "Client.schedule; Client.schedule(*); Client.unschedule; Schedule; Schedule.*",
-            "Client.schedule; Client.schedule(*); Client.unschedule; ClusterSchedule*",
-        ),
-        Row("listing schedules", "Client.schedules; ScheduleStatus*", "Client.schedules; ScheduleStatus*"),
-    ],
-    "The cache": [
-        Row(
-            "a cache",
-            "Client.cache; Client.cache(*); Cache; Cache.name; Cache.consistency; Cache.destroy",
-            "Client.cache; Client.cache(*); ClusterCache; ClusterCache.name; ClusterCache.destroy; "
-            "CacheConsistency*; CacheReplicas*",
-        ),
-        Row(
-            "reading",
-            "Cache.get; Cache.get(*); Cache.get_async*; Cache.get_many*; Cache.keys*",
-            "ClusterCache.get; ClusterCache.contains; ClusterCache.count; ClusterCache.keys*",
-        ),
-        Row(
-            "writing",
-            "Cache.put*; Cache.delete*; Cache.clear*",
-            "ClusterCache.put*; ClusterCache.delete; ClusterCache.clear",
-        ),
-        Row(
-            "changing in one step",
-            "Cache.compare_and_set*; Cache.increment*; Cache.get_or_compute*",
-            "ClusterCache.compareAndSet*; ClusterCache.increment*; ClusterCache.getOrCompute*",
-        ),
-    ],
+    **SERVICE_ROWS,
     "Inside a task": [
         Row("GPUs", "get_devices", "TaskContext.currentDevices; TaskContext.devices"),
         Row(

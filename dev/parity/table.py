@@ -12,7 +12,8 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).parent))
 
 from public_names import ROOT, python_names, swift_names
-from rows import ROWS, Row
+from row import Row
+from rows import ROWS
 
 PAGE = ROOT / "docs" / "reference" / "parity.md"
 

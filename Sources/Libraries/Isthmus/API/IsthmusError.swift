@@ -89,7 +89,7 @@ public enum IsthmusError: Error, Sendable, Hashable {
     }
 }
 
-/// An exception that a Python function raised, as a description: the exception object itself cannot leave Python.
+/// Describes an exception that a Python function raised: the object itself cannot leave Python.
 public struct PythonException: Sendable, Hashable {
     /// The class with its module, which is omitted for built-in classes: `ValueError`,
     /// `json.decoder.JSONDecodeError`.
