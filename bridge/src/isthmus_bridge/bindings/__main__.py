@@ -8,7 +8,7 @@ import sys
 import threading
 from pathlib import Path
 
-from isthmus_bridge.bindings import output
+from isthmus_bridge.bindings import from_swift, output
 from isthmus_bridge.bindings.to_swift import importing, modules
 
 
@@ -38,8 +38,6 @@ def _run(options: argparse.Namespace) -> str:
     path = None if options.output is None else Path(options.output).absolute()
     notes: list[str] = []
     if options.swift is not None:
-        from isthmus_bridge.bindings import from_swift
-
         text, source = from_swift.generate(options.swift), options.swift
     else:
         name, module = importing.load(options.module)
