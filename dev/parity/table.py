@@ -11,9 +11,13 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent))
 
+from typing import TYPE_CHECKING
+
 from public_names import ROOT, python_names, swift_names
-from row import Row
 from rows import ROWS
+
+if TYPE_CHECKING:
+    from row import Row
 
 PAGE = ROOT / "docs" / "reference" / "parity.md"
 
