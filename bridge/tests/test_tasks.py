@@ -181,10 +181,10 @@ class TestResults:
         assert (outcome.status, outcome.reason) == (driver.EXCEPTION, NOT_SERIALIZABLE)
         assert "lock returned _thread.lock" in outcome.detail
         assert isinstance(outcome.value(), TypeError)
-        executor.define(1, neutral_function("builtins:set"))
+        executor.define(1, neutral_function("builtins:object"))
         outcome = executor.outcome(executor.assign(arguments(), 1, result=NEUTRAL))
         assert outcome.reason == NOT_SERIALIZABLE
-        assert "returned set" in outcome.detail
+        assert "returned object" in outcome.detail
         outcome = executor.outcome(executor.assign(arguments(), 1, result=RAW))
         assert outcome.reason == NOT_SERIALIZABLE
 

@@ -11,7 +11,7 @@ extension Client {
     /// - Parameters:
     ///   - constructor: a Python class, or `.swift(name)` for one of `TaskRegistry.registerActor`.
     ///   - arguments: those of the constructor, as for `submit`.
-    ///   - keywords: keyword arguments, for Python classes only.
+    ///   - keywords: keyword arguments, for Python classes and Swift actors that name their parameters.
     ///   - options: how to run the actor.
     /// - Throws: what `submit` throws; `IsthmusError.refused` if the name is in use.
     nonisolated(nonsending) public func actor<each Argument: Encodable>(

@@ -34,7 +34,7 @@ public struct RemoteActor: Sendable {
     /// - Parameters:
     ///   - method: its name.
     ///   - arguments: as for `Client.submit`; a `RemoteTask` is replaced by its value.
-    ///   - keywords: keyword arguments, for Python actors only.
+    ///   - keywords: keyword arguments, for Python methods and Swift methods that name their parameters.
     ///   - type: the type of the value.
     ///   - options: how to run the call. Resources, placement and concurrency are those of the actor.
     /// - Throws: what `Client.submit` throws.

@@ -192,6 +192,13 @@ private struct Seeded: RandomNumberGenerator {
             try await SharedCluster.client.submit(.python(source: own, name: "f"), as: Int.self).value == 7)
     }
 
+    @Test func `A file URL is the path that a hint asks for`() async throws {
+        let own = "from pathlib import Path\ndef f(path: Path): return path.parts"
+        let parts = try await SharedCluster.client.submit(
+            .python(source: own, name: "f", hints: true), URL(filePath: "/a b/ö%20"), as: [String].self)
+        #expect(try await parts.value == ["/", "a b", "ö%20"])
+    }
+
     @Test func `A result without any form fails only its readers`() async throws {
         let model = try await SharedCluster.client.actor(function("Host"))
         let fitted = try await model.call("fit", as: NoValue.self)

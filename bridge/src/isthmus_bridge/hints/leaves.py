@@ -64,6 +64,10 @@ def _number(hint: Hint, value: Any, strict: bool) -> Any:
 
 def _path(hint: Hint, value: Any, strict: bool) -> Any:
     if type(value) is str:
+        if value.startswith("file:///"):
+            from urllib.parse import unquote
+
+            value = unquote(value.removeprefix("file://"), errors="surrogateescape")
         return pathlib.Path(value) if hint.origin is os.PathLike else hint.origin(value)
     return value if isinstance(value, hint.origin) else left_alone(hint, value, strict)
 
