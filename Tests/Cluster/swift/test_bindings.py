@@ -40,6 +40,7 @@ def test_the_verb_writes_and_checks() -> None:
     run(*verb, "--check", "tiny", status=1)
     run(*verb, "tiny")
     run(*verb, "--check", "tiny")
+    run(*verb, "--check", "--check", "tiny")
     assert "struct Small: Sendable" in Path("Small.swift").read_text()
     assert "either" in run(*verb, status=2)
     assert "twice" in run(*verb, "tiny", "-o", "Other.swift", status=2)

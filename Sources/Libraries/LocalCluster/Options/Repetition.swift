@@ -9,7 +9,11 @@ package enum Repetition {
     private static let flags: Set = [
         "--json", "--watch", "--metrics", "--embedded", "--no-python", "--help", "--version", "--wait",
         "--forget", "--mine", "--state-repair", "--purge", "--refill", "--remove", "--once", "--follow",
-        "--dashboard", "--add-gossip", "--commands", "--check",
+        "--dashboard", "--add-gossip", "--commands",
+    ]
+    /// By verb, the names that may be repeated only there. Other verbs take one value for them.
+    private static let repeatableInVerb: [String: Set<String>] = [
+        "tasks": ["--state"], "bindings": ["--check"],
     ]
 
     package static func check(_ arguments: [String]) throws {
@@ -23,8 +27,7 @@ package enum Repetition {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             let option = String(parts[0])
             guard !repeatable.contains(option), !flags.contains(option) else { continue }
-            // There it selects tasks. Elsewhere it names the store.
-            if option == "--state", arguments.first == "tasks" { continue }
+            if repeatableInVerb[arguments[0], default: []].contains(option) { continue }
             let next = index < arguments.count ? arguments[index] : ""
             let value = parts.count == 2 ? String(parts[1]) : next
             guard let before = given.updateValue(value, forKey: option) else { continue }
