@@ -219,7 +219,7 @@ def test_an_editable_install_follows_the_repository(
 
     # The link to the build stays out of what is distributed, also without a .gitignore.
     with tarfile.open(sdist_of(repository, tmp_path)) as archive:
-        assert [name for name in archive.getnames() if "/bin" in name] == []
+        assert [name for name in archive.getnames() if "bin" in Path(name).parts] == []
     files = wheel_of(repository / "python", tmp_path)
     assert files["isthmus/bin/isthmus"].startswith(b"\x7fELF")
 
