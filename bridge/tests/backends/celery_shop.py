@@ -42,6 +42,29 @@ def again(self, how, folder):
     raise Reject(requeue=True)
 
 
+class Reporting(Task):
+    def on_retry(self, exc, task_id, args, kwargs, einfo):
+        Path(args[0], f"retried-{self.request.retries}").touch()
+
+
+@app.task(bind=True, base=Reporting, shared=False)
+def overtaken(self, _folder):
+    """The second run waits for the first one's state, and ends after the third."""
+
+    def wait_for(state):
+        while self.backend.get_state(self.request.id) != state:
+            time.sleep(0.01)
+
+    if self.request.retries == 0:
+        raise self.retry(countdown=0)
+    if self.request.retries == 2:
+        raise ValueError("sold out")
+    wait_for("RETRY")
+    retry = self.retry(countdown=0, throw=False)
+    wait_for("FAILURE")
+    raise retry
+
+
 class Stamped(Task):
     def apply_async(self, args=None, kwargs=None, **options):
         if args == ("closed",):

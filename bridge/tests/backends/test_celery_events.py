@@ -127,6 +127,17 @@ def test_a_task_may_ask_for_another_start(tasks, shop, tmp_path, how):
     assert future.outcome.attempt == 1
 
 
+def test_a_retry_that_overtakes_an_earlier_run_keeps_its_result(backend, shop, tmp_path, monkeypatch):
+    with monkeypatch.context() as patch:
+        # It could otherwise read the result between the two ends.
+        patch.setattr(backend.registered, "look", lambda: None)
+        backend.submit([call(shop.overtaken, str(tmp_path))])
+        assert not backend.outcomes()
+        eventually((tmp_path / "retried-1").exists, "all runs have ended", SECONDS)
+        assert [shop.app.backend.get_state(key) for key in backend.registered.calls] == ["FAILURE"]
+    assert outcomes(backend, 1)[0].status == base.EXCEPTION
+
+
 def test_a_task_is_sent_as_delay_sends_it(tasks, shop):
     for wish in ("none", "own id"):
         assert list(tasks.submit(shop.where, wish).result(SECONDS)) == ["gpu", "north", True]

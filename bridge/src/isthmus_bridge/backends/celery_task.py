@@ -198,6 +198,34 @@ def guard_tasks(sender: Any, **_: Any) -> None:
         guard(kind)
 
 
+@worker_init.connect  # type: ignore[untyped-decorator]
+def guard_results(sender: Any, **_: Any) -> None:
+    """Celery sends a retry before it stores the state RETRY, which could so replace the retry's result."""
+    # Celery's own result backends override this method to decide which state wins.
+    kind, hook = type(sender.app.backend), "_set_with_state"
+    if (original := getattr(kind, hook, None)) is None:
+        return
+
+    def set_with_state(backend: Any, key: Any, value: Any, state: str) -> Any:
+        if state == "RETRY" and ATTENDED in repr(key):
+            return backend.ensure(store_unless_ended, (backend, key, value))
+        return original(backend, key, value, state)
+
+    setattr(kind, hook, set_with_state)
+
+
+def store_unless_ended(backend: Any, key: Any, value: Any) -> None:
+    """Store the state of a task as Celery does, in one transaction with the check that it has no result."""
+
+    def attempt(pipe: Any) -> None:
+        stored = pipe.get(key)
+        if stored is None or backend.decode(stored)["status"] not in backend.READY_STATES:
+            pipe.multi()
+            pipe.set(key, value, ex=backend.expires or None).publish(key, value)
+
+    backend.client.transaction(attempt, key)
+
+
 @task_postrun.connect  # type: ignore[untyped-decorator]
 def report_end(task: Any, task_id: str, retval: Any = None, **_: Any) -> None:
     """Tell the backend about the ends for which Celery stores no result."""
