@@ -109,7 +109,19 @@ extension PythonObject {
     private func leaveContext(after error: (any Error)?) async throws -> Bool {
         try await Task {
             let told = error.map { $0 is CancellationError ? ["cancelled"] : PythonFunction.told($0) }
-            return try await callAttribute("leave", arguments: [told], as: Bool.self)
+            let process = try await owningProcess()
+            var request = PythonRequest(process, calling: self[attribute: "leave"], .wantsValue)
+            request.isCleanup = true
+            try await request.add([told])
+            while true {
+                do {
+                    return try await PythonCall.run(request).value()
+                } catch IsthmusError.cancelled {
+                    // `cancelAll` has caught the request. Python leaves only once, and repeats its answer.
+                } catch IsthmusError.lost where process.end == nil {
+                    // A new scheduler does not know whether the request has run.
+                }
+            }
         }.value
     }
 }

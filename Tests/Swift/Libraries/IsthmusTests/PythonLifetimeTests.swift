@@ -47,6 +47,35 @@ import Testing
         try await eventually("all are freed") { try await module.living.elementCount() == 0 }
     }
 
+    @Test func `A context is left although the first request for that does not run`() async throws {
+        let running = Marker()
+        try await Build.makeEmbedded(slots: 1).run { client in
+            let python = client.python
+            try await python.exec(
+                """
+                import time
+                def block(running):
+                    open(running, "w").close()
+                    time.sleep(1000)
+                """)
+            let lock = try await python.import("threading").Lock()
+            let left = Task {
+                try await lock.with { _ in
+                    let blocked = Task { try await python.block(running.path) }
+                    try await eventually("it blocks") { running.isThere }
+                    return blocked
+                }
+            }
+            try await eventually("the request waits") {
+                guard running.isThere, let status = try await client.actors().first else { return false }
+                return status.waitingCalls + status.runningCalls >= 2
+            }
+            client.cancelAll()
+            _ = try await left.value.result
+            #expect(try await !lock.locked().isTruthy())
+        }
+    }
+
     @Test func `A handle is an argument of tasks, as a copy`() async throws {
         let client = try await SharedCluster.client
         let list = try await client.python.makeObject([1.0, 2])

@@ -84,6 +84,7 @@ class Context:
             raise TypeError(f"an object of type {type(manager).__name__} is not a context manager")
         self._enter, self._leave = (getattr(manager, name) for name in names)
         self._is_entered = False
+        self._answer: bool | Exception = False
 
     def enter(self) -> Any:
         """Enter the context."""
@@ -94,9 +95,20 @@ class Context:
 
     def leave(self, told: Any) -> bool:
         """Leave the context, if it was entered. Returns whether the error of the body is suppressed."""
-        if not self._is_entered:
-            return False
-        self._is_entered = False
+        if self._is_entered:
+            self._is_entered = False
+            # Swift asks again if the request or its answer was lost.
+            self._answer = RuntimeError("the context manager was interrupted while it was left")
+            try:
+                self._answer = self._call_manager(told)
+            except Exception as error:
+                self._answer = RuntimeError(f"the context manager raised {error!r} when it was left")
+                raise
+        if isinstance(self._answer, Exception):
+            raise self._answer
+        return self._answer
+
+    def _call_manager(self, told: Any) -> bool:
         error = None if told is None else thrown.exception(*told)
         thrown.end_catching(self)
         details = (None, None, None) if error is None else (type(error), error, error.__traceback__)
