@@ -18,12 +18,14 @@ import attrs
 import numpy as np
 import pandas as pd
 import polars as pl
+import pyarrow as pa
 import pydantic
 import pytest
 from numpy.typing import NDArray
 from typing_extensions import NotRequired, TypeAliasType, TypedDict, Unpack
 
 import isthmus
+from isthmus_bridge import neutral
 from isthmus_bridge.hints import bind, build
 
 if TYPE_CHECKING:
@@ -129,11 +131,22 @@ RED, ORIGIN = Color.RED, Point(0.0, None)
         (np.ndarray | float, [float("nan")], np.array([np.nan])),
         (pd.DataFrame, [{"a": 2**53 + 1}, {}], pd.DataFrame({"a": pd.array([2**53 + 1, None])})),
         (pl.DataFrame, pd.DataFrame({"a": [1]}), pl.DataFrame({"a": [1]})),
+        (pl.DataFrame, pd.DataFrame({"a": [1, np.nan]}, [7, 3]), pl.DataFrame({"a": [1.0, None]})),
+        (pl.DataFrame, pd.DataFrame({"a": [1]}, ["x"]), pl.DataFrame({"index": ["x"], "a": [1]})),
+        (TypedDict("Sparse", {"a": int, "b": int | None}, total=False), {"a": None, "b": None}, {"b": None}),
     ],
 )
 def test_a_value_is_built_once(hint: Any, value: Any, built: Any) -> None:
     assert repr(build(hint, value, "it")) == repr(built)
     assert build(hint, built, "it") is built
+
+
+@pytest.mark.parametrize("kind", [pl.DataFrame, pa.Table])
+def test_a_frame_from_swift_keeps_nan_and_nil_apart(kind):
+    columns = {"nan": [np.nan, 1.0], "nil": [None, 1.0], "both": [np.nan, None], "text": [None, "a"]}
+    sent = neutral.pack({"isthmus.frame": {**columns, "array": np.array([np.nan, 1.0])}})
+    built = pl.DataFrame(build(kind, neutral.unpack(sent), "it"))
+    assert repr(built.to_dict(as_series=False)) == repr({**columns, "array": [np.nan, 1.0]})
 
 
 @pytest.mark.parametrize(

@@ -150,9 +150,7 @@ def _frame(hint: Hint, value: Any, strict: bool) -> Any:
     name = library_name(hint.origin)
     try:
         if library_name(type(value)) == FRAMES[0] != name:
-            if name == "pyarrow.Table":
-                return hint.origin.from_pandas(value)
-            return sys.modules["polars"].from_pandas(value, include_index=True)
+            return _of_pandas(hint.origin, value)
         if library_name(type(value)) == FRAMES[1] and name == "pyarrow.Table":
             return value.to_arrow()
         if type(value) is list and all(type(row) is dict for row in value):
@@ -160,6 +158,23 @@ def _frame(hint: Hint, value: Any, strict: bool) -> Any:
     except Exception as error:
         raise Misfit(f"this cannot become a {name}: {error}") from error
     return _instance(hint, value, strict)
+
+
+def _of_pandas(kind: Any, frame: Any) -> Any:
+    """A frame of Polars or Arrow with the columns that Swift would see. Both tell a NaN from a gap."""
+    from isthmus_bridge.values import frame_restoring, neutral_frames
+
+    pandas, whole = sys.modules["pandas"], frame_restoring.without_gaps(frame)
+    is_arrow = library_name(kind) == "pyarrow.Table"
+    columns = {}
+    for name, column in neutral_frames.columns_of(frame).items():
+        nan_is_gap = column.dtype.kind != "f" or (name not in whole and not hasattr(column.dtype, "na_value"))
+        series = pandas.Series(column, copy=False)
+        if is_arrow:
+            columns[name] = sys.modules["pyarrow"].array(series, from_pandas=nan_is_gap)
+        else:
+            columns[name] = sys.modules["polars"].from_pandas(series, nan_to_null=nan_is_gap)
+    return getattr(kind, "from_pydict", kind)(columns)
 
 
 def _of_rows(kind: Any, rows: list[dict[Any, Any]]) -> Any:

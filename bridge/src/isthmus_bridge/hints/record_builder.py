@@ -50,6 +50,10 @@ class RecordBuilder:
                 try:
                     given[name] = _field(field, build, given[name])
                 except Misfit as misfit:
+                    if self.is_dict and given[name] is None and field.default is not REQUIRED:
+                        # An optional is all that Swift has for a key that may be absent.
+                        del given[name]
+                        continue
                     misfit.inside(f".{name}")
                     raise
             elif field.default is REQUIRED:
@@ -58,9 +62,8 @@ class RecordBuilder:
                 # Swift leaves out a field that is nil.
                 given[name] = None
         if self.is_dict:
-            return (
-                value if all(name in value and value[name] is one for name, one in given.items()) else given
-            )
+            is_same = given.keys() == value.keys() and all(value[name] is one for name, one in given.items())
+            return value if is_same else given
         return self._construct(given)
 
     def _by_name(self, value: dict[Any, Any]) -> dict[Any, Any]:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import importlib
+import math
 from datetime import timedelta, timezone
 from typing import Any
 
-__all__ = ["frame"]
+__all__ = ["frame", "without_gaps"]
 
 
 def frame(columns: dict[str, Any], labels: dict[str, Any]) -> Any:
@@ -14,13 +15,27 @@ def frame(columns: dict[str, Any], labels: dict[str, Any]) -> Any:
     pandas = _library("pandas")
     try:
         if pandas is not None:
-            return _Restorer(pandas).frame(columns, labels.get("types", {}), labels.get("axes"))
+            types, axes = labels.get("types", {}), labels.get("axes")
+            made = _Restorer(pandas).frame(columns, types, axes)
+            # Not in `attrs`, which copies and pickles inherit.
+            vars(made)["_isthmus_without_gaps"] = [
+                name
+                for name, values in columns.items()
+                if (axes is None or name not in types)
+                and (type(values) is not list or type(None) not in map(type, values))
+            ]
+            return made
         polars = _library("polars")
         return columns if polars is None else polars.DataFrame(columns, strict=False)
     except (ValueError, MemoryError):
         raise
     except Exception as error:
         raise ValueError(f"the frame cannot be made: {type(error).__name__}: {error}") from None
+
+
+def without_gaps(made: Any) -> list[str]:
+    """The columns of a result of `frame` in which a NaN is a NaN, and not pandas' mark of a missing value."""
+    return list(vars(made).get("_isthmus_without_gaps", ()))
 
 
 def _library(name: str) -> Any:
@@ -94,6 +109,8 @@ class _Restorer:
         if kinds == {int, type(None)}:
             is_signed = all(value is None or value < 1 << 63 for value in values)
             return self._series(values, {"kind": "masked", "name": "Int64" if is_signed else "UInt64"})
+        if kinds == {float, type(None)} and any(one is not None and math.isnan(one) for one in values):
+            return self._series(values, {"kind": "masked", "name": "Float64"})
         is_rounded = {int, float} <= kinds and any(type(one) is int and float(one) != one for one in values)
         return pandas.Series(values, dtype=object if is_rounded else None)
 

@@ -14,7 +14,7 @@ from typing import Any, Final
 from isthmus_bridge.values import frame_labels
 from isthmus_bridge.values.neutral_tags import UNKNOWN, Labelled, duration
 
-__all__ = ["plain"]
+__all__ = ["columns_of", "plain"]
 
 
 def plain(value: Any) -> Any:
@@ -75,11 +75,9 @@ def _of_pandas(value: Any, pandas: Any) -> Any:
     if value is pandas.NA or value is pandas.NaT:
         return None
     if isinstance(value, pandas.DataFrame):
-        shown = dict(_index_columns(value))
-        levels = [(name, value.index.get_level_values(number)) for number, name in shown.items()]
-        columns = _named([*levels, *value.items()])
+        columns = columns_of(value)
         forms = {name: _pandas_column(column, pandas) for name, column in columns.items()}
-        return Labelled(forms, lambda: frame_labels.of_pandas(value, columns, shown))
+        return Labelled(forms, lambda: frame_labels.of_pandas(value, columns, dict(_index_columns(value))))
     if isinstance(value, pandas.Series):
         return Labelled(_pandas_column(value, pandas), lambda: frame_labels.of_series(value))
     if isinstance(value, (pandas.Index, pandas.api.extensions.ExtensionArray)):
@@ -87,6 +85,12 @@ def _of_pandas(value: Any, pandas: Any) -> Any:
     if isinstance(value, pandas.Interval):
         return {"left": value.left, "right": value.right, "closed": value.closed}
     return str(value) if isinstance(value, pandas.Period) else UNKNOWN
+
+
+def columns_of(frame: Any) -> dict[str, Any]:
+    """The data of a frame of pandas: first that of its index, then its columns."""
+    levels = [(name, frame.index.get_level_values(number)) for number, name in _index_columns(frame)]
+    return _named([*levels, *frame.items()])
 
 
 def _index_columns(frame: Any) -> Iterator[tuple[int, Any]]:
