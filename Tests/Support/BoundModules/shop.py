@@ -191,3 +191,34 @@ class Ledger:
     def __call__(self, line: Line) -> int:
         self._entries.append(line.product)
         return len(self._entries)
+
+
+class Change(pydantic.BaseModel):
+    quantity: int = 1
+    speed: Speed = "standard"
+    tags: list[str] = []
+    note: str | None = None
+    shelf: str | None = pydantic.Field("top")
+    then: Change | None = None
+
+
+def changed(change: Change) -> tuple[str, Change]:
+    return change.model_dump_json(exclude_unset=True), change
+
+
+class Shelf:
+    def __init__(self) -> None:
+        self.count = 0
+
+    def stock(self) -> int:
+        return self.count
+
+
+class Clerk:
+    def fill(self, shelves: list[Shelf]) -> None:
+        for shelf in shelves:
+            restock(shelf)
+
+
+def restock(shelf: Shelf) -> None:
+    shelf.count += 1

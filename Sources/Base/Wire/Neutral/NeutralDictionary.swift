@@ -124,7 +124,10 @@ extension Dictionary: DecodableDictionary where Key: Decodable, Value: Decodable
         guard case .array(let flat) = value, !(Key.self is any CodingKeyRepresentable.Type) else {
             return nil
         }
-        return NeutralValue.paired(flat)
+        guard let pairs = NeutralValue.paired(flat), Set(pairs.map(\.key)).count == pairs.count else {
+            return nil
+        }
+        return pairs
     }
 
     private static func key(_ form: NeutralValue, in reader: NeutralReader) throws -> Key {

@@ -14,8 +14,11 @@ package final class NeutralDependencies {
     /// tasks without such an object.
     package private(set) var owners: [(any AnyObject & Sendable)?] = []
     private var indices: [TaskID: UInt32] = [:]
+    /// Whether Python builds the values from type hints. Then a field that is nil is written, and a range is
+    /// a range. Other calls keep the forms of `Codable`, on which programs for earlier releases rely.
+    let isForHints: Bool
 
-    package init() {}
+    package init(forHints: Bool = false) { isForHints = forHints }
 
     package func index(of task: TaskID, owner: (any AnyObject & Sendable)? = nil) -> UInt32 {
         if let known = indices[task] { return known }
@@ -155,6 +158,9 @@ final class NeutralNode {
         }
         if T.self is any EncodableDictionary.Type, let own = value as? any EncodableDictionary {
             return .leaf(try own.form(at: path, dependencies))
+        }
+        if dependencies.isForHints, T.self is any RangeExpression.Type {
+            return .leaf(try .range(value, at: path))
         }
         let node = NeutralNode(path: path, dependencies)
         try value.encode(to: node)

@@ -16,6 +16,9 @@ public struct TaskFunction: Hashable, Sendable {
     var isChunked = false
     /// Whether Python builds the arguments from the function's type hints.
     var usesHints = false
+    /// Whether it passes its arguments on to the methods of an actor that uses hints.
+    var dispatchesWithHints = false
+    var reachesHints: Bool { usesHints || dispatchesWithHints }
     /// Whether later Python tasks get the result as it was returned. Otherwise it has only its neutral form.
     var keepsResult = true
 

@@ -7,10 +7,14 @@ struct ActorAbout: Hashable, Sendable {
         var language: String
         var type: String
         var repeatCalls: Bool?
+        /// Python's spelling. Both are in stored state.
+        var repeatCallsOfPython: Bool?
+        var hints: Bool?
 
         enum CodingKeys: String, CodingKey {
-            case language, type
+            case language, type, hints
             case repeatCalls = "repeat"
+            case repeatCallsOfPython = "repeat_calls"
         }
     }
 
@@ -19,6 +23,7 @@ struct ActorAbout: Hashable, Sendable {
     let type: String
     let isSwift: Bool
     let repeatsCalls: Bool
+    private let usesHints: Bool
 
     init(_ constructor: TaskFunction, repeatsCalls: Bool) throws {
         guard constructor.kind == .swift || constructor.kind == .python else {
@@ -27,10 +32,12 @@ struct ActorAbout: Hashable, Sendable {
         }
         (type, isSwift, self.repeatsCalls) = (constructor.shortName, constructor.kind == .swift, repeatsCalls)
         // Only the executor knows the methods.
-        let fields: [String: DynamicValue] = [
+        var fields: [String: DynamicValue] = [
             "language": .string(isSwift ? "swift" : "python"), "type": .string(type), "methods": .null,
             "repeat": .bool(repeatsCalls),
         ]
+        usesHints = constructor.usesHints
+        if usesHints { fields["hints"] = .bool(true) }
         let encoder = JSONEncoder()
         // Equal actors then have equal options, of which a client has a limited number.
         encoder.outputFormatting = .sortedKeys
@@ -39,10 +46,15 @@ struct ActorAbout: Hashable, Sendable {
 
     init(text: String) throws {
         let fields = try JSONDecoder().decode(Fields.self, from: Data(text.utf8))
-        self.text = text
-        (type, isSwift, repeatsCalls) = (fields.type, fields.language == "swift", fields.repeatCalls ?? false)
+        (self.text, usesHints) = (text, fields.hints ?? false)
+        (type, isSwift) = (fields.type, fields.language == "swift")
+        repeatsCalls = fields.repeatCalls ?? fields.repeatCallsOfPython ?? false
     }
 
     /// The function that takes the name of a method and its arguments.
-    var dispatcher: TaskFunction { isSwift ? .swift(type) : .python("isthmus_bridge.actors:call") }
+    var dispatcher: TaskFunction {
+        var function: TaskFunction = isSwift ? .swift(type) : .python("isthmus_bridge.actors:call")
+        function.dispatchesWithHints = usesHints
+        return function
+    }
 }

@@ -1,5 +1,5 @@
-// How generated types read and write themselves. Synthesised `Codable` would not do: it leaves out a field
-// that is nil, which then gets Python's default instead of `None`.
+// How generated types read and write themselves. Synthesised `Codable` would not do: it cannot tell a field
+// that is `None` from one that is left to Python's default.
 
 extension PythonBinding {
     /// An optional field that may also be left to Python, or that contains its own struct.
@@ -28,6 +28,43 @@ extension PythonBinding {
             case .some(.some(let inner)): given = [inner]
             }
         }
+    }
+
+    /// A field of a pydantic model with a constant default. It is sent only if it was given or assigned,
+    /// because the model knows which of its fields were set. That does not count in a comparison.
+    @propertyWrapper
+    public struct ModelField<Value: Codable & Hashable & Sendable>: Hashable, Sendable {
+        /// An array gives a recursive struct a finite size.
+        private var box: [Value]
+        fileprivate var isSet: Bool
+
+        /// The value, or the default.
+        public var wrappedValue: Value {
+            get { box[0] }
+            set { (box, isSet) = ([newValue], true) }
+        }
+
+        /// A value. nil is `None`.
+        public init(_ value: Value) { (box, isSet) = ([value], true) }
+
+        /// A value, or the default for nil.
+        public init(unlessNil value: Value?, or constant: Value) {
+            (box, isSet) = ([value ?? constant], value != nil)
+        }
+
+        /// A value, `None` or the default.
+        public init<Inner>(unlessOmitted value: Omittable<Inner>, or constant: Inner?) where Value == Inner? {
+            switch value {
+            case .none: self.init(nil)
+            case .some(let given): self.init(unlessNil: given, or: constant)
+            }
+        }
+
+        /// Compares the values.
+        public static func == (left: Self, right: Self) -> Bool { left.box == right.box }
+
+        /// Hashes the value.
+        public func hash(into hasher: inout Hasher) { hasher.combine(box) }
     }
 
     private struct Key: CodingKey {
@@ -61,6 +98,12 @@ extension PythonBinding {
             fields.contains(Key(name)) ? Field(try optional(name)) : Field(unlessNil: nil)
         }
 
+        /// An absent field has its default, and stays absent.
+        public func field<Value>(_ name: String, or constant: Value) throws -> ModelField<Value> {
+            fields.contains(Key(name))
+                ? ModelField(try value(name)) : ModelField(unlessNil: nil, or: constant)
+        }
+
         /// The fields that are not declared.
         public func others(than known: Set<String>) throws -> [String: DynamicValue] {
             var others: [String: DynamicValue] = [:]
@@ -91,6 +134,11 @@ extension PythonBinding {
         /// nil is `None`, unless the field is omitted.
         public mutating func write<Value>(_ name: String, field: Field<Value>) throws {
             for value in field.given { try write(name, value) }
+        }
+
+        /// A field that was not set is left out.
+        public mutating func write<Value>(_ name: String, field: ModelField<Value>) throws {
+            if field.isSet { try write(name, field.wrappedValue) }
         }
 
         /// Throws if one of them would replace a declared field.

@@ -124,7 +124,7 @@ final class MapRun {
         while !isAtEnd {
             let length = pace.nextLength(chunks: pending.count - firstPending, elements: elements)
             guard length > 0 else { return }
-            let dependencies = NeutralDependencies()
+            let dependencies = NeutralDependencies(forHints: function.reachesHints)
             var drawn = MapColumns(width: rows.width)
             do {
                 if !(try rows.draw(length, &drawn, dependencies)) { isAtEnd = true }

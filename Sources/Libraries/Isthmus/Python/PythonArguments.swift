@@ -4,7 +4,7 @@ import Wire
 /// Encodes arguments of any static type. Tuples and literals such as `[1, "a", handle]` conform to no
 /// protocol, so they are taken apart at run time.
 struct PythonArguments {
-    let dependencies = NeutralDependencies()
+    let dependencies = NeutralDependencies(forHints: true)
 
     func encode(_ argument: Any?, _ place: @autoclosure () -> String) throws(IsthmusError) -> NeutralValue {
         do {
@@ -30,10 +30,6 @@ struct PythonArguments {
         }
         switch argument {
         case let slice as PythonSlice: return built("slice", try forms(slice.parts, depth))
-        case let range as Range<Int>:
-            return built("range", try forms([range.lowerBound, range.upperBound, false], depth))
-        case let range as ClosedRange<Int>:
-            return built("range", try forms([range.lowerBound, range.upperBound, true], depth))
         case let value as any Encodable: return try NeutralValue(encoding: value, dependencies: dependencies)
         case let pairs as any Pairs:
             var parts: [NeutralValue] = []
@@ -54,6 +50,10 @@ struct PythonArguments {
         case .optional?: return try form(children.first ?? nil, depth: depth + 1)
         case .tuple?: return built("tuple", try forms(children, depth))
         case .collection?: return .array(try forms(children, depth))
+        case .struct? where children.count == 1 && children[0] is RemoteActor:
+            throw NeutralError(
+                "\(type(of: argument)) is an actor in another process: name its class in the hint of this "
+                    + "parameter, and generate the bindings again")
         default:
             throw NeutralError(
                 "\(type(of: argument)) is not Encodable: make it so, or wrap a closure in PythonFunction")

@@ -7,8 +7,10 @@ package import Wire
 final class PythonPlaceholder: Sendable {
     enum Content: Sendable {
         case object(PythonObject)
+        /// An instance of a bound class, which another interpreter refuses instead of changing a copy.
+        case instance(PythonObject)
         case function(PythonFunction)
-        /// A `tuple`, `slice`, `range` or `dict` that Python makes of these parts.
+        /// A `tuple`, `slice` or `dict` that Python makes of these parts.
         case built(String, [NeutralValue])
     }
 

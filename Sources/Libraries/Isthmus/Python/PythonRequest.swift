@@ -80,17 +80,25 @@ struct PythonRequest: Sendable {
     nonisolated(nonsending) private mutating func replace(
         _ owner: (any AnyObject & Sendable)?
     ) async throws -> Replacement {
-        switch (owner as? PythonPlaceholder)?.content {
+        let content = (owner as? PythonPlaceholder)?.content
+        switch content {
         case .built(let type, let parts): return .recipe(type, parts)
         case .function(let function):
             closures.append(PythonProcess.ClosureUse(function, process))
             let parameters = function.parameters.map { NeutralValue($0) } ?? .null
             return .recipe("closure", [NeutralValue(function.number), parameters])
-        case .object(let object):
+        case .object(let object), .instance(let object):
             if try await object.owningProcess() === process {
                 objects.append(object)
                 let path = object.attributePath.map { NeutralValue.string($0) }
                 return .recipe("object", [NeutralValue(object.rootNumber)] + path)
+            }
+            if case .instance = content {
+                throw IsthmusError.argumentNotEncodable(
+                    path: "",
+                    problem:
+                        "an instance of a bound class lives in another interpreter: give it and its module "
+                        + "the same `interpreter:`, or pass its `object` to send a copy")
             }
             tasks.append(try await object.submitCopy(for: .python))
         case nil:

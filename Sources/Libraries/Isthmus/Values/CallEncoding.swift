@@ -29,11 +29,14 @@ struct EncodedCall: Sendable {
 }
 
 struct CallEncoder {
-    private let dependencies = NeutralDependencies()
+    private let dependencies: NeutralDependencies
     private var positional: [NeutralValue] = []
     private let kind: ExecutorKind
 
-    init(_ function: TaskFunction) { kind = function.kind }
+    init(_ function: TaskFunction) {
+        kind = function.kind
+        dependencies = NeutralDependencies(forHints: function.reachesHints)
+    }
 
     mutating func append(_ argument: some Encodable) throws(IsthmusError) {
         positional.append(try encode(argument, "argument \(positional.count + 1)"))
@@ -108,10 +111,11 @@ extension EncodedCall {
             case let handle as TaskHandle: return .task(handle)
             case let node as GraphNode: return .node(node)
             case let placeholder as PythonPlaceholder:
-                guard case .object(let object) = placeholder.content else {
+                switch placeholder.content {
+                case .object(let object), .instance(let object): return .object(object, reader: kind)
+                case .function, .built:
                     throw .argumentNotEncodable(path: "", problem: PythonFunction.misplaced)
                 }
-                return .object(object, reader: kind)
             default: preconditionFailure("only tasks, nodes and handles are dependencies")
             }
         }

@@ -59,6 +59,27 @@ import Testing
         #expect(answers == answers.map { _ in "10 None standard" })
     }
 
+    @Test func `A model knows which of its fields were set`() async throws {
+        var change = Shop.Change()
+        #expect(change.quantity == 1 && change.shelf == "top")
+        #expect(try await shop.changed(change: change) == ("{}", change))
+        (change.quantity, change.note) = (1, nil)
+        #expect(try await shop.changed(change: change).0 == #"{"quantity":1,"note":null}"#)
+        change = Shop.Change(speed: .standard, shelf: nil, then: Shop.Change(note: nil))
+        let text = #"{"speed":"standard","shelf":null,"then":{"note":null}}"#
+        #expect(try await shop.changed(change: change) == (text, change))
+    }
+
+    @Test func `A module gets the instances of its own classes, and no copies`() async throws {
+        let shelf = try await Shop.Shelf(client)
+        try await shop.restock(shelf: shelf)
+        try await Shop.Clerk(client).fill(shelves: [shelf, shelf])
+        #expect(try await shelf.stock() == 3)
+        let other = Shop(client, interpreter: client.makeInterpreter())
+        let error = await #expect(throws: IsthmusError.self) { try await other.restock(shelf: shelf) }
+        #expect("\(try #require(error))".contains("lives in another interpreter"))
+    }
+
     @Test func `Each kind of parameter arrives`() async throws {
         #expect(try await shop.spread(1) == "1 2 1.0 [] []")
         #expect(try await shop.label(floor: nil) == "{'floor': None}")

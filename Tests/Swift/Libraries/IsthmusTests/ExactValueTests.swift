@@ -136,6 +136,45 @@ private struct Seeded: RandomNumberGenerator {
     @Test func `The forms that release 7a726401 has stored are read`() async throws {
         #expect(try await read("[4, 16213023705161793536]", Duration.self) == .seconds(90))
         #expect(try await read("['red', 1]", [Color: Int].self) == [.red: 1])
+        #expect(await problem("['red', 1, 'red', 2]", [Color: Int].self).contains("a list where a map"))
+    }
+
+    @Test func `With hints, nil is None and a range is a range, at any depth`() async throws {
+        struct Query: Encodable {
+            var limit: Int?
+            var near: Point?
+            var pages: [ClosedRange<UInt8>?] = [1...255]
+        }
+        let own = """
+            import dataclasses
+            @dataclasses.dataclass
+            class Query:
+                pages: list[range]
+                limit: int | None = 10
+                near: object = 0
+            def show(query: Query): return repr(query)
+            class Host:
+                def show(self, query: Query): return repr(query)
+            """
+        let (client, right) = (
+            try await SharedCluster.client, "Query(pages=[range(1, 256)], limit=None, near=None)"
+        )
+        let show = TaskFunction.python(source: own, name: "show", hints: true)
+        var found: [String] = [try await client.submit(show, Query()).value]
+        for try await one in client.map(show, over: [Query()], as: String.self) { found.append(one) }
+        let host = try await client.actor(
+            .python(source: own, name: "Host", hints: true), options: ActorOptions(repeatsCalls: true))
+        // The handle still knows about hints and repeated calls after Python has passed it on.
+        let back = try await task("v", host, as: RemoteActor.self).value.using(client)
+        found.append(try await back.call("show", Query(), options: TaskOptions(retries: 1)).value)
+        try await host.close()
+        #expect(found == [right, right, right])
+        #expect(try await holds("v == {'pages': [[1, 255]]}", for: Query()))
+
+        let python = try await PythonInterpreter.shared
+        #expect(try await python.makeObject(["a": 0..<3]).repr() == "{'a': range(0, 3)}")
+        let error = await #expect(throws: IsthmusError.self) { try await python.dict()["a"..."c"] }
+        #expect("\(try #require(error))".contains("Python has no ClosedRange<String>"))
     }
 
     @Test func `Typed Python is decoded into the type that is asked for`() async throws {

@@ -14,7 +14,6 @@ _MAKERS: dict[str, Callable[[list[Any]], Any]] = {
     "closure": lambda parts: closures.function(*parts),
     "tuple": tuple,
     "slice": lambda parts: slice(*parts),
-    "range": lambda parts: range(parts[0], parts[1] + parts[2]),
     "dict": lambda parts: dict(zip(parts[::2], parts[1::2], strict=True)),
 }
 

@@ -13,7 +13,8 @@ DICT: Final = "isthmus.dict"
 DURATION: Final = "isthmus.duration"
 FRAME: Final = "isthmus.frame"
 LABELLED: Final = "isthmus.labelled"
-TAGS: Final = frozenset({DATE, DICT, DURATION, FRAME, LABELLED})
+RANGE: Final = "isthmus.range"
+TAGS: Final = frozenset({DATE, DICT, DURATION, FRAME, LABELLED, RANGE})
 
 #: What a converter returns for a value that it does not know.
 UNKNOWN: Final = object()
@@ -63,6 +64,8 @@ def restored(form: dict[Any, Any]) -> Any:
         return form
     if tag == DURATION and list(map(type, content)) == [int, int]:
         return _timedelta(content[0] * _SECOND + content[1])
+    if tag == RANGE and list(map(type, content)) == [int, int, bool]:
+        return range(content[0], content[1] + content[2])
     if tag == DICT and len(content) % 2 == 0:
         return _dict(content[::2], content[1::2])
     if tag == LABELLED and len(content) == 2 and type(content[1]) is dict:

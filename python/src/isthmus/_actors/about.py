@@ -23,6 +23,8 @@ class About:
     #: None if they are not known.
     methods: tuple[str, ...] | None
     repeats_calls: bool
+    #: Whether arguments are built from type hints. Swift encodes them differently then.
+    uses_hints: bool = False
 
     @property
     def text(self) -> str:
@@ -34,6 +36,8 @@ class About:
             "methods": self.methods,
             "repeat_calls": self.repeats_calls,
         }
+        if self.uses_hints:
+            facts["hints"] = True
         return json.dumps(facts, separators=(",", ":"))
 
 
@@ -54,8 +58,10 @@ def read_about(text: str) -> About:
         facts = json.loads(text)
         methods = facts.get("methods")
         names = None if methods is None else tuple(map(str, methods))
+        # The second is Swift's spelling. Both are in stored state.
+        repeats = facts.get("repeat_calls", facts.get("repeat")) is True
         return About(
-            facts["language"] == "swift", str(facts["type"]), names, facts.get("repeat_calls") is True
+            facts["language"] == "swift", str(facts["type"]), names, repeats, facts.get("hints") is True
         )
     except (ValueError, TypeError, LookupError, AttributeError):
         raise ValueError(f"{text!r:.200} does not describe an actor") from None

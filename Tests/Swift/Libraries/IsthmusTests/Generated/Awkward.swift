@@ -147,7 +147,7 @@ struct Awkward: Sendable {
         }
     }
 
-    struct Awkward: Sendable {
+    struct Awkward: Encodable, Sendable {
         /// It is freed with its last handle.
         let pythonObject: PythonObject
 
@@ -158,6 +158,11 @@ struct Awkward: Sendable {
 
         /// Calls an object that exists.
         init(_ object: PythonObject) { self.pythonObject = object }
+
+        /// As an argument, it is its handle.
+        func encode(to encoder: any Encoder) throws {
+            try PythonBinding.encode(instance: self.pythonObject, to: encoder)
+        }
 
         /// Uses handles (parameter any: no hint; parameter some: no hint; result: no hint).
         @discardableResult

@@ -5,7 +5,10 @@
 //   share, parameter among: no hint
 //   share, result: Fraction has no mapping
 //   apply, parameter function: Callable has no mapping
+//   restock, parameter shelf: Shelf has no mapping
 //   Ledger.entries, result: no hint
+//   Shelf: its instances are arguments in this module
+//   Clerk.fill, parameter shelves: Shelf has no mapping
 // Left out:
 //   SoldOut: an exception is thrown as IsthmusError.python
 
@@ -177,6 +180,20 @@ struct Shop: Sendable {
         ]).stream(in: self._module.imported())
     }
 
+    @discardableResult
+    func changed(change: Change, options: TaskOptions? = nil) async throws -> (String, Change) {
+        try await PythonBinding("changed", [
+            .pass(change)
+        ]).value(Tuple2<String, Change>.self, in: self._module, options).values
+    }
+
+    /// Uses handles (parameter shelf: Shelf has no mapping).
+    func restock(shelf: Any?) async throws {
+        _ = try await PythonBinding("restock", [
+            .pass(untyped: shelf)
+        ]).value(NoValue.self, in: self._module.imported())
+    }
+
     /// The lines of one customer.
     struct Cart: Sendable {
         /// It lives until `actor.close()`, or the end of its client.
@@ -203,7 +220,7 @@ struct Shop: Sendable {
         }
     }
 
-    struct Ledger: Sendable {
+    struct Ledger: Encodable, Sendable {
         /// It is freed with its last handle.
         let object: PythonObject
 
@@ -215,6 +232,11 @@ struct Shop: Sendable {
         /// Calls an object that exists.
         init(_ object: PythonObject) { self.object = object }
 
+        /// As an argument, it is its handle.
+        func encode(to encoder: any Encoder) throws {
+            try PythonBinding.encode(instance: self.object, to: encoder)
+        }
+
         /// Uses handles (result: no hint).
         @discardableResult
         func entries() async throws -> PythonObject {
@@ -224,6 +246,54 @@ struct Shop: Sendable {
         @discardableResult
         func callAsFunction(line: Line) async throws -> Int {
             try await PythonBinding("__call__", [.pass(line)]).value(Int.self, in: self.object)
+        }
+    }
+
+    struct Shelf: Encodable, Sendable {
+        /// It is freed with its last handle.
+        let object: PythonObject
+
+        /// - Parameter interpreter: where the object lives; nil: in `client.python`.
+        init(_ client: Isthmus.Client, interpreter: PythonInterpreter? = nil) async throws {
+            self.object = try await PythonBinding("Shelf", []).object(in: (interpreter ?? client.python).import("shop"))
+        }
+
+        /// Calls an object that exists.
+        init(_ object: PythonObject) { self.object = object }
+
+        /// As an argument, it is its handle.
+        func encode(to encoder: any Encoder) throws {
+            try PythonBinding.encode(instance: self.object, to: encoder)
+        }
+
+        @discardableResult
+        func stock() async throws -> Int {
+            try await PythonBinding("stock", []).value(Int.self, in: self.object)
+        }
+    }
+
+    struct Clerk: Encodable, Sendable {
+        /// It is freed with its last handle.
+        let object: PythonObject
+
+        /// - Parameter interpreter: where the object lives; nil: in `client.python`.
+        init(_ client: Isthmus.Client, interpreter: PythonInterpreter? = nil) async throws {
+            self.object = try await PythonBinding("Clerk", []).object(in: (interpreter ?? client.python).import("shop"))
+        }
+
+        /// Calls an object that exists.
+        init(_ object: PythonObject) { self.object = object }
+
+        /// As an argument, it is its handle.
+        func encode(to encoder: any Encoder) throws {
+            try PythonBinding.encode(instance: self.object, to: encoder)
+        }
+
+        /// Uses handles (parameter shelves: Shelf has no mapping).
+        func fill(shelves: Any?) async throws {
+            _ = try await PythonBinding("fill", [
+                .pass(untyped: shelves)
+            ]).value(NoValue.self, in: self.object)
         }
     }
 
@@ -438,6 +508,51 @@ struct Shop: Sendable {
         func encode(to encoder: any Encoder) throws {
             var container = encoder.singleValueContainer()
             try container.encode(root)
+        }
+    }
+
+    struct Change: Codable, Hashable, Sendable {
+        @PythonBinding.ModelField var quantity: Int
+        @PythonBinding.ModelField var speed: Speed
+        @PythonBinding.ModelField var tags: [String]
+        @PythonBinding.ModelField var note: String?
+        @PythonBinding.ModelField var shelf: String?
+        @PythonBinding.ModelField var then: Change?
+
+        init(
+            quantity: Int? = nil,
+            speed: Speed? = nil,
+            tags: [String]? = nil,
+            note: Omittable<String> = .pythonDefault,
+            shelf: Omittable<String> = .pythonDefault,
+            then: Omittable<Change> = .pythonDefault
+        ) {
+            self._quantity = .init(unlessNil: quantity, or: 1)
+            self._speed = .init(unlessNil: speed, or: Speed.standard)
+            self._tags = .init(unlessNil: tags, or: [])
+            self._note = .init(unlessOmitted: note, or: nil)
+            self._shelf = .init(unlessOmitted: shelf, or: "top")
+            self._then = .init(unlessOmitted: then, or: nil)
+        }
+
+        init(from decoder: any Decoder) throws {
+            let fields = try PythonBinding.Reader(decoder)
+            self._quantity = try fields.field("quantity", or: 1)
+            self._speed = try fields.field("speed", or: Speed.standard)
+            self._tags = try fields.field("tags", or: [])
+            self._note = try fields.field("note", or: nil)
+            self._shelf = try fields.field("shelf", or: "top")
+            self._then = try fields.field("then", or: nil)
+        }
+
+        func encode(to encoder: any Encoder) throws {
+            var fields = PythonBinding.Writer(encoder)
+            try fields.write("quantity", field: self._quantity)
+            try fields.write("speed", field: self._speed)
+            try fields.write("tags", field: self._tags)
+            try fields.write("note", field: self._note)
+            try fields.write("shelf", field: self._shelf)
+            try fields.write("then", field: self._then)
         }
     }
 

@@ -32,6 +32,13 @@ class Slot(NamedTuple):
         return f"{name}: {self.type}" + ("" if self.default is None else f" = {self.default}")
 
 
+def omittable(kind: str, note: str = "") -> Slot:
+    """A slot for a value of this Swift type that may be left to Python."""
+    if kind.endswith("?"):
+        return Slot(f"Omittable<{kind[:-1]}>", ".pythonDefault", UNLESS_OMITTED, note)
+    return Slot(f"{kind}?", "nil", UNLESS_NIL, note)
+
+
 def case_names(hint: Hint) -> dict[str, str]:
     """Swift's names for those of `mappings.choices`."""
     return spelling.Names(_OF_ENUMS).members(name for name, _ in mappings.choices(hint))
@@ -103,9 +110,7 @@ class Catalog:
                 return Slot(kind.removesuffix("?") + "?", "nil", UNLESS_NIL)
             if (constant := self._constant(hint.without_none(), default)) is not None:
                 return Slot(kind, constant, ALWAYS)
-        if kind.endswith("?"):
-            return Slot(f"Omittable<{kind[:-1]}>", ".pythonDefault", UNLESS_OMITTED, note_on(source))
-        return Slot(f"{kind}?", "nil", UNLESS_NIL, note_on(source))
+        return omittable(kind, note_on(source))
 
     def _constant(self, hint: Hint, value: Any) -> str | None:
         if hint.origin is float and type(value) is int and abs(value) <= 2**53:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Iterator
+from typing import Any
 
 from isthmus_bridge.bindings.to_swift import functions, spelling
 from isthmus_bridge.bindings.to_swift.catalog import Catalog
@@ -31,19 +32,40 @@ def _methods(kind: type) -> Iterator[Function]:
             yield Function(name, member, kind, skipped=hasattr(member, "__get__"))
 
 
-def declare(catalog: Catalog, module: str, python_name: str, kind: type, name: str) -> list[str]:
+def sharing_objects(kinds: dict[str, type], others: dict[str, Any]) -> set[str]:
+    """The classes whose instances some callable of the module takes, and those that take them.
+
+    They must live in one interpreter, because across processes a callable would change only a copy.
+    """
+    taken = {name: Function(name, value).taken for name, value in (kinds | others).items()}
+    for name, kind in kinds.items():
+        taken[name].update(*(method.taken for method in _methods(kind)))
+    pairs = [
+        (name, taker)
+        for name, kind in kinds.items()
+        for taker, origins in taken.items()
+        if not origins.isdisjoint(kind.__mro__)
+    ]
+    return {name for pair in pairs for name in pair if name in kinds}
+
+
+def declare(
+    catalog: Catalog, module: str, python_name: str, kind: type, name: str, *, is_shared: bool
+) -> list[str]:
     """The struct that makes an instance and calls its methods."""
     constructor, methods = Function(python_name, kind), list(_methods(kind))
     reasons = [f"{python_name}, {reason}" for reason in constructor.reasons]
     reasons += [f"{python_name}.{one.name}, {reason}" for one in methods for reason in one.reasons]
+    if is_shared and not reasons:
+        reasons = [f"{python_name}: its instances are arguments in this module"]
     catalog.handles += reasons
     # Python's names come first: ours give way.
     scope = spelling.Names(["callAsFunction"])
     names = scope.members(one.name for one in methods if one.name != "__call__")
     stored = scope.claim("object", "pythonObject") if reasons else scope.claim("actor", "remoteActor")
-    begin = _in_interpreter if reasons else _as_actor
+    begin = functools.partial(_in_interpreter, is_shared=is_shared) if reasons else _as_actor
     return comment(spelling.docstring(kind)) + block(
-        f"struct {name}: Sendable",
+        f"struct {name}: {'Encodable, ' if reasons else ''}Sendable",
         *begin(Call(catalog, constructor, name), quoted(module), stored),
         *(
             functions.declare(
@@ -75,12 +97,15 @@ def _as_actor(call: Call, module: str, stored: str) -> list[list[str]]:
     ]
 
 
-def _in_interpreter(call: Call, module: str, stored: str) -> list[list[str]]:
+def _in_interpreter(call: Call, module: str, stored: str, *, is_shared: bool) -> list[list[str]]:
     client, python = call.names.claim("client"), call.names.claim("interpreter", "pythonInterpreter")
-    body = call.expression(
-        f"self.{stored} = ", f"object(in: ({python} ?? {client}.makeInterpreter()).import({module}))"
+    usual, place = (
+        ("python", f"`{client}.python`") if is_shared else ("makeInterpreter()", "a process of its own")
     )
-    call.notes.append(f"- Parameter {python}: where the object lives; nil: in a process of its own.")
+    body = call.expression(
+        f"self.{stored} = ", f"object(in: ({python} ?? {client}.{usual}).import({module}))"
+    )
+    call.notes.append(f"- Parameter {python}: where the object lives; nil: in {place}.")
     return [
         [*comment("It is freed with its last handle."), f"let {stored}: PythonObject"],
         _constructor(call, client, f"{python}: PythonInterpreter? = nil", body),
@@ -88,4 +113,9 @@ def _in_interpreter(call: Call, module: str, stored: str) -> list[list[str]]:
             *comment("Calls an object that exists."),
             f"init(_ object: PythonObject) {{ self.{stored} = object }}",
         ],
+        comment("As an argument, it is its handle.")
+        + block(
+            "func encode(to encoder: any Encoder) throws",
+            [f"try PythonBinding.encode(instance: self.{stored}, to: encoder)"],
+        ),
     ]

@@ -6,7 +6,14 @@ import enum
 from typing import Any, NamedTuple
 
 from isthmus_bridge.bindings.to_swift import defaults, mappings, spelling
-from isthmus_bridge.bindings.to_swift.catalog import ALWAYS, UNLESS_OMITTED, Catalog, Slot, case_names
+from isthmus_bridge.bindings.to_swift.catalog import (
+    ALWAYS,
+    UNLESS_OMITTED,
+    Catalog,
+    Slot,
+    case_names,
+    omittable,
+)
 from isthmus_bridge.bindings.to_swift.spelling import block, comment, docstring, listed, quoted
 from isthmus_bridge.hints import records
 from isthmus_bridge.hints.forms import LITERAL, UNION, Hint
@@ -100,17 +107,20 @@ def _property(catalog: Catalog, record: Hint, field: records.Field, name: str) -
     source = defaults.written(record.origin, field.name) if field.keyword else None
     context = f"{catalog.declared[record]}_{field.name}"
     slot = catalog.slot(field.hint, field.default, source, context)
-    is_recursive = mappings.contains_itself(record, field.hint)
-    # A `Field` remembers an omission, so it would differ from the None that comes back.
-    is_none = slot.default is None or (is_recursive and field.default is None and slot.default == "nil")
-    if is_none and slot.type.endswith("?"):
-        slot = Slot(slot.type, "nil", ALWAYS)
     described = (
         getattr(record.origin, "model_fields", {}).get(field.name)
         if records.is_model(record.origin)
         else None
     )
     about = comment(getattr(described, "description", None) or "", slot.note)
+    is_constant = slot.default is not None and (slot.sent == ALWAYS or field.default is None)
+    if described is not None and is_constant and not slot.note and _may_stay_unset(field.hint):
+        return _model_field(about, slot, quoted(field.name), name)
+    is_recursive = mappings.contains_itself(record, field.hint)
+    # A `Field` remembers an omission, so it would differ from the None that comes back.
+    is_none = slot.default is None or (is_recursive and field.default is None and slot.default == "nil")
+    if is_none and slot.type.endswith("?"):
+        slot = Slot(slot.type, "nil", ALWAYS)
     optional = catalog.type_of(field.hint, context).removesuffix("?") + "?"
     key, stored, value, sent = quoted(field.name), f"self.{name}", name, slot.sent
     # An `InitVar` does not come back from Python.
@@ -128,6 +138,24 @@ def _property(catalog: Catalog, record: Hint, field: records.Field, name: str) -
         reading,
         f"try fields.write({key}, {sent}{stored})",
         field.hint.origin == LITERAL,
+    )
+
+
+def _may_stay_unset(hint: Hint) -> bool:
+    """A tag tells the members of a union apart. For an optional parameter, a case `.none` would be nil."""
+    is_tag = hint.origin == LITERAL and len(hint.args) == 1
+    return not is_tag and not (mappings.is_choice(hint) and "none" in case_names(hint).values())
+
+
+def _model_field(about: list[str], slot: Slot, key: str, name: str) -> _Property:
+    stored = f"self._{name.strip('`')}"
+    given = omittable(slot.type)
+    return _Property(
+        [*about, f"@PythonBinding.ModelField var {name}: {slot.type}"],
+        given.declared(name),
+        f"{stored} = .init({given.sent}{name}, or: {slot.default})",
+        f"{stored} = try fields.field({key}, or: {slot.default})",
+        f"try fields.write({key}, field: {stored})",
     )
 
 

@@ -28,6 +28,8 @@ class Function:
         self.is_property = False
         self.reasons: list[str] = []
         """Why it needs handles."""
+        self.taken: set[Any] = set()
+        """The classes in the hints of its parameters."""
         self.result: Hint | None = None
         self.is_stream = False
         found, given, bound = signatures.target(value)
@@ -42,11 +44,13 @@ class Function:
             self.parameters: list[tuple[Parameter, Hint | None]] = [(one, None) for one in _ANYTHING]
             self.reasons.append("its parameters are not known")
             return
-        self.parameters = [
-            (one, self._mapped(f"parameter {one.name}", hint))
+        hinted = [
+            pair
             for written in signatures.after(signature.parameters, given + skipped)
-            for one, hint in _spread(written, signature.hint(written))
+            for pair in _spread(written, signature.hint(written))
         ]
+        self.parameters = [(one, self._mapped(f"parameter {one.name}", hint)) for one, hint in hinted]
+        self.taken = {origin for _, hint in hinted for origin in _origins(hint)} - {object}
         if not isinstance(value, type):
             self._read_result(value, Hint(found) if isinstance(found, type) else signature.result())
 
@@ -77,6 +81,13 @@ class Function:
             return hint
         self.reasons.append(f"{place}: {reason}")
         return None
+
+
+def _origins(hint: Any) -> abc.Iterator[Any]:
+    if isinstance(hint, Hint):
+        yield hint.origin
+        for inner in hint.args:
+            yield from _origins(inner)
 
 
 def _spread(parameter: Parameter, hint: Hint | None) -> list[tuple[Parameter, Hint | None]]:

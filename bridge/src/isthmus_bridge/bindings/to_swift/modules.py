@@ -52,7 +52,13 @@ def generate(path: str, module: ModuleType, name: str | None = None) -> tuple[st
     ]
     names = catalog.names.members(called)
     parts = [_function(catalog, one, members[one], names[one]) for one in called]
-    parts += [classes.declare(catalog, path, one, kinds[one], title) for one, title in actors.items()]
+    shared = classes.sharing_objects(
+        {one: kinds[one] for one in actors}, {one: members[one] for one in called}
+    )
+    parts += [
+        classes.declare(catalog, path, one, kinds[one], title, is_shared=one in shared)
+        for one, title in actors.items()
+    ]
     parts += declarations.declare_all(catalog)
     notes = _section("Handles:", catalog.handles) + _section("Left out:", catalog.left_out)
     lines = [
