@@ -25,6 +25,7 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case memoryReport = 23
     case batchReport = 24
     case reply = 25
+    case forgetOptions = 26
     case workerFinished = 33
     case workerStarted = 34
     case returned = 35

@@ -28,6 +28,7 @@ extension RecordType {
         case batches = 14
         case call = 15
         case demand = 16
+        case forgetOptions = 26
         /// The outcome of a task that it ran itself.
         case workerFinished = 33
     }

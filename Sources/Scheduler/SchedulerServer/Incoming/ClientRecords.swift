@@ -17,7 +17,7 @@ extension SchedulerLoop {
         }
         var body = Self.body(record, bytes)
         switch type {
-        case .defineFunction, .forgetFunction, .defineOptions, .setup:
+        case .defineFunction, .forgetFunction, .defineOptions, .forgetOptions, .setup:
             try takeDefinition(record, bytes, of: frame, from: client)
         case .submit:
             let submission = try Submission(decoding: &body, flags: record.flags)
@@ -146,7 +146,7 @@ extension SchedulerLoop {
             try Self.expectEnd(body, record, attachments: arguments.attachments)
             try setUp(number, StoredRecord(record, of: frame), of: client)
         case .defineFunction, .submit, .cancel, .release, .want, .blocked, .expect, .skip, .memory,
-            .transfer, .batches, .call, .demand, .workerFinished, nil:
+            .transfer, .batches, .call, .demand, .workerFinished, .forgetOptions, nil:
             throw WireError("a record of type \(record.type) is no definition")
         }
     }
