@@ -143,7 +143,8 @@ extension RoundTrip {
         case .accepted, .recorded: writer.uint64(try body.uint64("sequence"))
         case .backends: writer.backendNames(try body.backendNames())
         case .function, .setup, .workerSetup, .forgetFunction, .forgetSession, .forgetWorkerFunction, .cancel,
-            .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .forgetSegment, .memory:
+            .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .forgetSegment, .memory,
+            .forgetOptions:
             break
         }
         // The receivers decide whether further bytes are allowed.
