@@ -1,5 +1,6 @@
 // What the monitor keeps of tasks: exact totals for each function, its slowest tasks, and its failures.
 // Successes never displace a failure, and a function that fails all the time displaces only its own.
+// A function without tasks gives way to a new one if there are too many, and is added to "(other)".
 
 internal import MetricStore
 internal import MonitorState
@@ -12,6 +13,8 @@ extension Limits {
     static let slowestPerFunctionMax = 50
     /// Fewer failures in a minute are not yet a share.
     static let failuresForRatioMin = 5
+    /// Functions that give way at one visit. In a flood of names, the next ones replace these same places.
+    static let replacedFunctionsMax = watchedFunctionsMax / 5
 }
 
 extension AttemptEnd {
@@ -22,6 +25,8 @@ final class FunctionAccount {
     let name: String
     let number: Int
     var unfinished = 0
+    /// The last visit at which it had tasks.
+    fileprivate var visit = 0
     private(set) var (succeeded, failed, cancelled, retried) = (0, 0, 0, 0)
     private(set) var wait = Histogram(bounds: Histogram.secondsBounds)
     private(set) var run = Histogram(bounds: Histogram.secondsBounds)
@@ -60,6 +65,31 @@ final class FunctionAccount {
         if slowest.count > Limits.slowestPerFunctionMax { slowFloor = slowest.removeLast().ran ?? .zero }
     }
 
+    /// The lowest gives way first: a name that only one task has had, and then the longest unused.
+    fileprivate var rank: (Int, Int) { (min(ended, 2), visit) }
+
+    /// Takes over what functions have counted that give way.
+    fileprivate func absorb(_ others: [FunctionAccount]) {
+        for other in others {
+            succeeded += other.succeeded
+            failed += other.failed
+            cancelled += other.cancelled
+            retried += other.retried
+            wait.add(other.wait)
+            run.add(other.run)
+            failures += other.failures
+            slowest += other.slowest
+            // Their old tasks must not look like new ones.
+            for (second, totals) in zip(past.indices.reversed(), other.past.reversed()) {
+                past[second].ended += totals.ended
+                past[second].failed += totals.failed
+            }
+        }
+        failures.sort { $0.at < $1.at }
+        slowest.sort { ($0.ran ?? .zero) > ($1.ran ?? .zero) }
+        slowest = Array(slowest.prefix(Limits.slowestPerFunctionMax))
+    }
+
     /// Call it once a second.
     fileprivate func advance(now: Instant) {
         past = past.suffix(60) + [(ended, failed)]
@@ -91,10 +121,12 @@ struct TaskLedger {
     var stream = TaskStream()
     private var numbers = ["(other)": 0]
     private var missed = 0
+    private var visit = 0
 
     mutating func add(_ news: TaskNews, _ clock: MonitorClock) {
-        // Each leader numbers its functions anew.
-        let named = news.functions.map { account(of: $0.name) }
+        openAccounts(for: news)
+        // The feed has numbers of its own.
+        let named = news.functions.map { accounts[numbers[$0.name] ?? 0] }
         for account in accounts { account.unfinished = 0 }
         for (account, function) in zip(named, news.functions) { account.unfinished += function.unfinished }
         running = news.running.map { ($0, named[$0.function]) }
@@ -120,12 +152,39 @@ struct TaskLedger {
             + [Metric("isthmus_monitor_attempts_missed_total", [:], .counter(Double(missed)))]
     }
 
-    private mutating func account(of name: String) -> FunctionAccount {
-        if numbers[name] == nil, accounts.count <= Limits.watchedFunctionsMax {
-            numbers[name] = accounts.count
-            accounts.append(FunctionAccount(name, number: accounts.count))
+    /// Gives the new names an account, as far as there is room or others give way.
+    private mutating func openAccounts(for news: TaskNews) {
+        visit += 1
+        var new: [Int] = []
+        for (index, function) in news.functions.enumerated() where !function.name.isEmpty {
+            if let number = numbers[function.name] {
+                accounts[number].visit = visit
+            } else {
+                new.append(index)
+            }
         }
-        return accounts[numbers[name] ?? 0]
+        if new.isEmpty { return }
+        var tasks = news.functions.map(\.unfinished)
+        for end in news.ends { tasks[end.function] += 1 }
+        let room = Limits.watchedFunctionsMax + 1 - accounts.count
+        let places = Array(accounts.count..<accounts.count + room) + closeIdleAccounts(new.count - room)
+        for (index, number) in zip(new.sorted { tasks[$0] > tasks[$1] }, places) {
+            let account = FunctionAccount(news.functions[index].name, number: number)
+            account.visit = visit
+            numbers[account.name] = number
+            if number == accounts.count { accounts.append(account) } else { accounts[number] = account }
+        }
+    }
+
+    /// Returns the numbers of at most `count` accounts, which the caller has to replace.
+    private mutating func closeIdleAccounts(_ count: Int) -> [Int] {
+        guard count > 0 else { return [] }
+        let lowest = accounts.dropFirst().filter { $0.visit < visit }.sorted { $0.rank < $1.rank }
+        let closed = Array(lowest.prefix(min(count, Limits.replacedFunctionsMax)))
+        for account in closed { numbers[account.name] = nil }
+        accounts[0].absorb(closed)
+        stream.move(closed.map(\.number), to: 0)
+        return closed.map(\.number)
     }
 
     private func dropFailures() {

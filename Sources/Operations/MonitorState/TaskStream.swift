@@ -122,6 +122,21 @@ package struct TaskStream {
         if worker.lanes[lane].count > laneCapacity { compact(&worker.lanes[lane], now: bar.end) }
     }
 
+    /// Gives the bars of some functions to another, so that their numbers can be used again.
+    package func move(_ functions: [Int], to other: Int) {
+        guard let highest = functions.max() else { return }
+        var isMoved = [Bool](repeating: false, count: highest + 1)
+        for function in functions { isMoved[function] = true }
+        func move(in lane: inout [StreamBar]) {
+            for bar in lane.indices where lane[bar].function <= highest && isMoved[lane[bar].function] {
+                lane[bar].function = other
+            }
+        }
+        for worker in workers.values {
+            for lane in worker.lanes.indices { move(in: &worker.lanes[lane]) }
+        }
+    }
+
     /// Drops what is too old, and the workers that left first if their lanes are needed.
     package mutating func tidy(connected: Set<SessionID>, now: Microseconds) {
         let gone = workers.filter { !connected.contains($0.key) }.map { ($0.key, $0.value.ends.max() ?? 0) }

@@ -64,11 +64,22 @@ def test_the_nodes_of_a_dask_collection_are_named_by_their_keys(cluster, client)
     assert all("sum" in name or "finalize" in name for name in names), names
 
 
-def test_names_leave_the_sets_of_options_to_the_user(client):
-    for number in range(9_000):
-        client._submitter.named(by_value(f"generated{number}"), 0)
-    assert len(client._engine.outbox.option_sets) == 1 + 1_024
-    assert client.options(retries=1).submit(by_value("late"), 2).result(60) == 2
+def test_names_without_tasks_give_way_and_stay_in_the_totals(cluster, client):
+    def totals():
+        functions = view(cluster, "functions")["functions"]
+        return {one["name"]: one["succeeded"] + one["failed"] for one in functions}
+
+    client.gather([client.submit(by_value("nightly"), 1) for _ in range(2)])
+    assert client.options(name="broken").submit(int, "x").exception(60)
+    eventually(lambda: totals() == {"nightly": 2, "broken": 1}, "the first tasks are counted")
+    client.gather([client.submit(by_value(f"f{number}x"), 1) for number in range(490)])
+    eventually(lambda: sum(totals().values()) == 493, "the monitor is nearly full")
+    client.gather([client.submit(by_value(f"g{number}x"), 1) for number in range(100)])
+    eventually(lambda: sum(totals().values()) == 593, "all tasks are counted")
+    counted = totals()
+    assert (len(counted), counted["nightly"], counted["g99x"], counted["(other)"]) == (501, 2, 1, 92)
+    assert "broken" not in counted
+    assert [one["name"] for one in view(cluster, "tasks", which="failed")["tasks"]] == ["broken"]
 
 
 def test_a_call_that_fails_in_a_chunk_is_among_the_failures(cluster, client):

@@ -1,7 +1,7 @@
 package struct FunctionsReport: Codable, Sendable {
     package struct Function: Codable, Sendable {
         package let name: String
-        /// It stays the same while the scheduler runs, so a page can choose a colour by it.
+        /// It stays the same while the function is listed, so a page can choose a colour by it.
         package let number: Int
         /// `running` is a part of `unfinished`. `retried` counts failed attempts that did not end their task.
         package let unfinished, running, succeeded, failed, cancelled, retried: Int

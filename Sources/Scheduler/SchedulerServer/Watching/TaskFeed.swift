@@ -8,6 +8,9 @@ import Wire
 extension Limits {
     /// Functions with metrics of their own. The others are counted together.
     package static let watchedFunctionsMax = 500
+    /// Names of the tasks that are unfinished, or have ended since the last visit of the monitor. There are
+    /// more than it watches, so that a flood of names does not hide those that it does.
+    static let fedFunctionsMax = 10 * watchedFunctionsMax
     /// Longer names are cut, because each line of a scrape repeats them.
     static let watchedNameScalarsMax = 120
     /// Attempts that wait for the monitor: those of several seconds at full speed.
@@ -70,7 +73,8 @@ package struct RunningAttempt: Sendable {
 
 /// What has happened since the last visit of the monitor.
 package struct TaskNews: Sendable {
-    /// The names under which tasks are counted, and the number of unfinished tasks of each.
+    /// The names under which tasks are counted, and the number of unfinished tasks of each. The name of an
+    /// unused index is empty.
     package var functions: [(name: String, unfinished: Int)] = []
     package var ends: [AttemptEnd] = []
     package var missedEnds = 0
@@ -88,6 +92,7 @@ final class TaskFeed {
 
     private var news = TaskNews(functions: [("(other)", 0)])
     private var numbers: [String: Int] = [:]
+    private var free: [Int] = []
     /// Most tasks are like the one before.
     private var last = (name: "", function: Int?.none)
     /// By the index of the task's handle.
@@ -167,14 +172,26 @@ final class TaskFeed {
     func take(_ core: borrowing Scheduler) -> TaskNews {
         for (handle, running) in started {
             let task = core.snapshot(of: handle)
-            if task?.state != .running || task?.attempt != running.attempt.number { started[handle] = nil }
+            let runs = task?.state == .running && task?.attempt == running.attempt.number
+            if !runs || row(handle) == nil { started[handle] = nil }
         }
         var taken = TaskNews(functions: news.functions)
         swap(&taken, &news)
         news.ends.reserveCapacity(taken.ends.count)
         described.removeAll()
         taken.running = Array(started.values)
+        freeIdleNames()
         return taken
+    }
+
+    private func freeIdleNames() {
+        for (name, function) in numbers.filter({ news.functions[$0.value].unfinished == 0 }) {
+            numbers[name] = nil
+            news.functions[function].name = ""
+        }
+        while news.functions.last?.name.isEmpty == true { news.functions.removeLast() }
+        free = news.functions.indices.reversed().filter { news.functions[$0].name.isEmpty }
+        last.function = nil
     }
 
     private func row(_ task: TaskHandle) -> Row? {
@@ -195,9 +212,11 @@ final class TaskFeed {
     private func number(of name: String) -> Int {
         if let function = last.function, name == last.name { return function }
         let stem = functionName(ofTask: name)
-        if numbers[stem] == nil, numbers.count < Limits.watchedFunctionsMax {
-            numbers[stem] = news.functions.count
-            news.functions.append((stem, 0))
+        if numbers[stem] == nil, numbers.count < Limits.fedFunctionsMax {
+            let function = free.popLast() ?? news.functions.count
+            if function == news.functions.count { news.functions.append(("", 0)) }
+            news.functions[function].name = stem
+            numbers[stem] = function
         }
         last = (name, numbers[stem] ?? 0)
         return last.function ?? 0
