@@ -125,6 +125,9 @@ extension SchedulerLoop {
         if core.sharesExecutors, tasks.holds(task) { forgetIfActor(task) }
         releaseArguments(of: task)
         if !blames.isEmpty, tasks.holds(task) { blames[tasks[task].id] = nil }
+        if tasks.holds(task), tasks[task].options != 0 {
+            peers.client(tasks[task].client)?.options.release(tasks[task].options)
+        }
         tasks.remove(task)
     }
 

@@ -139,14 +139,18 @@ extension SchedulerLoop {
             let count = try body.uint32("number of fields")
             let fields = try body.fields(count: count)
             try Self.expectEnd(body, record)
-            try client.options.define(number, fields)
+            let isReused = try client.options.define(number, fields, isLimited: leadership.role != .standby)
+            if isReused { client.refinements = [:] }
+        case .forgetOptions:
+            try Self.expectEnd(body, record)
+            client.options.forget(number)
         case .setup:
             try body.skip(4, "zero")
             let arguments = try body.payload()
             try Self.expectEnd(body, record, attachments: arguments.attachments)
             try setUp(number, StoredRecord(record, of: frame), of: client)
         case .defineFunction, .submit, .cancel, .release, .want, .blocked, .expect, .skip, .memory,
-            .transfer, .batches, .call, .demand, .workerFinished, .forgetOptions, nil:
+            .transfer, .batches, .call, .demand, .workerFinished, nil:
             throw WireError("a record of type \(record.type) is no definition")
         }
     }
@@ -184,7 +188,7 @@ extension SchedulerLoop {
         let admission =
             isPut
             ? try put(submission, bytes: upload == nil ? size : nil, function, requirement, of: client)
-            : try admit(submission, bytes, function, requirement, asked, index: options, of: client)
+            : try admit(submission, bytes, function, requirement, asked, of: client)
         observer?.submitted(taskID(submission.sequence, client), admission)
         switch admission {
         case .admitted(let task):
@@ -222,6 +226,7 @@ extension SchedulerLoop {
         of client: ClientPeer
     ) {
         functions[function].tasks += 1
+        client.options.retain(options)
         feed?.opened(task, named: displayName(options, function, of: client))
         let counted = min(bytes, Limits.countedPayloadBytesMax)
         client.payloadBytes += counted
@@ -236,7 +241,7 @@ extension SchedulerLoop {
 
     private mutating func admit(
         _ submission: Submission, _ bytes: RawSpan, _ function: FunctionKey, _ requirement: RequirementID,
-        _ asked: borrowing SubmitOptions, index: UInt32, of client: ClientPeer
+        _ asked: borrowing SubmitOptions, of client: ClientPeer
     ) throws(WireError) -> Admission {
         sequences.removeAll(keepingCapacity: true)
         if submission.dependencies > 0 {
@@ -245,7 +250,7 @@ extension SchedulerLoop {
         }
         return core.submit(
             client.handle, sequence: submission.sequence, function: function, requirement: requirement,
-            options: TaskOptions(submission, asked, index: index), dependencies: sequences, now: now,
+            options: TaskOptions(submission, asked), dependencies: sequences, now: now,
             into: &actions)
     }
 
@@ -320,7 +325,7 @@ extension SchedulerLoop {
                     + "(sessionPayloadBytesMax); wait for some results first")
         }
         try checkMemory(forArguments: size, of: client)
-        return try client.options[options].get()
+        return try client.options.admitting(options)
     }
 
     func requirement(_ function: FunctionKey, codec: Codec) throws(SubmitRefusal) -> RequirementID {

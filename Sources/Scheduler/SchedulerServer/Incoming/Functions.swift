@@ -100,6 +100,7 @@ extension SchedulerLoop {
                 worker.link.endRecord()
             }
         }
+        if entry.kind == .swift, let id = entry.whenNeutral { requirements.release(id) }
         functions.remove(key)
         absorb(.functionForgotten(key))
     }
@@ -136,7 +137,8 @@ extension SchedulerLoop {
             // Function 0 has no definition, so its arguments must carry the callable.
             if number == 0 { whenNeutral = nil }
         case .swift:
-            whenNeutral = try intern(.swift(function: name))
+            whenNeutral = requirements.retain(swift: name)
+            if whenNeutral == nil { throw Self.tooManyRequirements }
         case .command:
             whenNeutral = try intern(.command)
         }
@@ -149,10 +151,12 @@ extension SchedulerLoop {
     }
 
     private mutating func intern(_ requirement: Requirement) throws(WireError) -> RequirementID {
-        guard let id = requirements.id(of: requirement) else {
-            throw WireError("more than \(Limits.requirementsMax) different functions and Pythons are named")
-        }
+        guard let id = requirements.id(of: requirement) else { throw Self.tooManyRequirements }
         return id
+    }
+
+    private static var tooManyRequirements: WireError {
+        WireError("more than \(Limits.requirementsMax) different functions and Pythons are named")
     }
 
     /// The import path or registered name of a function, or the name that is sent with its source text.

@@ -97,6 +97,7 @@ extension SchedulerLoop {
                 Field("tasks", .unsigned(UInt64(configuration.sessionTasks))),
                 Field("bytes", .unsigned(UInt64(configuration.creditBytes))),
                 Field("incarnation", .unsigned(core.incarnation(of: client.handle))),
+                Field("forgets_options", .flag(true)),
             ] + (uploads ? [Field("upload_bytes", .unsigned(UInt64(objectBytesMin)))] : [])
                 + stateFields(isDurable: client.isDurable) + serviceFields,
             now: now)

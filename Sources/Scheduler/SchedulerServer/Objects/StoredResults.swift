@@ -264,6 +264,7 @@ extension SchedulerLoop {
             function = functions.insert(lineage.function.renumbered(last), name: lineage.functionName)
         }
         functions[function].tasks += 1
+        client.options.retain(tasks[original].options)
         tasks.insert(
             TaskEntry(
                 id: core.id(of: task), client: client.handle, submission: lineage.submission,

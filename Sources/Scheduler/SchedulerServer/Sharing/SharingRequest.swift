@@ -81,7 +81,7 @@ extension SubmitOptions {
         return nil
     }
 
-    func sharing(of kind: ExecutorKind, index: UInt32) -> Sharing {
+    func sharing(of kind: ExecutorKind) -> Sharing {
         if let callee = sharing.callee { return .call(callee) }
         if sharing.actor != nil {
             return .actor(
@@ -89,7 +89,20 @@ extension SubmitOptions {
                 keepsSlot: placement.resources["cpu"] ?? 0 > 0)
         }
         let mode: ExecutionMode = sharing.usesThreads ? .threadHost : .asyncioHost
-        return .pooled(options: index, HostKind(executor: kind, mode: mode, concurrency: sharing.concurrency))
+        let host = HostKind(executor: kind, mode: mode, concurrency: sharing.concurrency)
+        return .pooled(options: pool(of: kind), host)
+    }
+
+    /// What tasks have in common if they share a process, beside their requirement. Names and the lengths of
+    /// time limits may be each task's own. A limit can end the process, so tasks without one stay apart.
+    private func pool(of kind: ExecutorKind) -> UInt32 {
+        var bits = (sharing.concurrency << 8) | UInt32(UInt8(bitPattern: priority))
+        func append(_ flag: Bool) { bits = (bits << 1) | (flag ? 1 : 0) }
+        append(kind == .swift)
+        append(sharing.usesThreads)
+        append(idempotent)
+        append(timeoutMilliseconds > 0 || deadlineMilliseconds > 0)
+        return bits
     }
 }
 

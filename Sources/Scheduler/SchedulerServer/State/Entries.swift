@@ -16,8 +16,10 @@ enum EntryKind: UInt8 {
     /// u64 incarnation, time, u32 credit, text of the key's name, u32 number of fields, the hello's fields.
     case sessionOpened = 1
     case sessionClosed = 2
-    /// A record that defines or forgets a function, options or an initializer.
+    /// A record that defines a function, options or an initializer, or forgets a function.
     case defined = 3
+    /// The record `forget options`, whose number it has. An older release stops here, and says why.
+    case forgotOptions = 26
     /// Time, the `submit` record.
     case submitted = 4
     /// u64 sequence, time, u32 options, u8 attached: a task whose arguments are gone. Its `ended` follows in
@@ -52,6 +54,8 @@ enum EntryKind: UInt8 {
 
     /// A reader may skip kinds from this number on if it does not know them.
     static let firstOptional: UInt8 = 128
+
+    init(ofDefinition type: RecordType?) { self = type == .forgetOptions ? .forgotOptions : .defined }
 }
 
 /// Writes entries, and cuts them into commits.

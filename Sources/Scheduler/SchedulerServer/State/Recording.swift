@@ -104,7 +104,11 @@ extension SchedulerLoop {
 
 extension CommitWriter {
     func write(_ definition: StoredRecord, of client: ClientPeer) {
-        write(.defined, client.about.session) { record(definition) }
+        let start = definition.whole.lowerBound
+        let type = definition.frame.withBytes(of: 0) { $0.copied(start..<start + 1) }[0]
+        write(EntryKind(ofDefinition: RecordType(rawValue: type)), client.about.session) {
+            record(definition)
+        }
     }
 
     func write(submission: StoredRecord, of client: ClientPeer, at instant: Instant) {

@@ -65,7 +65,7 @@ extension SchedulerLoop {
             forgetReplayed()
             state.sessions.remove(session)
             remove(client)
-        case .defined:
+        case .defined, .forgotOptions:
             let (client, record) = (try owner(session), try entry.record())
             try takeDefinition(record, entry.bytes, of: entry.frame, from: client)
             client.unstored.removeAll()
@@ -150,7 +150,7 @@ extension SchedulerLoop {
         for _ in 0..<submission.dependencies { dependencies.append(try reader.uint64("dependency")) }
         let fact = Fact.Submission(
             task: id, at: time, function: function, requirement: requirement,
-            options: TaskOptions(submission, asked, index: options))
+            options: TaskOptions(submission, asked))
         let task = try replay(fact, dependencies: dependencies, of: client)
         let size = Self.byteCount(submission.arguments, of: record, in: entry.frame)
         addEntry(task, stored, bytes: size, function: function, options: options, of: client)
@@ -216,6 +216,9 @@ extension SchedulerLoop {
         }
         var outcome = StoredRecord(record, of: entry.frame).detached()
         let end = outcome.end(at: time)
+        if head.status == .value, let met = functions[tasks[task].function].whenNeutral {
+            requirements.keep(met)
+        }
         let storage = restoreValue(&outcome, end, of: task)
         releaseArguments(of: task)
         tasks.keep(outcome, for: task, waitedMicroseconds: head.waitedMicroseconds)

@@ -48,12 +48,8 @@ extension SchedulerLoop {
     private func write(_ client: ClientPeer, _ writer: CommitWriter) {
         let session = client.about.session
         writeOpening(of: client, writer)
-        for (number, fields) in client.options.definitions {
-            writer.write(.defineOptions, of: session) {
-                writer.bytes.uint32(number)
-                writer.bytes.uint32(UInt32(fields.count))
-                writer.bytes.fields(fields)
-            }
+        for (number, index) in client.options.indexes.sorted(by: { $0.key < $1.key }) where number != 0 {
+            writer.write(optionsAt: index, of: client)
         }
         let defined = client.functions.merging(client.forgottenFunctions) { key, _ in key }
         for (_, key) in defined.sorted(by: { $0.key < $1.key }) {
@@ -70,9 +66,12 @@ extension SchedulerLoop {
     }
 
     private func writeTasks(of client: ClientPeer, _ writer: CommitWriter) {
+        var options = SnapshotOptions(client, writer)
+        defer { options.finish() }
         var released: [UInt64] = []
         for task in core.tasks(of: client.handle) {
             let (id, facts) = (tasks[task].id, core.facts(of: task))
+            options.define(tasks[task].options)
             if let lineage = objectsInUse?.tasks[task.index]?.lineage {
                 write(lineage, at: facts.submitted, of: client, writer)
             } else {
@@ -114,7 +113,7 @@ extension CommitWriter {
 
     /// Writes a definition as its client has sent it.
     func write(_ type: RecordType, of session: SessionID, body: () -> Void) {
-        write(.defined, session) {
+        write(EntryKind(ofDefinition: type), session) {
             let start = bytes.beginRecord(type)
             body()
             bytes.endRecord(start)

@@ -30,32 +30,53 @@ struct SubmitOptions: Hashable, Sendable {
 }
 
 extension TaskOptions {
-    /// - Parameter index: that of `asked` in the session's table.
-    init(_ submission: Submission, _ asked: borrowing SubmitOptions, index: UInt32) {
+    init(_ submission: Submission, _ asked: borrowing SubmitOptions) {
         self.init(
             retries: UInt16(clamping: asked.retries), idempotent: asked.idempotent,
             needsNeutral: submission.kind != .python, isNested: submission.parent != nil,
             priority: asked.priority, backoffMilliseconds: asked.backoffMilliseconds,
             backoffMaxMilliseconds: asked.backoffMaxMilliseconds,
             deadlineMilliseconds: asked.deadlineMilliseconds)
-        if asked.sharing.isShared { sharing = asked.sharing(of: submission.kind, index: index) }
+        if asked.sharing.isShared { sharing = asked.sharing(of: submission.kind) }
     }
 }
 
-/// The option sets of one session, by the client's number. Number 0 refers to the defaults.
+extension Limits {
+    /// The texts in the forgotten option sets that the tasks of one session still have: 1 KiB for each task
+    /// that it may have unfinished.
+    static let heldOptionBytesMax = 256 << 20
+}
+
+/// The option sets of one session. The client names a set by a number, and a task by an index; 0 is the
+/// defaults for both. A set that the client has forgotten is removed with its last task, and its number is
+/// free at once.
 struct OptionTable {
-    private var sets: [Result<SubmitOptions, SubmitRefusal>] = []
+    private struct Row {
+        var set = Result<SubmitOptions, SubmitRefusal>.success(SubmitOptions())
+        var number: UInt32 = 0
+        /// As the client has sent them. For snapshots.
+        var fields: [Field] = []
+        var tasks = 0
+        var isForgotten = false
+
+        var bytes: Int {
+            fields.reduce(0) { sum, field in
+                if case .bytes(let bytes) = field.value { return sum + bytes.count }
+                return sum + field.name.utf8.count + (field.string?.utf8.count ?? 0)
+            }
+        }
+    }
+
+    private var rows = [Row()]
+    private var free: [UInt32] = []
     /// Maps the client's numbers to indices. The last one is cached, because a task usually has the same
     /// options as the one before.
-    private var indexes: [UInt32: UInt32] = [0: 0]
+    private(set) var indexes: [UInt32: UInt32] = [0: 0]
     private var lastNumber: UInt32 = 0
     private var lastIndex: UInt32 = 0
-    /// The sets from index 1 on, as the client has sent them. For snapshots.
-    private(set) var definitions: [(number: UInt32, fields: [Field])] = []
+    private var heldBytes = 0
 
-    init() { sets.append(.success(SubmitOptions())) }
-
-    /// The index of the set with this number. It is valid as long as the session exists.
+    /// The index of the set with this number. It is valid until the set is forgotten and has no task.
     mutating func index(of number: UInt32) -> UInt32? {
         if number == lastNumber { return lastIndex }
         guard let index = indexes[number] else { return nil }
@@ -64,36 +85,75 @@ struct OptionTable {
         return index
     }
 
-    /// The client's number of the set at `index`.
-    func number(at index: UInt32) -> UInt32 { index == 0 ? 0 : definitions[Int(index) - 1].number }
+    /// The number under which the client has defined the set at `index`.
+    func number(at index: UInt32) -> UInt32 { rows[Int(index)].number }
 
-    subscript(index: UInt32) -> Result<SubmitOptions, SubmitRefusal> { sets[Int(index)] }
+    func fields(at index: UInt32) -> [Field] { rows[Int(index)].fields }
+
+    subscript(index: UInt32) -> Result<SubmitOptions, SubmitRefusal> { rows[Int(index)].set }
 
     /// The set at `index`. It is known to be valid, because a task was admitted with it.
     func usable(_ index: UInt32) -> SubmitOptions {
-        switch sets[Int(index)] {
+        switch rows[Int(index)].set {
         case .success(let options): options
         case .failure: SubmitOptions()
         }
     }
 
-    /// Defines a set. Its number cannot be redefined, because tasks in flight still refer to it.
-    mutating func define(_ number: UInt32, _ fields: [Field]) throws(WireError) {
+    /// The set at `index`, for a new task.
+    func admitting(_ index: UInt32) throws(SubmitRefusal) -> SubmitOptions {
+        guard heldBytes <= Limits.heldOptionBytesMax || index == 0 else {
+            throw SubmitRefusal(
+                reason: .limitExceeded,
+                message: "the options of its client's tasks exceed \(Limits.heldOptionBytesMax) bytes "
+                    + "(heldOptionBytesMax); use shorter names, or release results that are not needed")
+        }
+        return try self[index].get()
+    }
+
+    /// Defines a set. Returns whether it has got the index of a removed one.
+    /// - Parameter isLimited: false for a snapshot, which defines the forgotten sets too.
+    mutating func define(_ number: UInt32, _ fields: [Field], isLimited: Bool) throws(WireError) -> Bool {
         guard number != 0 else { throw WireError("options 0 are the defaults and cannot be defined") }
+        let row = Row(set: Self.read(fields), number: number, fields: fields)
         // A client that returns to a restarted scheduler repeats its definitions.
-        guard sets.count <= Limits.optionSetsPerSessionMax || indexes[number] != nil else {
-            throw WireError("more than \(Limits.optionSetsPerSessionMax) option sets in one session")
-        }
-        let set = Self.read(fields)
         if let index = indexes[number] {
-            guard sets[Int(index)] == set else {
-                throw WireError("options \(number) are defined differently before")
-            }
-            return
+            if self[index] == row.set { return false }
+            throw WireError("options \(number) are defined differently before")
         }
-        indexes[number] = UInt32(sets.count)
-        sets.append(set)
-        definitions.append((number, fields))
+        guard indexes.count <= Limits.optionSetsPerSessionMax || !isLimited else {
+            throw WireError("more than \(Limits.optionSetsPerSessionMax) option sets at once; forget some")
+        }
+        let freed = free.popLast()
+        indexes[number] = freed ?? UInt32(rows.count)
+        if let freed { rows[Int(freed)] = row } else { rows.append(row) }
+        return freed != nil
+    }
+
+    /// No later submission names this set. An unknown number is a repetition.
+    mutating func forget(_ number: UInt32) {
+        guard number != 0, let index = indexes.removeValue(forKey: number) else { return }
+        (lastNumber, lastIndex) = (0, 0)
+        rows[Int(index)].isForgotten = true
+        heldBytes += rows[Int(index)].bytes
+        removeIfUnused(index)
+    }
+
+    /// A task has these options until `release`. The defaults are not counted.
+    mutating func retain(_ index: UInt32) {
+        if index != 0 { rows[Int(index)].tasks += 1 }
+    }
+
+    mutating func release(_ index: UInt32) {
+        rows[Int(index)].tasks -= 1
+        removeIfUnused(index)
+    }
+
+    private mutating func removeIfUnused(_ index: UInt32) {
+        guard rows[Int(index)].isForgotten, rows[Int(index)].tasks == 0 else { return }
+        heldBytes -= rows[Int(index)].bytes
+        rows[Int(index)] = Row()
+        free.append(index)
     }
 
     static func read(_ fields: [Field]) -> Result<SubmitOptions, SubmitRefusal> {

@@ -29,8 +29,9 @@ extension Requirement {
     }
 }
 
-/// Assigns small numbers to requirements, to the names of resources and to labels. Bases are never removed.
-/// Refinements, names and labels are when nothing uses them; see `SchedulerLoop.makeRoomForRequirements`.
+/// Assigns small numbers to requirements, to the names of resources and to labels. Refinements, names and
+/// labels are removed when nothing uses them; see `SchedulerLoop.makeRoomForRequirements`. So are the Swift
+/// functions that no worker has ever had. Other bases stay.
 struct RequirementTable {
     private static let builtIn = ["cpu", "memory", "gpu"]
 
@@ -38,6 +39,10 @@ struct RequirementTable {
     private var numbers: [Requirement: UInt32] = [:]
     /// Only refinements get these again.
     private var retired: [RequirementID] = []
+    /// The Swift functions that only clients have named, with the number of their definitions.
+    private var unoffered: [RequirementID: Int] = [:]
+    /// Only such functions get these again: the core knows nothing of them but that no worker has them.
+    private var unnamed: [RequirementID] = []
     private(set) var refinements = 0
     private var kinds = NameTable(builtIn, capacity: Limits.resourceKindsMax)
     private var labelNumbers = NameTable([], capacity: Limits.labelsMax)
@@ -52,12 +57,40 @@ struct RequirementTable {
 
     /// Nil if the table is full (`Limits.requirementsMax`).
     mutating func id(of requirement: Requirement) -> RequirementID? {
-        if let number = numbers[requirement] { return RequirementID(number) }
+        if let number = numbers[requirement] {
+            keep(RequirementID(number))
+            return RequirementID(number)
+        }
         guard all.count < Limits.requirementsMax else { return nil }
         let number = UInt32(all.count)
         numbers[requirement] = number
         all.append(requirement)
         return RequirementID(number)
+    }
+
+    /// Like `id(of:)`, for a client's definition of a Swift function, which has it until `release`.
+    mutating func retain(swift name: String) -> RequirementID? {
+        let requirement = Requirement.swift(function: name)
+        if let number = numbers[requirement] {
+            if let count = unoffered[RequirementID(number)] { unoffered[RequirementID(number)] = count + 1 }
+            return RequirementID(number)
+        }
+        guard let id = unnamed.popLast() ?? id(of: requirement) else { return nil }
+        (all[Int(id.rawValue)], numbers[requirement], unoffered[id]) = (requirement, id.rawValue, 1)
+        return id
+    }
+
+    /// A worker has met the requirement, so lineages may need it after its definitions are gone.
+    mutating func keep(_ id: RequirementID) {
+        if !unoffered.isEmpty { unoffered[id] = nil }
+    }
+
+    mutating func release(_ id: RequirementID) {
+        guard let count = unoffered[id] else { return }
+        unoffered[id] = count > 1 ? count - 1 : nil
+        guard count == 1 else { return }
+        numbers[self[id]] = nil
+        unnamed.append(id)
     }
 
     /// The number of a refinement that already exists.

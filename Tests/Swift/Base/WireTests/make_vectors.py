@@ -162,6 +162,7 @@ def client_records() -> None:
         ],
     )
     write("forgetFunction", [case("9", record("forgetFunction", struct.pack("<I", 9)), {"function": 9})])
+    write("forgetOptions", [case("9", record("forgetOptions", struct.pack("<I", 9)), {"options": 9})])
     options: dict[str, Json] = {
         "options": 2,
         "fields": [

@@ -24,6 +24,7 @@ RECORDS = {
     "defineFunction": 1,
     "forgetFunction": 2,
     "defineOptions": 3,
+    "forgetOptions": 26,
     "submit": 4,
     "cancel": 5,
     "want": 8,
