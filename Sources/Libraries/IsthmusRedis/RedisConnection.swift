@@ -3,14 +3,13 @@ import RedisStore
 import Synchronization
 import TaskModel
 
-/// Calls the script of a queue or a topic, and waits for entries on a second connection.
+/// Calls the script of a queue or a topic, and waits for entries on a connection of its own.
 final class RedisConnection: StreamConnection {
     private let broker: RedisBroker
     private let script: String
-    private let commands: RedisClient
+    private let commands: ConnectionPool
     private let watcher: RedisClient
-    /// The name under which Redis keeps the script.
-    private let digest = Mutex<[UInt8]?>(nil)
+    private let kind: String
 
     private static let advice: [(words: String, code: ServiceError.Code, text: String)] = [
         (
@@ -33,21 +32,22 @@ final class RedisConnection: StreamConnection {
     init(_ broker: RedisBroker, _ kind: StreamKind) {
         self.broker = broker
         script = BrokerScripts.common + (kind == .queue ? BrokerScripts.queue : BrokerScripts.topic)
-        commands = RedisClient(broker.settings)
+        self.kind = kind.rawValue
+        commands = .of(broker)
         watcher = RedisClient(broker.settings)
     }
 
     func run(keys: [String], arguments: [[UInt8]]) async throws(ServiceError) -> [StreamValue] {
         let words = (["\(keys.count)"] + keys).map { Array($0.utf8) } + arguments
         var reply: Reply?
-        if let known = digest.withLock({ $0 }) {
+        if let known = commands.digests.withLock({ $0[kind] }) {
             reply = try await send(command("EVALSHA") + [known] + words)
         }
         if case .error(let text) = reply, text.hasPrefix("NOSCRIPT") { reply = nil }
         if reply == nil {
             reply = try await send(command("SCRIPT", "LOAD", script))
             if case .bytes(let loaded) = reply {
-                digest.withLock { $0 = loaded }
+                commands.digests.withLock { $0[kind] = loaded }
                 reply = try await send(command("EVALSHA") + [loaded] + words)
             }
         }
@@ -75,9 +75,11 @@ final class RedisConnection: StreamConnection {
         }
     }
 
+    func stopWatching() { watcher.interrupt() }
+
     private func send(_ command: Command) async throws(ServiceError) -> Reply {
         do {
-            return try await commands.send(command, timeout: Limits.streamReplyTimeout)
+            return try await commands.send(command)
         } catch {
             throw explain(error.text, isPassing: error.isPassing)
         }

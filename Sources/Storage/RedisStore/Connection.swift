@@ -83,7 +83,7 @@ final class Connection {
         (parser, replies, expected) = (RESPParser(), [], 0)
     }
 
-    private func fail(_ fault: Fault) {
+    func fail(_ fault: Fault) {
         let completion = request?.completion
         close()
         completion?(.failure(fault))

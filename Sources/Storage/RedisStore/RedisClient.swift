@@ -27,6 +27,11 @@ package final class RedisClient: Sendable {
 
     deinit { loop.execute { [connection] in connection.value.take()?.close() } }
 
+    /// Closes the connection. A command that waits for its reply fails.
+    package func interrupt() {
+        loop.execute { [self] in connection.value?.fail(Fault(.passing, "is not waited for any more")) }
+    }
+
     /// The reply, which may be an error of Redis. Do not call it again before it has returned.
     package func send(_ command: Command, timeout: Interval) async throws(RedisFailure) -> Reply {
         let result: Result<[Reply], Fault> = await withCheckedContinuation { continuation in

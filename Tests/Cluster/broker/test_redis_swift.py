@@ -146,3 +146,22 @@ def test_passwords_stay_secret(shared, tmp_path):
             for line, words in zip(printed(process), expected.values(), strict=True):
                 assert words in line
                 assert "hunter" not in line
+
+
+def test_a_queue_for_each_request_keeps_few_connections(shared, name):
+    cluster, client, server = shared
+    with server.plain() as plain:
+        before = len(plain.client_list())
+        with swift(cluster, "replies", server.url, name) as process:
+            total, descriptors = map(int, printed(process))
+        assert total == sum(range(400))
+        assert descriptors < 200
+        for number in range(200):
+            replies = client.queue(f"{name}-python-{number}", broker=server.url)
+            with pytest.raises(TimeoutError):
+                replies.get(0.002)
+            replies.put(number)
+            message = replies.get(SECONDS)
+            message.ack()
+            assert message.value == number
+        assert len(plain.client_list()) - before < 200

@@ -18,6 +18,7 @@ from kit.cluster import BINARY, DEADLINE_SECONDS, RELEASE, Cluster, eventually
 from kit.state import lines, up
 from write_actors import ACTORS
 from write_journal import JOURNALS
+from write_options import OPTIONS
 from write_services import PREFIXES, SERVICES
 
 import isthmus
@@ -95,6 +96,15 @@ def test_the_journal_of_each_release_is_read(cluster: Cluster, release: str) -> 
     first, second, cancelled = client.attach("waiting")
     assert [first.result(DEADLINE_SECONDS), second.result(DEADLINE_SECONDS)] == [2, 3]
     eventually(cancelled.cancelled, "the cancelled task stays so")
+
+
+@pytest.mark.parametrize("version", sorted(path.name for path in OPTIONS.iterdir()))
+def test_tasks_keep_the_options_that_their_client_has_forgotten(cluster, version):
+    shutil.copytree(OPTIONS / version, cluster.directory / "state").chmod(0o700)
+    up(cluster, "--swift", str(RELEASE / "TestFunctions"))
+    assert [each.result(DEADLINE_SECONDS) for each in cluster.client().attach("requests")] == [1, 2, 3]
+    ended = cluster.listing("tasks", "--state", "ended")["tasks"]
+    assert {"one", "two", "three"} <= {each["name"] for each in ended}
 
 
 @pytest.mark.parametrize("version", sorted(path.name for path in ACTORS.iterdir()))

@@ -92,6 +92,20 @@ func tryEach(_ client: Client, _ urls: String, _ name: String) async throws {
     }
 }
 
+/// Uses a queue for each number. Prints their sum, and the descriptors of this process.
+func replies(_ client: Client, _ url: String, _ name: String) async throws {
+    let queues = try (0..<400).map { try client.queue("\(name)-\($0)", of: Int.self, broker: url) }
+    for (number, queue) in queues.enumerated() { try await queue.put(number) }
+    var sum = 0
+    for queue in queues {
+        let message = try await queue.get()
+        sum += message.value
+        message.ack()
+        _ = try? await queue.get(timeout: .milliseconds(1))
+    }
+    say("\(sum)\n\(try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count)")
+}
+
 enum Kept {
     static let message = Mutex<QueueMessage<Int>?>(nil)
 }
@@ -113,6 +127,7 @@ switch arguments[1] {
 case "relay": try await relay(client, arguments[3], arguments[4])
 case "hold": try await hold(client, arguments[3], arguments[4])
 case "manage": try await manage(client, arguments[3], arguments[4])
+case "replies": try await replies(client, arguments[3], arguments[4])
 case "echo": try await echo(client, arguments[3], arguments[4])
 default: try await tryEach(client, arguments[3], arguments[4])
 }

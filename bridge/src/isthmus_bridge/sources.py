@@ -17,6 +17,8 @@ _PREFIX: Final = "isthmus_source_"
 
 #: By the name of a module, oldest first: the module, and the opcodes with which a pickle loads it.
 _loaded: Final[dict[str, tuple[ModuleType, bytes]]] = {}
+#: The entries that this module has made in `linecache`, which drops none itself; oldest first.
+_filenames: Final[dict[str, None]] = {}
 
 
 def load(source: str, name: str) -> ModuleType:
@@ -30,6 +32,10 @@ def load(source: str, name: str) -> ModuleType:
     module = ModuleType(title, "Source text that was submitted as a task's function.")
     filename = f"<isthmus source of {name}>"
     linecache.cache[filename] = (len(source), None, source.splitlines(keepends=True), filename)
+    _filenames[filename] = _filenames.pop(filename, None)
+    for old in list(_filenames)[:-SOURCE_MODULES_MAX]:
+        _filenames.pop(old, None)
+        linecache.cache.pop(old, None)
     # The module must be importable while its source is executed, because dataclasses and pickle look it up.
     sys.modules[title] = module
     try:

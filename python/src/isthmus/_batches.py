@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 
 from ._base import limits
 from ._engine.engine import Engine
+from ._link.option_sets import DEFAULTS
 from ._protocol import wire
 from ._protocol.wire_fields import check_text
 from ._requests import questions
@@ -84,7 +85,9 @@ def attach(engine: Engine, submitter: Submitter, name: str) -> list[Future[Any]]
         for first, count in session["tasks"]:
             for sequence in range(first, first + count):
                 payload = wire.Payload(wire.RAW, wire.task_id(session["session"], sequence), ())
-                futures.append(submitter.add(0, 0, wire.KIND_PYTHON, payload, [], flags=wire.IS_ATTACHED))
+                futures.append(
+                    submitter.add(0, DEFAULTS, wire.KIND_PYTHON, payload, [], flags=wire.IS_ATTACHED)
+                )
     return futures
 
 

@@ -26,6 +26,7 @@ from ._base.locks import plain_lock, reentrant_lock
 from ._outcomes import RawOutcome, choices, status
 from ._protocol import wire
 from ._protocol.session import Session
+from .options import TaskOptions
 
 T = TypeVar("T")
 
@@ -35,6 +36,7 @@ Callbacks = list[Callable[[Any], object]]
 #: parts; an outcome whose value is still in the cluster.
 NOTHING, PICKLED, VALUE, EXCEPTION, RAW, UNFETCHED = range(6)
 
+_NO_LABEL: Final = (0, TaskOptions())
 _PLAIN_BYTES: Final = wire.PLAIN_OUTCOME.size
 _unpack_plain = wire.PLAIN_OUTCOME.unpack_from
 
@@ -74,8 +76,8 @@ class Entry(_BaseFuture[T]):
     # The base class has ordinary attributes with some of these names. Here they are slots, set on first use.
     _data: Any
     _head: Any
-    #: The numbers of the task's function and options. Only set if output is forwarded.
-    _label: tuple[int, int]
+    #: The number of the task's function, and its options. Only set if `Ledger.labels_tasks` is.
+    _label: tuple[int, TaskOptions]
     #: The credit that the task uses. After its end: the memory that its value uses here and in the cluster.
     _size: int
     _stage: int
@@ -182,14 +184,14 @@ def size_of(entry: Entry[Any]) -> int:
     return len(entry._data) if is_known else entry._size
 
 
-def set_label(entry: Entry[Any], function: int, options: int) -> None:
-    """Store the numbers of the function and the options, from which the label of the output is derived."""
+def set_label(entry: Entry[Any], function: int, options: TaskOptions) -> None:
+    """Store the number of the function and the options, from which the label of the output is derived."""
     entry._label = function, options
 
 
-def label_of(entry: Entry[Any]) -> tuple[int, int]:
-    """The numbers stored by `set_label`; zeros if there are none."""
-    return getattr(entry, "_label", (0, 0))
+def label_of(entry: Entry[Any]) -> tuple[int, TaskOptions]:
+    """What `set_label` has stored, or else the defaults."""
+    return getattr(entry, "_label", _NO_LABEL)
 
 
 #: A record of a frame: the frame, the position of the record in it, and its attachments.

@@ -18,6 +18,7 @@ from ._base.interrupts import raise_if_from_handler
 from ._engine.engine import Engine
 from ._engine.subtasks import running_attempt
 from ._ledger import set_label
+from ._link.option_sets import OptionSet, option_set, with_name
 from ._pickling.diagnosis import is_out_of_stack, not_serializable, too_large_part, wrapped
 from ._pickling.function_cache import FunctionCache
 from ._pickling.packing import (
@@ -76,10 +77,8 @@ class Submitter:
         #: One `Listing` for each function of a graph, by the function's `id`, so that it is defined only
         #: once.
         self._listings: dict[int, Listing] = {}
-        self._merged: dict[tuple[TaskFunction[..., Any], int], tuple[int, Any, Any]] = {}
-        self._values = FunctionCache(
-            engine, self._define_packed, self._forget_value, engine.ledger.functions_lock
-        )
+        self._merged: dict[tuple[TaskFunction[..., Any], OptionSet], tuple[OptionSet, Any, Any]] = {}
+        self._values = FunctionCache(engine, self._define_packed, self.forget, engine.ledger.functions_lock)
         #: The first lookup of `FunctionCache.find`, without the cost of a Python call.
         self._known = self._values.known.get
         #: The modules whose functions are sent by value, as of the time when the functions were defined.
@@ -95,9 +94,9 @@ class Submitter:
         return self._cached
 
     def submit(  # noqa: PLR0912, PLR0915 - what runs for each task, in one piece
-        self, function: Callable[..., T], args: tuple[Any, ...], kwargs: dict[str, Any], options: int
+        self, function: Callable[..., T], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
     ) -> Future[T]:
-        """Convert a call to a task. `options` is the number of a set of options."""
+        """Convert a call to a task."""
         if self._registered != registered:
             self._look_again()
         try:
@@ -106,8 +105,8 @@ class Submitter:
             number, options = 0, self.named(function, options)
         if number is None:
             known = self._known(id(function))
-            if known is not None and options in known.options and known.watch.holds(function):
-                number, options = known.number, known.options[options]
+            if known is not None and (named := known.options.get(options)) and known.watch.holds(function):
+                number, options = known.number, named
             elif isinstance(function, SwiftFunction):
                 return self.submit_swift(function, args, kwargs, options)
             else:
@@ -149,19 +148,23 @@ class Submitter:
             if "ps1" in _system:
                 ledger.cells.note(ledger.sequence)
             with self._outbox_lock:
-                if ledger.refusal is not None or number in outbox.forgotten:
+                if ledger.refusal is not None or number not in outbox.defined:
                     self._check(number)
                 future = Future(engine, size)
-                if ledger.labels_tasks:
-                    set_label(future, number, options)
                 while not future.sequence:
                     sequence = ledger.sequence + 1
+                    try:
+                        chosen = outbox.option_numbers[options.encoded]
+                    except KeyError:
+                        chosen = outbox.define_options(options)
+                    if ledger.labels_tasks:
+                        set_label(future, number, options.given)
                     record = (
                         pack_submit(
-                            4, 0, 0, count + BODY_BYTES, sequence, number, options, 0, 1, 0, 0, 1, 1, 0, count
+                            4, 0, 0, count + BODY_BYTES, sequence, number, chosen, 0, 1, 0, 0, 1, 1, 0, count
                         ) + data
                         if not dependencies
-                        else linked_submit(sequence, number, options, dependencies, data),
+                        else linked_submit(sequence, number, chosen, dependencies, data),
                     )  # fmt: skip
                     # Otherwise a signal handler has submitted a task in the meantime. No calls here; see
                     # `interrupts`.
@@ -189,7 +192,7 @@ class Submitter:
         function: Callable[..., Any],
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
-        options: int,
+        options: OptionSet,
     ) -> Future[Any]:
         """Handle a call that could not be submitted at the first try."""
         raise_if_from_handler(error)
@@ -202,12 +205,14 @@ class Submitter:
             raise RecursionError("maximum recursion depth exceeded while a call was submitted") from error
         return self.failed(not_serializable(self._engine, error, function, args, kwargs))
 
-    def _number(self, function: Callable[..., Any], options: int) -> tuple[int, int]:
+    def _number(self, function: Callable[..., Any], options: OptionSet) -> tuple[int, OptionSet]:
         """The number of a function and its options, with a name for listings. 0: the call must contain it."""
         known = self._values.find(function)
         if known is not None:
             named = known.options.get(options)
             if named is None:
+                if len(known.options) >= limits.NAMED_OPTIONS_MAX:
+                    known.options.clear()
                 named = known.options[options] = self.named(function, options)
             return known.number, named
         number = self._define(function)
@@ -218,11 +223,11 @@ class Submitter:
         ledger = self._ledger
         if ledger.refusal is not None and (ledger.has_failed or not late):
             raise self.refusal()
-        if number in self._outbox.forgotten:
+        if number not in self._outbox.defined:
             raise StaleNumber
 
     def _submit_along(
-        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: int
+        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
     ) -> Future[Any]:
         """Submit a call together with its function. Another thread has found that the function changed."""
         data, buffers, dependencies = pack(self._engine, (function, args, kwargs), self._snapshot)
@@ -232,7 +237,7 @@ class Submitter:
     def add(  # noqa: PLR0912, PLR0915 - small tasks come here too, so nothing is moved into calls
         self,
         number: int,
-        options: int,
+        options: OptionSet,
         kind: int,
         arguments: wire.Payload,
         dependencies: list[int],
@@ -273,13 +278,14 @@ class Submitter:
             with self._outbox_lock:
                 self._check(number, late)
                 future = Future(self._engine, size)
-                if ledger.labels_tasks:
-                    set_label(future, number, options)
                 parent = self._parent()
                 while not future.sequence:
                     sequence = ledger.sequence + 1
+                    chosen = outbox.define_options(options)
+                    if ledger.labels_tasks:
+                        set_label(future, number, options.given)
                     record = wire.submit(
-                        sequence, number, options, kind, payload, dependencies, parent,
+                        sequence, number, chosen, kind, payload, dependencies, parent,
                         len(attachments), flags,
                     )  # fmt: skip
                     new, length = (record,), len(record)
@@ -332,7 +338,7 @@ class Submitter:
         function: SwiftFunction,
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
-        options: int,
+        options: OptionSet,
         late: bool = False,
         chunked: bool = False,
     ) -> Future[Any]:
@@ -345,7 +351,7 @@ class Submitter:
 
         number = self._swift_number(function, chunked)
         if isinstance(function, _command.Command):
-            _command.check_options(function, self._outbox.option_sets[options])
+            _command.check_options(function, options.given)
             args, kwargs = _command.call_of(function, args, kwargs)
         elif chunked:
             args = (tuple(map(columns.packed, args)),)
@@ -390,12 +396,12 @@ class Submitter:
                 raise self.refusal()
             return self._outbox.define(wire.KIND_PYTHON, wire.PICKLE, packed.data, packed.buffers)
 
-    def named(self, function: object, options: int) -> int:
+    def named(self, function: object, options: OptionSet) -> OptionSet:
         """The options with the name under which a function that is sent by value appears in listings."""
-        return self._outbox.named(options, function_name(function))
+        return with_name(options, function_name(function))
 
     def submit_listing(
-        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: int
+        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
     ) -> Future[Any]:
         """Submit a call of a Dask graph.
 
@@ -417,7 +423,11 @@ class Submitter:
         return listing
 
     def submit_task(
-        self, function: TaskFunction[..., T], args: tuple[Any, ...], kwargs: dict[str, Any], options: int
+        self,
+        function: TaskFunction[..., T],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        options: OptionSet,
     ) -> Future[T]:
         """Submit a call of a function with options of its own. `options` has precedence over these."""
         key = function.decorated(), options
@@ -425,23 +435,17 @@ class Submitter:
         if merged is None:
             if len(self._merged) >= limits.MERGED_OPTIONS_MAX:
                 self._merged.clear()
-            both = function.merged_options(self._outbox.option_sets[options])
+            both = function.merged_options(options.given)
             cached = self.cached() if both.cache else None
-            merged = self._merged[key] = self._outbox.options(both), both.time_limits, cached
+            merged = self._merged[key] = option_set(both), both.time_limits, cached
         number, time_limits, cached = merged
         future: Future[T] = (cached or self).submit(function.importable(), args, kwargs, number)
         set_limits(future, time_limits)
         return future
 
     def forget(self, number: int) -> None:
-        """Release a function that was defined with `define_value`."""
-        with self._outbox_lock:
-            self._outbox.forget(number)
-
-    def _forget_value(self, number: int) -> None:
         """Release a function that was sent by value. Another thread may be about to use its number."""
         with self._outbox_lock:
-            self._outbox.forgotten.add(number)
             self._outbox.forget(number)
 
     def _look_again(self) -> None:
@@ -449,14 +453,12 @@ class Submitter:
         self._values.clear()
         with self._outbox_lock:
             self._registered = frozenset(registered)
-            # Do not tell the scheduler to forget them, because another thread may be about to use their
-            # numbers.
             for key in [key for key in self._by_name if not isinstance(key, tuple)]:
-                del self._by_name[key]
+                self._outbox.retire(key)
 
-    def options(self, options: TaskOptions) -> int:
-        """The number of a set of options."""
-        return self._outbox.options(options)
+    def options(self, options: TaskOptions) -> OptionSet:
+        """The options in the form that the other methods take."""
+        return option_set(options)
 
     def set_up(self, initializer: Callable[..., object], initargs: tuple[Any, ...]) -> None:
         """Make each executor of the function's language call it before its first task of this session.

@@ -23,11 +23,12 @@ from ._client.arguments import (
     check_arguments,
     check_autoscale,
     check_durability,
+    check_renewal,
     check_times,
     slots_of,
 )
 from ._client.embedded import Cluster
-from ._client.session import new_session, send_main_by_value
+from ._client.session import new_session, send_main_by_value, take_over
 from ._client.shipping_view import ShippingView
 from ._code.files import Module
 from ._code.nested import tenant_at
@@ -64,7 +65,7 @@ class TaskView(ShippingView):
         self._slots, self._shipment = client._slots, client._shipment
         self._check_backend(options)
         self._task_options = options
-        self._number = client._submitter.options(options)
+        self._option_set = client._submitter.options(options)
         self._time_limits, self._is_plain = options.time_limits, options.is_plain
         self._has_backend = options.has_engine
 
@@ -73,7 +74,7 @@ class TaskView(ShippingView):
         return TaskView(self._client, self._task_options.changed({**changes}))
 
     def _leave_parent(self) -> None:
-        if self._engine.is_inherited:
+        if self._engine.needs_successor:
             client = self._client
             client._leave_parent()
             self._submitter, self._engine = client._submitter, client._engine
@@ -123,6 +124,8 @@ class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
             process, a sleeping laptop) or disconnected. Default: the scheduler's setting, 60. On the
             scheduler's own machine, the time starts when the connection ends, so a stopped client loses
             nothing.
+        renew_session: go on when the session is lost, as in a restart of a cluster without state. What is
+            pending ends with `SessionLost`, and later calls work.
 
     Raises:
         ClusterError: no cluster could be started or reached, or the scheduler refused this client.
@@ -151,6 +154,7 @@ class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
         forward_output: bool = False,
         reconnect_timeout: float | Literal["auto"] | None = "auto",
         lease: float | None = None,
+        renew_session: bool = False,
     ) -> None:
         slots = slots_of(slots, max_workers)
         address = None if address is None else joined(address)
@@ -158,6 +162,7 @@ class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
         check_autoscale(autoscale, address, max_workers)
         check_times(reconnect_timeout, lease)
         check_durability(durability, address)
+        check_renewal(renew_session, address)
         check_text("the name of a client", str(name))
         shipment = shipment_of(py_modules, working_dir, env, max_tasks_per_child, tenant_at(address))
         cluster: Cluster | None = None
@@ -179,13 +184,13 @@ class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
         self._detached_arguments: dict[str, Any] = {
             "keys": keys, "initializer": initializer, "initargs": initargs, "durability": durability,
             "forward_output": forward_output, "reconnect_timeout": reconnect_timeout, "lease": lease,
-            "py_modules": shipment,
+            "py_modules": shipment, "renew_session": renew_session,
         }  # fmt: skip
         make_session = partial(
             new_session, address, loaded, name=name, lease=lease, durability=durability,
             is_detached=isinstance(self, _DetachedClient), discards=isinstance(self, _DiscardingClient),
             reconnect_timeout=reconnect_timeout, forward_output=forward_output, initializer=initializer,
-            initargs=initargs,
+            initargs=initargs, renews=renew_session,
         )  # fmt: skip
         #: For forked children. An embedded cluster would end under them whenever their parent is done.
         self._new_session = make_session if cluster is None else None
@@ -203,7 +208,7 @@ class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
             engine.shares_files = not backends
         self._engine, self._submitter, self._shipment = engine, submitter, shipment
         self._watch(engine, None if cluster is None else cluster.folder)
-        self._task_options, self._number = TaskOptions(), 0
+        self._task_options = TaskOptions()
         self._slots = cluster.slots if cluster is not None else None
         self._start(engine)
         # Tasks that outlive the program should not be submitted without saying so.
@@ -219,22 +224,25 @@ class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
 
     def _start(self, engine: Engine) -> None:
         _process_events.live.add(engine)
-        weakref.finalize(self, engine.abandon).atexit = False
+        self._abandon = weakref.finalize(self, engine.abandon)
+        self._abandon.atexit = False
         engine.start()
         _metric_outlet.attach(engine)
 
     def _leave_parent(self) -> None:
-        if not self._engine.is_inherited:
+        if not self._engine.needs_successor:
             return
         with _process_events.leaving:
-            inherited = self._engine
-            if not inherited.is_inherited or inherited.is_shut or self._new_session is None:
+            old = self._engine
+            if not old.needs_successor or old.is_shut or self._new_session is None:
                 return
             shipment = self._shipment.for_new_session()
             engine, submitter = self._new_session(shipment)
             self._shipment = self._detached_arguments["py_modules"] = shipment
             self._watch(engine, None)
-            engine.outbox.inherit_options(inherited.outbox)
+            if not old.is_inherited:
+                take_over(engine, old)
+                self._abandon()
             self._start(engine)
             # The engine comes last, because other threads look at it without the lock.
             self._submitter, self._engine = submitter, engine
@@ -441,7 +449,7 @@ class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
     def is_open(self) -> bool:
         """Whether the client accepts tasks."""
         engine = self._engine
-        if engine.is_inherited:
+        if engine.needs_successor:
             return not engine.is_shut and self._new_session is not None
         return not engine.is_shut and not engine.ledger.has_failed
 

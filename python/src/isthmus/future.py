@@ -331,7 +331,7 @@ class Future(Entry[T], pickling.Dependency):
     def sequence_in(self, client: Any) -> int:
         """The sequence number of the task, for use as a dependency of another task of `client`."""
         if self._owner is not client:
-            raise TypeError(f"{self!r} belongs to another client: pass its result instead")
+            raise TypeError(f"{self!r} belongs to another client or a lost session: pass its result instead")
         if not self.sequence:
             raise self._data
         self._is_passed_on = True

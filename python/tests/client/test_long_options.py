@@ -10,7 +10,6 @@ import pytest
 import isthmus
 from isthmus import Client, LimitExceeded
 from isthmus._base import limits
-from isthmus.options import TaskOptions
 
 LONG = "n" * 70_000
 LABELS = {f"key{n}": "value" for n in range(10_000)}
@@ -72,5 +71,5 @@ def test_many_large_sets_of_options_do_not_make_one_frame(cluster: Client) -> No
         # Nothing is sent meanwhile, as during an outage.
         with client._engine.ledger.link_lock:
             for number in range(300):
-                client._submitter.options(TaskOptions(name=f"{number}{'n' * 60_000}"))
+                client.options(name=f"{number}{'n' * 60_000}").submit(abs, -1)
         assert client.submit(abs, -1).result(60) == 1

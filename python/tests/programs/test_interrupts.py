@@ -74,7 +74,7 @@ def map_values(client: Client) -> None:
 
 
 def use_new_options(client: Client) -> None:
-    made = client.options(timeout=100.0 + len(client._engine.outbox.option_sets))
+    made = client.options(timeout=100.0 + client._engine.ledger.sequence)
     assert made.submit(pow, 2, 3).result(WAIT) == 8
 
 

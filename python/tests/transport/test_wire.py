@@ -165,6 +165,11 @@ def test_small_records_are_written(case: Case) -> None:
     assert made == raw(case)
 
 
+@pytest.mark.parametrize("case", cases("forgetOptions"))
+def test_options_are_forgotten(case: Case) -> None:
+    assert wire.forget_options(case["value"]["options"]) == raw(case)
+
+
 def test_a_want_is_written() -> None:
     case = cases("want")[0].values[0]
     assert wire.want(case["value"]["sequence"]) == raw(case)

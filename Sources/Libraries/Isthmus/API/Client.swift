@@ -134,6 +134,8 @@ public final class Client: Sendable {
     ///   - workingDirectory: a folder that is sent likewise. Python tasks run in the copy and import from it.
     ///   - environment: environment variables for this client's Python tasks.
     ///   - maxTasksPerChild: after this many tasks of this client, a Python executor is replaced.
+    ///   - renewSession: whether the client goes on when its session is lost, as in a restart of a cluster
+    ///     without state. What is pending ends with `IsthmusError.sessionLost`, and later calls work.
     /// - Throws: `IsthmusError.connection` if no scheduler answers within ten seconds,
     ///   `IsthmusError.sessionRefused` if the scheduler rejects this client, `IsthmusError.invalidOptions` if
     ///   a time is out of range or code cannot be read, `IsthmusError.limit` if the code is too large,
@@ -143,12 +145,13 @@ public final class Client: Sendable {
         initializer: TaskInitializer? = nil, forwardOutput: Bool = false,
         reconnectTimeout: Duration? = Client.unsetTimeout, lease: Duration? = nil,
         durability: Durability? = nil, pythonModules: [String] = [], workingDirectory: String? = nil,
-        environment: [String: String] = [:], maxTasksPerChild: Int? = nil
+        environment: [String: String] = [:], maxTasksPerChild: Int? = nil, renewSession: Bool = false
     ) async throws {
         try Client.check(reconnectTimeout: reconnectTimeout, lease: lease)
         let settings = ClientSettings(
             address: address, keys: keys, name: name, initializer: initializer, forwardOutput: forwardOutput,
-            reconnectTimeout: reconnectTimeout, lease: lease, durability: durability,
+            reconnectTimeout: reconnectTimeout, renewsSession: renewSession, lease: lease,
+            durability: durability,
             shipment: try Shipment(pythonModules, workingDirectory, environment, maxTasks: maxTasksPerChild))
         try await self.init(settings, cluster: nil)
     }

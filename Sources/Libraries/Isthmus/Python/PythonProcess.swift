@@ -217,7 +217,8 @@ extension PythonProcess {
             let longer = min(max(pause * 2, Limits.pythonReleaseDelay), Limits.pythonPollPauseMax)
             return tidied.threads ? longer : Limits.pythonReleaseDelay
         } catch {
-            return lease.session.isOver ? nil : Limits.pythonPollPauseMax
+            let isLost = lease.session.isOver || lease.session.id != host.entry.id.session
+            return isLost ? nil : Limits.pythonPollPauseMax
         }
     }
 }

@@ -1,6 +1,7 @@
 import Logging
 import Posix
 import SessionTransport
+import Synchronization
 import TaskModel
 import Wire
 import ZeroMQ
@@ -31,12 +32,15 @@ final class ClientLoop {
     private var log: ReturnLog?
     /// Whether a new link was opened for the session, and is not welcomed yet.
     private var isReturning = false
-    /// When to open that link.
+    /// Whether a session follows a lost one, and is not welcomed yet.
+    private var isRenewing = false
+    /// When to open the link of either.
     private var returnAt = Instant.distantFuture
     /// What has to be written to the new link before any other request.
     private var repeated: ArraySlice<ClientRequest> = []
     private var lostSince: Instant?
     private var isOutageTold = false
+    private var lastRefusal: String?
     /// The names of the backends by their numbers in outcomes.
     private var backends: [UInt8: String] = [0: "native"]
     private var fallbacks = Fallbacks()
@@ -90,7 +94,7 @@ final class ClientLoop {
             while let event = connector.next(now: now) { handle(event, now) }
             if now >= returnAt { reopen(now) }
             let mustClose = session.takeRequests(into: &requests)
-            if isWelcomed, !isReturning, !isOver { writeRequests() }
+            if isWelcomed, !isReturning, !isRenewing, !isOver { writeRequests() }
             if mustClose, closesBy == nil, mayClose(now) { close(now) }
             connector.flush(now: now)
             watchOutage(now)
@@ -113,7 +117,7 @@ final class ClientLoop {
             }
             return ready
         } catch {
-            lose("the client's loop cannot wait for its sockets: \(error)")
+            lose("the client's loop cannot wait for its sockets: \(error)", mayRenew: false)
             return []
         }
     }
@@ -127,12 +131,15 @@ final class ClientLoop {
             do {
                 try read(frame)
             } catch {
-                lose("the scheduler violated the protocol: \(error)")
+                lose("the scheduler violated the protocol: \(error)", mayRenew: false)
             }
         case .interrupted, .unblocked: break
         case .refused(let refusal):
             if closesBy != nil {
                 end(.closed)
+            } else if isRenewing {
+                // A scheduler that stops refuses new sessions, and the next one may take this one.
+                (returnAt, lastRefusal) = (now + Limits.reconnectDelayMax, refusal.description)
             } else if refusal.code == RefusalCode.session.rawValue, log != nil {
                 // A new link is refused too while the scheduler still has the old one.
                 returnAt = isReturning ? now + Limits.searchDelayMax : now
@@ -157,16 +164,18 @@ final class ClientLoop {
         }
         if isReturning, let log {
             guard incarnation == log.incarnation, durability != nil else {
-                loseForgottenSession()
-                return connector.close(now: now)
+                connector.close(now: now)
+                return loseForgottenSession()
             }
             isReturning = false
             let open = session.openRequests(upTo: log.written, lastCall: log.lastCall)
             repeated = log.repeated(with: open)[...]
-        } else if !isWelcomed, durability != nil {
+        } else if !isWelcomed || isRenewing, durability != nil {
             log = ReturnLog(incarnation: incarnation)
         }
-        isWelcomed = true
+        (isWelcomed, isRenewing, lastRefusal) = (true, false, nil)
+        session.state.withLock { $0.definitions.forgetsOptions = welcome.fields["forgets_options"] != nil }
+        session.withholdCredit(false)
         patienceEnds = .distantFuture
         let tasks = welcome.fields["tasks"]?.unsigned.map { Int(clamping: $0) } ?? Limits.sessionTasksMax
         let bytes = welcome.fields["bytes"]?.unsigned.map { Int(clamping: $0) }
@@ -177,7 +186,7 @@ final class ClientLoop {
             services: Set(services.map(String.init)))
     }
 
-    /// Opens a new link for a durable session. What was under way on the old one begins again.
+    /// Opens a new link for a durable or renewed session. What was under way on the old one begins again.
     private func reopen(_ now: Instant) {
         returnAt = .distantFuture
         transfers = ClientTransfers()
@@ -195,8 +204,8 @@ final class ClientLoop {
         if let closesBy {
             if connector.link.isDrained || now >= closesBy { end(.closed) }
         } else if now >= patienceEnds {
-            let trouble = connector.trouble.map { ": \($0)" } ?? ""
-            lose("no connection to the scheduler at \(address)\(trouble)")
+            let trouble = (connector.trouble ?? lastRefusal).map { ": \($0)" } ?? ""
+            lose("no connection to the scheduler at \(address)\(trouble)", endsWaits: true)
         }
     }
 
@@ -211,6 +220,7 @@ final class ClientLoop {
         }
         guard let lostSince else {
             self.lostSince = now
+            if settings.renewsSession, log == nil { session.withholdCredit(true) }
             patienceEnds = reconnectTimeout.map { now + $0 } ?? .distantFuture
             return
         }
@@ -253,7 +263,7 @@ final class ClientLoop {
     }
 
     /// Ends the session because the scheduler cannot be reached any more.
-    private func lose(_ what: String) {
+    private func lose(_ what: String, mayRenew: Bool = true, endsWaits: Bool = false) {
         let error: IsthmusError =
             isWelcomed ? .sessionLost("\(what): make a new Client", mayHaveRun: false) : .connection(what)
         if session.isDetached, session.unaccepted > 0 {
@@ -261,12 +271,28 @@ final class ClientLoop {
                 "tasks of a detached client were not accepted, and may never run",
                 metadata: ["batch": "\(settings.name)", "tasks": "\(session.unaccepted)", "why": "\(what)"])
         }
+        if mayRenew, renew(after: what, endsWaits: endsWaits) { return }
         session.end(error) {
             .sessionLost(
                 "\(what). Of this task is known: \($0.text). Make a new Client and submit it again",
                 mayHaveRun: $0.mayHaveRun)
         }
         isOver = true
+    }
+
+    /// Begins another session, if the client is to outlive this one.
+    private func renew(after what: String, endsWaits: Bool) -> Bool {
+        let goesOn = session.renew(.sessionLost(what, mayHaveRun: false), endsWaits: endsWaits) {
+            .sessionLost("\(what). Of this task is known: \($0.text)", mayHaveRun: $0.mayHaveRun)
+        }
+        guard goesOn else { return false }
+        if !isRenewing { logger.warning("the client begins a new session", metadata: ["why": "\(what)"]) }
+        (requests, nextRequest, repeated, log, fallbacks) = ([], 0, [], nil, Fallbacks())
+        let now = MonotonicClock.now
+        (isRenewing, isReturning, lostSince) = (true, false, now)
+        patienceEnds = reconnectTimeout.map { now + max($0, Limits.reconnectDelayMax) } ?? .distantFuture
+        reopen(now)
+        return true
     }
 
     private func end(_ error: IsthmusError) {

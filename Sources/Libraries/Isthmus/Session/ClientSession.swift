@@ -37,8 +37,9 @@ final class ClientSession: Sendable {
         /// The first refusal of a detached task that no `flush` has thrown yet.
         var refusal: IsthmusError?
         var durability = Client.Durability.memory
-        var functions: [TaskFunction: UInt32] = [:]
-        var options: [TaskOptions: UInt32] = [:]
+        var definitions = Definitions()
+        /// Nil unless another session follows a lost one.
+        var renewal: Renewal?
         /// How many tasks of this session each attempt awaits, for the attempts that run in this process.
         var waits: [AttemptID: Int] = [:]
         var loopIsAwake = false
@@ -83,7 +84,7 @@ final class ClientSession: Sendable {
         isDetached = settings.purpose == .detached
         self.isLocal = isLocal
         self.forwarder = forwarder
-        state = Mutex(State(id: SessionID(randomUInt64())))
+        state = Mutex(State(id: SessionID(randomUInt64()), renewal: settings.renewsSession ? Renewal() : nil))
         do {
             wake = try EventFD()
         } catch {
@@ -182,12 +183,12 @@ final class ClientSession: Sendable {
             do throws(IsthmusError) {
                 if case .over(let error) = state.phase { throw error }
                 guard dependencies.allSatisfy({ $0.session == state.id }) else {
-                    throw IsthmusError.foreignDependency
+                    throw state.renewal?.lostDependency ?? IsthmusError.foreignDependency
                 }
                 var (functionNumber, optionsNumber) = (UInt32(0), UInt32(0))
                 if let definition {
-                    functionNumber = try state.number(of: function, definition)
-                    optionsNumber = try state.number(of: options)
+                    functionNumber = state.definitions.number(of: function, definition, &state.outbox)
+                    optionsNumber = try state.definitions.number(of: options, &state.outbox)
                 }
                 for dependency in dependencies { state.isArgument(dependency.sequence) }
                 let sequence = state.next
@@ -299,8 +300,10 @@ extension ClientSession.State {
     }
 
     /// It runs before the tasks that are submitted afterwards.
-    fileprivate mutating func setUp(_ initializer: TaskInitializer) throws(IsthmusError) {
-        let number = try number(of: initializer.function, try initializer.function.definition())
+    mutating func setUp(_ initializer: TaskInitializer) throws(IsthmusError) {
+        let definition = try initializer.function.definition()
+        let number = definitions.number(of: initializer.function, definition, isInitializer: true, &outbox)
+        renewal?.setups.append(initializer)
         outbox.append(.setup(function: number, arguments: initializer.arguments.encoding.joined()))
     }
 
@@ -313,35 +316,6 @@ extension ClientSession.State {
         guard isDrained else { return [] }
         defer { drained = [] }
         return drained
-    }
-
-    fileprivate mutating func number(of function: TaskFunction, _ definition: [UInt8]) throws(IsthmusError)
-        -> UInt32
-    {
-        if let known = functions[function] { return known }
-        guard functions.count < Limits.functionsPerSessionMax else {
-            throw .limit(
-                "this client has used \(functions.count) different functions, at most "
-                    + "\(Limits.functionsPerSessionMax) are allowed: pass what differs as an argument")
-        }
-        let number = UInt32(functions.count + 1)
-        functions[function] = number
-        outbox.append(.defineFunction(number, function.kind, definition: definition))
-        return number
-    }
-
-    fileprivate mutating func number(of options: TaskOptions) throws(IsthmusError) -> UInt32 {
-        if let known = self.options[options] { return known }
-        if let problem = options.sizeProblem { throw .invalidOptions(problem) }
-        guard self.options.count < Limits.optionSetsPerSessionMax else {
-            throw .limit(
-                "this client has used \(self.options.count) different sets of options, at most "
-                    + "\(Limits.optionSetsPerSessionMax) are allowed: use fewer names")
-        }
-        let number = UInt32(self.options.count + 1)
-        self.options[options] = number
-        outbox.append(.defineOptions(number, options.fields))
-        return number
     }
 }
 
@@ -453,7 +427,7 @@ extension ClientSession {
 extension ClientSession.State {
     /// Removes all unfinished tasks and returns each with the error that is made from what is known about
     /// it.
-    fileprivate mutating func takeEntries(
+    mutating func takeEntries(
         _ error: (KnownOfTask) -> IsthmusError
     ) -> [(TaskEntry, IsthmusError)] {
         defer { entries = [:] }

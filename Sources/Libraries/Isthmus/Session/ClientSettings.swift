@@ -42,6 +42,7 @@ struct ClientSettings: Sendable {
     var initializer: TaskInitializer?
     var forwardOutput = false
     var reconnectTimeout: Duration? = Client.unsetTimeout
+    var renewsSession = false
     var lease: Duration?
     var durability: Client.Durability?
     var purpose = Purpose.program

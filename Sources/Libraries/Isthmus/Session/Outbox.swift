@@ -5,6 +5,8 @@ import Wire
 enum ClientRequest: Sendable {
     case defineFunction(UInt32, ExecutorKind, definition: [UInt8])
     case defineOptions(UInt32, [Field])
+    case forgetFunction(UInt32)
+    case forgetOptions(UInt32)
     case submit(Submitted)
     case cancel(UInt64, running: Bool)
     case release(UInt64)
@@ -46,6 +48,8 @@ struct Credit: ~Copyable {
     private var bytesMax = 0
     private var waiting: [(bytes: Int, waiter: Waiter<IsthmusError?>)] = []
     private var firstWaiting = 0
+    /// While this is set, nobody gets any.
+    var isWithheld = false
 
     mutating func grant(tasks: Int, bytes: Int) {
         self.tasks += tasks - tasksMax
@@ -97,7 +101,7 @@ struct Credit: ~Copyable {
     }
 
     private mutating func takeNow(_ count: Int) -> Bool {
-        guard tasks > 0, bytes >= count else { return false }
+        guard tasks > 0, bytes >= count, !isWithheld else { return false }
         tasks -= 1
         bytes -= count
         return true

@@ -17,6 +17,12 @@ extension ClientRequest {
             link.writer.uint32(number)
             link.writer.uint32(UInt32(fields.count))
             link.writer.fields(fields)
+        case .forgetFunction(let number):
+            link.beginRecord(.forgetFunction)
+            link.writer.uint32(number)
+        case .forgetOptions(let number):
+            link.beginRecord(.forgetOptions)
+            link.writer.uint32(number)
         case .submit(let task): task.begin(on: link, &transfers)
         case .setup(let function, let arguments):
             link.beginRecord(.setup)

@@ -17,8 +17,12 @@ struct ReturnLog {
     /// The last task that the store must have. The accepted ones after it were refused, which is not stored.
     private var stored: UInt64 = 0
     private var accepted: UInt64 = 0
-    /// Functions, options and the initializer. Their numbers are never used again, so all stay valid.
-    private var definitions: [ClientRequest] = []
+    /// The definitions that were in force at the task `stored`.
+    private var functions: [UInt32: ClientRequest] = [:]
+    private var options: [UInt32: ClientRequest] = [:]
+    private var setups: [ClientRequest] = []
+    /// What was defined or forgotten since, each with the last task before it.
+    private var changes: ArraySlice<(after: UInt64, request: ClientRequest)> = []
     /// The tasks after `accepted`, from `firstUnaccepted` on; nil for one that was refused.
     private var unaccepted: [Submitted?] = []
     private var firstUnaccepted = 0
@@ -30,7 +34,8 @@ struct ReturnLog {
     /// Notes a request that is written for the first time.
     mutating func wrote(_ request: ClientRequest) {
         switch request {
-        case .defineFunction, .defineOptions, .setup: definitions.append(request)
+        case .defineFunction, .defineOptions, .forgetFunction, .forgetOptions, .setup:
+            changes.append((written, request))
         case .submit(let task):
             written = task.sequence
             unaccepted.append(task)
@@ -58,17 +63,37 @@ struct ReturnLog {
             unaccepted.removeFirst(firstUnaccepted)
             firstUnaccepted = 0
         }
+        while let change = changes.first, change.after < stored {
+            apply(change.request)
+            changes.removeFirst()
+        }
+        // A slice keeps the elements that it has dropped.
+        if changes.startIndex > changes.count { changes = ArraySlice(Array(changes)) }
+    }
+
+    private mutating func apply(_ change: ClientRequest) {
+        if case .defineFunction(let number, _, _) = change { functions[number] = change }
+        if case .forgetFunction(let number) = change { functions[number] = nil }
+        if case .defineOptions(let number, _) = change { options[number] = change }
+        if case .forgetOptions(let number) = change { options[number] = nil }
+        if case .setup = change { setups.append(change) }
     }
 
     /// Everything to repeat, in order.
     /// - Parameter open: the requests whose answers the session still waits for.
     func repeated(with open: [ClientRequest]) -> [ClientRequest] {
-        var requests = definitions
+        var requests = Array(functions.values) + Array(options.values) + setups
         requests += (stored..<accepted).map { .skip($0 + 1) }
+        // Each in its place, because the number of definitions at once is limited.
+        var later = changes
         for (offset, task) in unaccepted[firstUnaccepted...].enumerated() {
-            requests.append(task.map { .submit($0) } ?? .skip(accepted + UInt64(offset) + 1))
+            let sequence = accepted + UInt64(offset) + 1
+            while let change = later.first, change.after < sequence {
+                requests.append(later.removeFirst().request)
+            }
+            requests.append(task.map { .submit($0) } ?? .skip(sequence))
         }
-        requests += open
+        requests += later.map(\.request) + open
         // Nothing confirms a release, so all are repeated.
         var first: UInt64 = 1
         for end in held.sorted() + [written + 1] {

@@ -9,6 +9,8 @@ import sys
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
+from isthmus_bridge.hints.limits import CACHED_MAX
+
 
 class Unresolved(type):
     """Stands for a name that was not found, so that the rest of its annotation can be evaluated."""
@@ -91,14 +93,17 @@ def _guarded(module: dict[str, Any]) -> list[ast.stmt]:
     if "TYPE_CHECKING" not in source:
         return []
     key = (path, hash(source))
-    if key not in _parsed:
-        _parsed[key] = [
+    found = _parsed.get(key)
+    if found is None:
+        if len(_parsed) >= CACHED_MAX:
+            _parsed.clear()
+        found = _parsed[key] = [
             statement
             for node in ast.parse(source).body
             if isinstance(node, ast.If) and ast.unparse(node.test).rpartition(".")[2] == "TYPE_CHECKING"
             for statement in _flattened(node.body)
         ]
-    return _parsed[key]
+    return found
 
 
 def _file_of_functions(module: dict[str, Any]) -> str:

@@ -90,10 +90,9 @@ class Target:
         Streams are stopped, because they end only if they are read.
         """
         engine = engine_of(self.client())
-        sets = engine.outbox.option_sets
 
         def is_call(future: Future[Any]) -> bool:
-            role = sets[label_of(future)[1]].role
+            role = label_of(future)[1].role
             return role is not None and role.callee == self.id
 
         for feed in list(engine.feeds):

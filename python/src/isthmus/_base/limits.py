@@ -86,9 +86,17 @@ WATCHED_ITEMS_MAX: Final = 512
 #: For a function that changes constantly: submits until the client tries again to send it only once.
 UNWATCHED_SUBMITS_MAX: Final = 64
 
-#: Names in listings for functions sent by value. Each needs a set of options; further functions get no name.
-TASK_NAMES_MAX: Final = 1_024
-#: Such a name is cut to this length. Only generated functions have longer ones.
+#: Sets of options that have a number; beyond this, the oldest is forgotten. It is a quarter of what the
+#: scheduler takes, because a returning client repeats older ones beside those that the store has.
+OPTION_SETS_KEPT_MAX: Final = 1_024
+#: Those that are kept with one function that is sent by value.
+NAMED_OPTIONS_MAX: Final = 16
+#: The numbers of functions and options begin again after this one. The scheduler reserves the higher ones.
+DEFINITION_NUMBER_MAX: Final = 0xFEFFFFFF
+#: Dropped functions that the scheduler still keeps, because other threads may be about to use their numbers.
+RETIRED_FUNCTIONS_MAX: Final = 1_024
+
+#: The name of a function in listings is cut to this length. Only generated functions have longer ones.
 TASK_NAME_CHARACTERS_MAX: Final = 1_024
 
 #: Decorated functions whose options, merged with those of a view, are cached.
@@ -329,6 +337,8 @@ REDIS_WATCH_SECONDS: Final = 1.0
 REDIS_TIDY_SECONDS: Final = 1.0
 #: How long the thread and the connections of an unused queue or topic are kept for its next use.
 REDIS_IDLE_SECONDS: Final = 10.0
+#: So many are kept at most. Each has up to three connections and two threads.
+REDIS_IDLE_LANES_MAX: Final = 32
 #: The first and the longest pause between two questions whether a full queue has room.
 REDIS_ROOM_SECONDS_MIN: Final = 0.002
 REDIS_ROOM_SECONDS_MAX: Final = 0.1

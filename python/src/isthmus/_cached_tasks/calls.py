@@ -21,6 +21,7 @@ from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._command import Command
 from .._engine.engine import Engine
+from .._link.option_sets import DEFAULTS, OptionSet
 from .._methods.services import ServiceMethods
 from .._outcomes import OnHit
 from .._pickling.captured import Watch
@@ -48,7 +49,7 @@ class _Known:
 
     __slots__ = ("function", "make_task", "number", "options", "watch", "wrapped")
 
-    def __init__(self, wrapped: CachedFunction, options: int) -> None:
+    def __init__(self, wrapped: CachedFunction, options: OptionSet) -> None:
         self.function = wrapped.function
         self.wrapped = wrapped
         self.options = options
@@ -66,13 +67,13 @@ class CachedCalls:
     def __init__(self, engine: Engine, submitter: Submitter) -> None:
         self._engine = engine
         self._submitter = submitter
-        self._known: dict[tuple[int, int], _Known] = {}
+        self._known: dict[tuple[int, OptionSet], _Known] = {}
         self._registered = frozenset(registered)
         self._handle = b""
         self._answers: Answers | None = None
 
     def submit(
-        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: int
+        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
     ) -> Future[Any]:
         """Like `Submitter.submit`."""
         if self._registered != registered:
@@ -105,7 +106,7 @@ class CachedCalls:
         return future
 
     def submit_listing(
-        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: int
+        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
     ) -> Future[Any]:
         """Like `Submitter.submit_listing`."""
         if function is graphs.identity:
@@ -137,8 +138,8 @@ class CachedCalls:
         self._handle = pickle.dumps(client.cache(NAME))
         return self._handle
 
-    def _learn(self, key: tuple[int, int], function: Callable[..., Any]) -> _Known:
-        submitter, options = self._submitter, self._engine.outbox.option_sets[key[1]]
+    def _learn(self, key: tuple[int, OptionSet], function: Callable[..., Any]) -> _Known:
+        submitter, options = self._submitter, key[1].given
         if self._engine.ledger.refusal is not None:
             raise submitter.refusal()
         known = _Known(self.wrapped(function, options), submitter.named(function, key[1]))
@@ -171,13 +172,11 @@ class CachedCalls:
             self._engine.outbox.by_name[known.wrapped] = number
         known.number, known.watch = number, watch
 
-    def _drop(self, key: tuple[int, int]) -> _Known | None:
+    def _drop(self, key: tuple[int, OptionSet]) -> _Known | None:
         known, outbox = self._known.pop(key, None), self._engine.outbox
         if known is not None and known.number:
             with outbox.lock:
                 if outbox.by_name.pop(known.wrapped, None) is not None:
-                    # Another thread may be about to use the number.
-                    outbox.forgotten.add(known.number)
                     outbox.forget(known.number)
         return known
 
@@ -185,7 +184,7 @@ class CachedCalls:
         """A task that the scheduler ends at once with this value, as for `put`."""
         number = self._submitter.importable_number(cached)
         payload = wire.Payload(wire.PICKLE, pickled, ())
-        future = self._submitter.add(number, 0, wire.KIND_PYTHON, payload, [], True, wire.IS_VALUE)
+        future = self._submitter.add(number, DEFAULTS, wire.KIND_PYTHON, payload, [], True, wire.IS_VALUE)
         self._engine.push()
         return future
 

@@ -107,6 +107,17 @@ def check_times(timeout: Timeout, lease: float | None) -> None:
         )
 
 
+def check_renewal(renew_session: object, address: str | None) -> None:
+    """Raise `TypeError` or `ValueError` unless a client of this address can have this `renew_session`."""
+    if not isinstance(renew_session, bool):
+        raise TypeError(f"renew_session is True or False, not {renew_session!r}")
+    if renew_session and address is None:
+        raise ValueError(
+            "renew_session needs an address, because nothing restarts an embedded cluster: start "
+            "`isthmus up`, and pass its address"
+        )
+
+
 def check_durability(durability: Durability | None, address: str | None) -> None:
     """Raise `ValueError` for an unknown one, and `ClusterError` for one that an embedded cluster lacks."""
     if durability is not None and durability not in get_args(Durability):

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import logging
 import secrets
 import sys
+import weakref
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import cloudpickle
@@ -32,6 +35,7 @@ def new_session(
     forward_output: bool,
     initializer: Callable[..., object] | None,
     initargs: tuple[Any, ...],
+    renews: bool = False,
 ) -> tuple[Engine, Submitter]:
     """The parts of a client for one session, which is not connected yet."""
     check_address(address, keys)
@@ -39,6 +43,9 @@ def new_session(
     if discards:
         hello["discard"] = True
     engine = Engine(search_at(address, keys), secrets.randbits(64) | 1, hello, reconnect_timeout)
+    if renews:
+        engine.link.renews = True
+        engine.link.search.expect_restarts()
     submitter = Submitter(engine)
     if forward_output:
         engine.when_closed(engine.forward_output())
@@ -49,6 +56,21 @@ def new_session(
         # Like the initializer, the variables may change results, so they count in the keys of cached tasks.
         submitter.initializer += (sorted(shipment.env.items()),)
     return engine, submitter
+
+
+def take_over(engine: Engine, lost: Engine) -> None:
+    """Let a session follow a lost one. It takes work before its welcome, so no call waits for the cluster."""
+    engine.link.is_renewal = True
+    lost.link.successor = weakref.ref(engine)
+    ledger, old = engine.ledger, lost.ledger
+    ledger.reset(old.credit_tasks, old.credit_bytes)
+    ledger.services, ledger.labels_tasks = old.services, old.labels_tasks
+    engine.outbox.forgets_options = lost.outbox.forgets_options
+    # The next `flush` must not report that all tasks were accepted.
+    ledger.lacking_task = old.lacking_task
+    if old.detached and not old.has_accepted(old.sequence):
+        ledger.lacking_task = f"the batch {old.detached!r} may lack tasks: {old.refusal}"
+    engine.later(partial(logging.getLogger("isthmus").warning, "%s", str(old.refusal)))
 
 
 def send_main_by_value() -> None:

@@ -15,6 +15,7 @@ from .._base import limits
 from .._batches import map_calls
 from .._engine.engine import Engine
 from .._graph.run import compute, start
+from .._link.option_sets import DEFAULTS, OptionSet
 from .._map.feed import map_chunks
 from .._methods.actors import ActorMethods
 from .._methods.collections import CollectionMethods
@@ -26,7 +27,7 @@ from .._requests.put import put
 from .._signatures.calls import Calls
 from .._submitter import Submitter, makes_cached_calls
 from .._task import Node, TaskFunction, TaskMethod
-from ..errors import ForkedClientError
+from ..errors import ClusterError
 from ..future import Future, keep, set_limits
 from ..options import SwiftFunction, TaskOptions
 
@@ -76,8 +77,8 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
     _engine: Engine
     _submitter: Submitter
     _task_options: TaskOptions
-    #: The number of this set of options in the session; 0 for the client itself.
-    _number: int
+    #: The same, ready to be sent.
+    _option_set: OptionSet = DEFAULTS
     #: The options `timeout` and `deadline`, if one of them is set.
     _time_limits: Limits | None = None
     #: Whether the tasks run on another engine, which may already have values of their arguments.
@@ -88,7 +89,7 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
     _slots: int | None
 
     def _leave_parent(self) -> None:
-        """In a forked child, replace the parent's session by a new one, if that is possible."""
+        """Replace a session that is the parent's of this forked child, or is lost, if that is possible."""
         raise NotImplementedError
 
     if not TYPE_CHECKING:  # `Calls` has the signatures
@@ -107,14 +108,15 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
             exceed a limit, `RuntimeError` after `shutdown`, and the reason if the cluster has ended. If
             `submit` is interrupted, the task is cancelled, because the caller did not receive its future.
             """
-            number = self._number
+            options = self._option_set
             if self._is_plain and type(fn) is not TaskFunction and type(fn) is not TaskMethod:
                 # Unlike a check, this costs the other calls nothing.
                 try:
-                    return self._submitter.submit(fn, args, kwargs, number)
-                except ForkedClientError:
-                    pass
-            if self._engine.is_inherited:
+                    return self._submitter.submit(fn, args, kwargs, options)
+                except ClusterError:
+                    if not self._engine.needs_successor:
+                        raise
+            if self._engine.ledger.has_failed:
                 self._leave_parent()
             found: list[Reference] = []
             has_options = type(fn) is TaskFunction or type(fn) is TaskMethod
@@ -122,10 +124,10 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
                 args, kwargs = replaced((args, kwargs), found)
             future: Future[T]
             if has_options:
-                future = self._submitter.submit_task(fn, args, kwargs, number)
+                future = self._submitter.submit_task(fn, args, kwargs, options)
             else:
                 submitter = self._submitter.cached() if self._task_options.cache else self._submitter
-                future = submitter.submit(fn, args, kwargs, number)
+                future = submitter.submit(fn, args, kwargs, options)
                 if self._time_limits is not None:
                     set_limits(future, self._time_limits)
             if found:
@@ -193,7 +195,7 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
         says how many copies of a large value are kept. Blocks and fails like `submit`.
         """
         self._leave_parent()
-        return put(self._engine, self._submitter, value, self._number)
+        return put(self._engine, self._submitter, value, self._option_set)
 
     def _has_engine(self, function: object) -> bool:
         """Whether calls of this function run on another engine."""

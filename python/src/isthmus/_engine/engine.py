@@ -95,18 +95,24 @@ class Engine(Cancelling):
         )
         self.lead.thread = self._thread
 
+    @property
+    def needs_successor(self) -> bool:
+        """Whether its client has to open another session, unless it was shut down."""
+        return self.is_inherited or (self.ledger.has_failed and self.link.is_renewable())
+
     def start(self) -> None:
         """Connect and wait until the scheduler has accepted the session. Raises `ClusterError`."""
         link = self.link
         link.open()
         assert self._thread is not None
         self._thread.start()
-        self.wait_for(Condition(link.is_answered), limits.CONNECT_SECONDS)
-        if not link.is_answered() or link.channel.is_key_refused:
-            self._fail(link.why_unanswered())
-        if self.ledger.refusal is not None:
-            self.close(wait=True, cancel=True)
-            raise self.ledger.refusal
+        if not link.is_renewal:
+            self.wait_for(Condition(link.is_answered), limits.CONNECT_SECONDS)
+            if not link.is_answered() or link.channel.is_key_refused:
+                self._fail(link.why_unanswered())
+            if self.ledger.refusal is not None:
+                self.close(wait=True, cancel=True)
+                raise self.ledger.refusal
         running = running_attempt()
         if running is not None:
             self.blocked = BlockedTask(running, self)

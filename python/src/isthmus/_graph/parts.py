@@ -18,6 +18,7 @@ from isthmus_bridge.graphs import KeptPart, identity, value_of
 
 from .._base import limits
 from .._engine.engine import Engine
+from .._link.option_sets import DEFAULTS
 from .._pickling.packing import is_packing_for
 from .._submitter import Submitter
 from ..errors import ClusterError
@@ -69,7 +70,7 @@ class Part(KeptPart):
             )
         if not self._is_quiet or self._future.has_failed():
             return self._future.result()
-        return self._submitter.submit(identity, (self._future,), {}, 0).result()
+        return self._submitter.submit(identity, (self._future,), {}, DEFAULTS).result()
 
     def __reduce__(self) -> tuple[Any, ...]:
         # Not every pickle may contain futures, and a result of Dask's own `persist` has to work in all.

@@ -21,6 +21,7 @@ from .._base.function_names import node_name
 from .._engine.engine import Engine
 from .._engine.waiting import Condition
 from .._ledger import is_unfetched
+from .._link.option_sets import with_name
 from .._requests.put import put
 from .._submitter import Submitter
 from .._task import Node, TaskFunction
@@ -170,7 +171,7 @@ class Run:
         submitter = self._submitter
         function, args, kwargs = node
         if name := node_name(key, function):
-            options = self._engine.outbox.named(options, name)
+            options = with_name(options, name)
         future: Future[Any]
         # Swift cannot read pickles.
         if constants and not isinstance(function, SwiftFunction):

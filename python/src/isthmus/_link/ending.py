@@ -9,7 +9,7 @@ from typing import Any
 from .._ledger import Ledger, fail
 from .._protocol.session import Session
 from .._transport.search import Search
-from ..errors import ClusterError
+from ..errors import ClusterError, SessionRefused
 from ..future import Future
 from .fallbacks import Fallbacks
 from .losses import losses
@@ -28,10 +28,14 @@ class Ending(LinkState):
         self.outage = outage
         #: Values that stay in the cluster until they are requested.
         self.unfetched = UnfetchedValues(ledger, self.outbox)
-        fallbacks = Fallbacks(self.outbox, ledger, outage.later, lambda: self.quote_log())
+        fallbacks = Fallbacks(ledger, outage.later, lambda: self.quote_log())
         self.receiver = Receiver(ledger, self.unfetched, fallbacks)
         #: Returns the end of the scheduler's log, if it belongs to an embedded cluster.
         self.quote_log: Callable[[], str] = str
+        #: Whether the client begins another session when this one is lost.
+        self.renews = False
+        #: Returns the engine of that session, once there is one.
+        self.successor: Callable[[], Any] = lambda: None
 
     def fail(self, error: BaseException, of: Callable[[Future[Any]], BaseException] | None = None) -> None:
         """End the session in this client.
@@ -51,6 +55,10 @@ class Ending(LinkState):
         self.drop_transfers()
         ledger.given_up.clear()
         ledger.failures += 1
+
+    def is_renewable(self) -> bool:
+        """Whether the session has ended in a way that the client is to outlive."""
+        return self.renews and isinstance(self.ledger.refusal, SessionRefused)
 
     def end_tasks(self, of: Callable[[Future[Any]], BaseException]) -> None:
         """End every unfinished task with the error `of(future)`."""
@@ -89,7 +97,8 @@ class Ending(LinkState):
     def lose(self, what: str, code: str) -> None:
         """End every task with an error that says what is known about it."""
         ledger = self.ledger
-        self.fail(*losses(what, code, len(ledger.table), self.outbox.tasks_sent, ledger.accepted))
+        sent = self.outbox.tasks_sent
+        self.fail(*losses(what, code, len(ledger.table), sent, ledger.accepted, self.renews))
 
     def ended(self, why: str) -> None:
         """The state machine of the session has ended it for this reason."""

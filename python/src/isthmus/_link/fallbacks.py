@@ -12,7 +12,6 @@ from .._ledger import Ledger, label_of
 from .._outcomes import choices
 from .._protocol import wire
 from ..future import Future
-from .outbox import Outbox
 
 _logger: Final = logging.getLogger("isthmus")
 
@@ -29,12 +28,10 @@ class Fallbacks:
 
     def __init__(
         self,
-        outbox: Outbox,
         ledger: Ledger,
         later: Callable[[Callable[[], object]], object],
         log: Callable[[], str],
     ) -> None:
-        self._outbox = outbox
         self._ledger = ledger
         self._later = later
         self._log = log
@@ -46,7 +43,7 @@ class Fallbacks:
     def note(self, future: Future[Any], head: wire.OutcomeHead) -> None:
         """Called with each outcome whose choice is in `Ledger.noted_choices`."""
         _, options = label_of(future)
-        requested = self._outbox.option_sets[options].backend
+        requested = options.backend
         if requested is None:
             return
         if head.choice in _FALLBACK:

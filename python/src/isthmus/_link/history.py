@@ -26,7 +26,8 @@ _unpack_head: Final = Struct("<BxHI").unpack_from
 _unpack_sequence: Final = Struct("<8xQ").unpack_from
 _unpack_number: Final = Struct("<8xI").unpack_from
 _DEFINITIONS: Final = (wire.DEFINE_FUNCTION, wire.DEFINE_OPTIONS, wire.SETUP)
-_CLEANUPS: Final = (wire.RELEASE, wire.FORGET_FUNCTION)
+_FORGETTINGS: Final = (wire.FORGET_FUNCTION, wire.FORGET_OPTIONS)
+_CLEANUPS: Final = (wire.RELEASE, *_FORGETTINGS)
 
 
 class History:
@@ -40,7 +41,7 @@ class History:
         self.accepted = 0
         #: Acknowledged frames, each with the number of a task that is not before any of its own.
         self.frames: deque[tuple[int, Frame]] = deque()
-        #: Releases and forgotten functions, with such a number. They are recorded once a later task is.
+        #: Releases and forgotten definitions, with such a number. They are recorded once a later task is.
         self.cleanups: deque[tuple[int, bytes]] = deque()
         #: Refused tasks after the last recorded one. The store knows nothing of them.
         self.refused: set[int] = set()
@@ -87,6 +88,8 @@ class History:
                 (function,) = _unpack_number(record)
                 if (wire.SETUP, function) not in definitions:
                     definitions.pop((wire.DEFINE_FUNCTION, function), None)
+            elif kind == wire.FORGET_OPTIONS:
+                definitions.pop((wire.DEFINE_OPTIONS, _unpack_number(record)[0]), None)
 
     def _keep_cancellation(self, record: bytes) -> None:
         (sequence,) = _unpack_sequence(record)
@@ -124,8 +127,8 @@ class History:
                 elif kind in _DEFINITIONS and (key := (kind, _unpack_number(record)[0])) not in defined:
                     defined.add(key)
                     records.append(found)
-                elif kind == wire.FORGET_FUNCTION:
-                    # In its place, because the number of functions at once is limited.
+                elif kind in _FORGETTINGS:
+                    # In its place, because the number of definitions at once is limited.
                     records.append(found)
                 elif kind == wire.RELEASE:
                     cleanups.append(record)

@@ -38,6 +38,8 @@ class Joining(Ending):
     ) -> None:
         super().__init__(search, ledger, outage)
         self.welcomed = False
+        #: Whether the session follows a lost one. Nobody waits for its welcome, so that is an outage too.
+        self.is_renewal = False
         #: What the session survives: "none", "journal" or "redis".
         self.durability = "none"
         #: Only a durable session has one.
@@ -105,6 +107,7 @@ class Joining(Ending):
         )
         ledger.upload_bytes = number(fields, "upload_bytes", limits.PAYLOAD_BYTES_MAX)
         ledger.services = str(fields.get("services", "")).split()
+        self.outbox.forgets_options = "forgets_options" in fields
         if "durability" in fields and not self.welcomed:
             self.durability = str(fields["durability"])
             self.history = History(ledger, number(fields, "incarnation", 0))
@@ -122,6 +125,10 @@ class Joining(Ending):
             return
         if code == "session" and self.history is not None:
             self._begin_again(self.history, now)
+            return
+        if code == "limit" and self.is_renewal and not self.welcomed:
+            # A scheduler that stops refuses new sessions, and the next one may take this one.
+            self.search.refused(self.session, f"refuses this client: {message}", now)
             return
         if code == "session" and self.welcomed:
             self.session_forgotten()

@@ -170,7 +170,7 @@ class Link(Joining):
             self._push()
         if self.answers:
             self._answer()
-        if session.phase != "established" and self.welcomed and self._has_given_up(now):
+        if session.phase != "established" and (self.welcomed or self.is_renewal) and self._has_given_up(now):
             return 1.0
         if now >= session.wake_up:
             session.decide(now)

@@ -16,7 +16,7 @@ _STARTED: Final = ("a worker had started it, and it may have finished", True)
 
 
 def losses(
-    what: str, code: str, unfinished: int, sent: int, accepted: int
+    what: str, code: str, unfinished: int, sent: int, accepted: int, renews: bool = False
 ) -> tuple[SessionLost, Callable[[Future[Any]], SessionLost]]:
     """The error of the session, and a function that returns the error of each task.
 
@@ -24,7 +24,9 @@ def losses(
     accepted.
     """
     advice = "Make a new Client."
-    if unfinished == 1:
+    if renews:
+        advice = "The client goes on with a new session: submit again what is still needed."
+    elif unfinished == 1:
         advice = "1 unfinished task is lost. Make a new Client and submit it again."
     elif unfinished:
         advice = f"{unfinished} unfinished tasks are lost. Make a new Client and submit them again."

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
-from dataclasses import replace
 from hashlib import blake2b
 from typing import NamedTuple
 
@@ -13,7 +12,7 @@ from .._base.folder import FolderWatch
 from .._ledger import Ledger
 from .._protocol import wire
 from ..errors import LimitExceeded
-from ..options import TaskOptions
+from .option_sets import DEFAULTS, OptionSet
 
 
 class Frame(NamedTuple):
@@ -53,15 +52,18 @@ class Outbox:
         self._functions = 0
         #: Numbers of functions that never change, by the function itself.
         self.by_name: dict[object, int] = {}
-        #: Numbers that were released while another thread may have been about to use them.
-        self.forgotten: set[int] = set()
+        #: The numbers that a task may name. Another thread may release one that this one is about to use.
+        self.defined = {0}
+        self._retired: deque[int] = deque()
         #: Whether the key for proxies of `multiprocessing` managers has been sent (`authkey.share`).
         self.shares_authkey = False
-        self._options: dict[TaskOptions, int] = {TaskOptions(): 0}
-        #: The same sets of options, indexed by number.
-        self.option_sets: list[TaskOptions] = [TaskOptions()]
-        self._named: dict[tuple[int, str], int] = {}
-        self._named_sets = 0
+        #: The numbers of the sets of options that the scheduler knows, by their encoding.
+        self.option_numbers = {DEFAULTS.encoded: 0}
+        #: These encodings, oldest first and without the defaults, and the number of the last.
+        self._option_sets: deque[bytes] = deque()
+        self._options = 0
+        #: Whether the scheduler knows the record `forget options`.
+        self.forgets_options = False
         #: Only the clients of an embedded cluster have one.
         self.folder: FolderWatch | None = None
 
@@ -155,13 +157,16 @@ class Outbox:
             digest.update(buffer)
         data, attachments = wire.payload(codec, definition, buffers)
         while True:
-            number = self._functions + 1
+            number = last = self._functions
+            while number == last or number in self.defined:
+                number = number % limits.DEFINITION_NUMBER_MAX + 1
             new = (wire.define_function(number, kind, digest.digest(), data, len(attachments)),)
             size = len(new[0])
             # Otherwise a signal handler has defined a function in the meantime. No calls here; see
             # `interrupts`.
-            if self._functions < number:
+            if self._functions == last:
                 self._functions = number
+                self.defined |= {number}
                 self.records += new
                 self.size += size
                 self.attachments += attachments
@@ -172,7 +177,14 @@ class Outbox:
 
     def forget(self, function: int) -> None:
         """Tell the scheduler that no later task uses the function. The caller holds the lock."""
+        self.defined.discard(function)
         self.add(wire.forget_function(function))
+
+    def retire(self, key: object) -> None:
+        """Remove a function from `by_name`, and forget it later. The caller holds the lock."""
+        self._retired.append(self.by_name.pop(key))
+        if len(self._retired) > limits.RETIRED_FUNCTIONS_MAX:
+            self.forget(self._retired.popleft())
 
     def define_once(self, key: object, kind: int, codec: int, definition: bytes) -> int:
         """The number of the function with this key. It is defined first if it is new."""
@@ -180,65 +192,46 @@ class Outbox:
             number = self.by_name.get(key)
             if number is None:
                 if len(self.by_name) >= limits.FUNCTIONS_KEPT_MAX:
-                    self.forget(self.by_name.pop(next(iter(self.by_name))))
+                    self.retire(next(iter(self.by_name)))
                 number = self.by_name[key] = self.define(kind, codec, definition)
         return number
 
-    def options(self, options: TaskOptions) -> int:
-        """The number of a set of options. It is defined first if it is new."""
-        number = self._options.get(options)
-        if number is not None:
-            return number
-        fields = options.fields()
-        with self.lock:
-            number = self._options.get(options)
-            if number is None:
-                if len(self.option_sets) >= limits.OPTION_SETS_PER_SESSION_MAX:
-                    raise LimitExceeded(
-                        f"more than option_sets_per_session_max ({limits.OPTION_SETS_PER_SESSION_MAX}) "
-                        "different sets of options: use the same view for tasks with the same options"
-                    )
-                number = self._define_options(options, fields)
-                self._options[options] = number
-        return number
+    def define_options(self, options: OptionSet) -> int:
+        """The number of a set of options, which is defined first if it has none.
 
-    def inherit_options(self, parent: Outbox) -> None:
-        """Begin with the sets of options of another session, under the numbers that its views have."""
-        with self.lock:
-            for options in parent.option_sets[1:]:
-                self._options[options] = self._define_options(options, options.fields())
-
-    def _define_options(self, options: TaskOptions, fields: dict[str, wire.FieldValue]) -> int:
-        while True:
-            number, known = len(self.option_sets), self.option_sets
-            record = wire.define_options(number, fields)
-            size, both = len(record), [*known, options]
+        The caller holds the lock until it has added its task, because other definitions end the number.
+        """
+        encoded, numbers, kept = options.encoded, self.option_numbers, self._option_sets
+        while (number := numbers.get(encoded)) is None:
+            if options.given.may_fall_back:
+                self._ledger.labels_tasks = True
+            last = self._options
+            is_full = len(kept) >= limits.OPTION_SETS_KEPT_MAX
+            if is_full and not self.forgets_options:
+                if options.unnamed is not None:
+                    return self.define_options(options.unnamed)
+                self._check_room_for_options()
+                is_full = False
+            number = last % limits.DEFINITION_NUMBER_MAX + 1
+            new = [wire.forget_options(numbers[kept[0]])] if is_full else []
+            new.append(wire.define_options(number, encoded))
+            size = sum(map(len, new))
             # A signal handler may have defined a set in the meantime, as in `define`.
-            if self.option_sets is known:
-                self.option_sets = both
-                if options.may_fall_back:
-                    self._ledger.labels_tasks = True
-                self.records += (record,)
+            if self._options == last and encoded not in numbers:
+                if is_full:
+                    del numbers[kept[0]], kept[0]
+                self._options = numbers[encoded] = number
+                kept += (encoded,)
+                self.records += new
                 self.size += size
-                break
         # Many large sets would otherwise make a frame that the scheduler does not accept.
         if self.size >= limits.FRAME_BYTES:
             self.close_frame()
         return number
 
-    def named(self, number: int, name: str) -> int:
-        """The same options with a name for listings, unless they have a name or there are too many names."""
-        found = self._named.get((number, name))
-        if found is None:
-            found = number
-            if self.option_sets[number].name is None:
-                # The user has not chosen it as a name for tasks, so it must not fail the call.
-                shown = name[: limits.TASK_NAME_CHARACTERS_MAX].encode(errors="replace").decode()
-                options = replace(self.option_sets[number], name=shown)
-                if options in self._options or self._named_sets < limits.TASK_NAMES_MAX:
-                    self._named_sets += options not in self._options
-                    found = self.options(options)
-            self._named[number, name] = found
-            if len(self._named) > 2 * limits.TASK_NAMES_MAX:
-                self._named.clear()
-        return found
+    def _check_room_for_options(self) -> None:
+        if len(self.option_numbers) >= limits.OPTION_SETS_PER_SESSION_MAX:
+            raise LimitExceeded(
+                f"more than option_sets_per_session_max ({limits.OPTION_SETS_PER_SESSION_MAX}) different "
+                "sets of options, and the scheduler is too old to forget any: upgrade it"
+            )

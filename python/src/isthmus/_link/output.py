@@ -11,6 +11,7 @@ from .._base import limits
 from .._ledger import label_of
 from .._outcomes import Output, RawOutcome, decode
 from ..future import Future
+from ..options import TaskOptions
 from .outbox import Outbox
 
 
@@ -47,8 +48,8 @@ class Forwarder:
             self._changed.notify()
         self._thread.join(limits.STOP_SECONDS)
 
-    def _name(self, function: int, options: int) -> str:
-        given = self._outbox.option_sets[options].name
+    def _name(self, function: int, options: TaskOptions) -> str:
+        given = options.name
         if given is not None:
             return given
         # A linear search is sufficient, since few tasks print and few functions are known.

@@ -18,6 +18,7 @@ from .._base import limits
 from .._base.function_names import function_name
 from .._base.interrupts import raise_if_from_handler
 from .._engine.engine import Engine
+from .._link.option_sets import with_name
 from .._pickling.diagnosis import too_large_calls, wrapped
 from .._pickling.packing import pack
 from .._protocol import wire
@@ -52,7 +53,7 @@ class Sender:
         if options.cache:
             function = submitter.cached().wrapped(function, options, is_whole_task=not chunked)
         if not isinstance(function, SwiftFunction):
-            self._options = engine.outbox.named(self._options, f"map({name})" if chunked else name)
+            self._options = with_name(self._options, f"map({name})" if chunked else name)
             self._number = submitter.define_value(partial(run_chunk, function) if chunked else function)
 
     def send(self, columns: Columns) -> Iterator[Chunk]:

@@ -30,8 +30,8 @@ class Known:
         self.number = number
         self.size = size
         self.watch = watch
-        #: Maps a number of options to that of the same options with the function's name.
-        self.options: dict[int, int] = {}
+        #: Maps a set of options to the same options with the function's name.
+        self.options: dict[Any, Any] = {}
 
 
 class _Source:

@@ -33,7 +33,7 @@ ROLE_WORKER: Final = 2
 DEFINE_FUNCTION, FORGET_FUNCTION, DEFINE_OPTIONS, SUBMIT, CANCEL, RELEASE, SETUP, WANT, BLOCKED = range(1, 10)
 EXPECT, SKIP, MEMORY, TRANSFER, BATCHES, CALL, DEMAND = range(10, 17)
 ACCEPTED, OUTCOME, STARTED, BACKENDS, RUN_INSIDE, MEMORY_REPORT, BATCH_REPORT = 17, 18, *range(20, 25)
-REPLY: Final = 25
+REPLY, FORGET_OPTIONS = 25, 26
 FINISHED, WORKER_STARTED, RETURNED, REPORT = range(33, 37)
 FUNCTION, ASSIGN, RETRACT, STOP, WORKER_SETUP, FORGET_SESSION, FORGET_WORKER_FUNCTION, DRAIN = range(49, 57)
 VALUE, FORGET_VALUES, FREE_SLOT, RECORDED = 57, 58, 59, 62
@@ -263,10 +263,20 @@ def forget_function(function: int) -> bytes:
     return record(FORGET_FUNCTION, _U32.pack(function))
 
 
-def define_options(number: int, fields: Mapping[str, FieldValue]) -> bytes:
+def option_fields(fields: Mapping[str, FieldValue]) -> bytes:
     """Encode task options. The scheduler must refuse those that it does not know, except `quiet`."""
-    mattering = fields.keys() - {"quiet"}
-    return record(DEFINE_OPTIONS, _U32_PAIR.pack(number, len(fields)) + encode_fields(fields, mattering))
+    return _U32.pack(len(fields)) + encode_fields(fields, fields.keys() - {"quiet"})
+
+
+def define_options(number: int, fields: Mapping[str, FieldValue] | bytes) -> bytes:
+    """Give a number to task options, or to what `option_fields` has made of them."""
+    encoded = fields if isinstance(fields, bytes) else option_fields(fields)
+    return record(DEFINE_OPTIONS, _U32.pack(number) + encoded)
+
+
+def forget_options(number: int) -> bytes:
+    """Tell the scheduler that no later submit uses these options."""
+    return record(FORGET_OPTIONS, _U32.pack(number))
 
 
 def submit(

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
+import socket
 from functools import cache
 from importlib.resources import files
 from typing import Any, Final, NamedTuple
@@ -102,6 +104,14 @@ class Connection:
             return not self._raw.can_read(0)
         except (self._errors.RedisError, OSError):
             return False
+
+    def interrupt(self) -> None:
+        """Let a command that another thread waits for fail. redis-py has no safe way to do so."""
+        opened = getattr(self._raw, "_sock", None)
+        if opened is not None:
+            with contextlib.suppress(OSError):
+                # The method of a TLS socket would also change the object that the other thread uses.
+                socket.socket.shutdown(opened, socket.SHUT_RDWR)
 
     def close(self) -> None:
         """In a forked child, this leaves the parent's connection open."""

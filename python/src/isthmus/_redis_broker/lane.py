@@ -53,6 +53,7 @@ class Lane:
         self._room_waiters: SimpleQueue[Answer[None]] = SimpleQueue()
         self._weight_lock, self._weight = plain_lock(), 0
         self._is_watching = self._should_take = self._is_closing = False
+        self._idle_seconds = limits.REDIS_IDLE_SECONDS
         self._scopes: dict[Attempt, Scope] = {}
         self._tidy_at = self._used_at = time.monotonic()
         #: When to say that the shutdown still waits for room.
@@ -136,6 +137,16 @@ class Lane:
         self._is_closing = True
         self._inbox.put(_CLOSE)
 
+    def move(self, engine: Engine) -> None:
+        """Belong to the session that follows a lost one."""
+        self.key, self._engine = (engine, *self.key[1:]), engine
+
+    def give_way(self) -> None:
+        """End as soon as there is no user and nothing to do, instead of waiting for the next use."""
+        if self._idle_seconds:
+            self._idle_seconds = 0.0
+            self._inbox.put(None)
+
     def join(self) -> None:
         """Wait for the end after `close`."""
         if threading.current_thread() is not self._thread:
@@ -150,8 +161,10 @@ class Lane:
     def _run(self) -> None:
         end: Exception = ClusterError(f"the client of {self._name!r} has been shut down")
         try:
-            while self._read_inbox() and not self._retires():
+            while self._read_inbox():
                 self._step()
+                if self._retires():
+                    break
             self._leave()
         except Exception as error:
             _logger.exception("the thread of %r on Redis has failed", self._name)
@@ -313,7 +326,7 @@ class Lane:
 
     def _retires(self) -> bool:
         receiver = self._receiver
-        if self.users or time.monotonic() < self._used_at + limits.REDIS_IDLE_SECONDS:
+        if self.users or time.monotonic() < self._used_at + self._idle_seconds:
             return False
         if self._sender.puts or receiver.held or receiver.takes or receiver.due_at < float("inf"):
             return False
@@ -354,8 +367,23 @@ class _Registry:
         self.lanes: dict[tuple[Engine, Address, str, str], Lane] = {}
         self.engines: weakref.WeakSet[Engine] = weakref.WeakSet()
 
+    def watch(self, engine: Engine) -> None:
+        if engine not in self.engines:
+            self.engines.add(engine)
+            engine.when_closed(partial(self.close, engine))
+
+    def _hand_over(self, lost: Engine, successor: Engine) -> None:
+        """What a client does on Redis does not depend on its scheduler."""
+        self.watch(successor)
+        for key, lane in list(self.lanes.items()):
+            if key[0] is lost and (successor, *key[1:]) not in self.lanes:
+                lane.move(successor)
+                self.lanes[lane.key] = self.lanes.pop(key)
+
     def close(self, engine: Engine | None) -> None:
         with self.lock:
+            if engine is not None and (successor := engine.link.successor()) and not successor.is_shut:
+                self._hand_over(engine, successor)
             lanes = [lane for key, lane in self.lanes.items() if engine in (None, key[0])]
         for lane in lanes:
             if engine is None:
@@ -385,9 +413,10 @@ def lane_for(user: object, engine: Engine, address: Address, kind: str, name: st
     with _registry.lock:
         lane = _registry.lanes.get((engine, address, kind, name))
         if lane is None:
+            unused = [other for other in _registry.lanes.values() if not other.users]
+            for other in unused[: -limits.REDIS_IDLE_LANES_MAX]:
+                other.give_way()
             lane = _registry.lanes[engine, address, kind, name] = Lane(engine, address, kind, name)
         lane.users.add(user)
-        if engine not in _registry.engines:
-            _registry.engines.add(engine)
-            engine.when_closed(partial(_registry.close, engine))
+        _registry.watch(engine)
     return lane

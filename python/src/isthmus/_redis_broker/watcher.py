@@ -27,8 +27,9 @@ class Watcher:
         self._wishes.put(positions)
 
     def stop(self) -> None:
-        """The thread ends after its present wait."""
+        """The thread ends, and does not keep its connection for the rest of its present wait."""
         self._wishes.put(None)
+        self.connection.interrupt()
 
     def _run(self) -> None:
         block = round(limits.REDIS_WATCH_SECONDS * 1000)

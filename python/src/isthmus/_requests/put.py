@@ -9,6 +9,7 @@ from isthmus_bridge import calls
 from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._engine.engine import Engine
+from .._link.option_sets import OptionSet
 from .._pickling.diagnosis import is_out_of_stack, value_not_serializable
 from .._pickling.packing import pack, too_large
 from .._protocol import wire
@@ -19,8 +20,8 @@ from ..future import Future
 T = TypeVar("T")
 
 
-def put(engine: Engine, submitter: Submitter, value: T, options: int) -> Future[T]:
-    """See `View.put`. `options` is the number of a set of options."""
+def put(engine: Engine, submitter: Submitter, value: T, options: OptionSet) -> Future[T]:
+    """See `View.put`."""
     try:
         packed = pack(engine, value, submitter.keep, is_call=False)
     except LimitExceeded as error:
@@ -32,7 +33,7 @@ def put(engine: Engine, submitter: Submitter, value: T, options: int) -> Future[
         return submitter.failed(value_not_serializable(engine, error, value))
     if packed.size > limits.PAYLOAD_BYTES_MAX:
         raise _too_large(packed.size)
-    if packed.dependencies or engine.outbox.option_sets[options].result not in {None, "pickle"}:
+    if packed.dependencies or options.given.result not in {None, "pickle"}:
         # Only an executor has the values of the futures, and writes other codecs.
         del packed
         return submitter.submit(calls.put, (value,), {}, options)

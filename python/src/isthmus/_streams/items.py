@@ -12,6 +12,7 @@ from isthmus_bridge.pickles import pickling
 from .._base.interrupts import raise_if_from_handler
 from .._base.limits import PAYLOAD_BYTES_MAX
 from .._engine.engine import Engine
+from .._link.option_sets import DEFAULTS
 from .._protocol import service_records as records
 from .._protocol import wire
 from .._services.call import Call
@@ -85,7 +86,7 @@ class Shelf:
         engine, submitter = self._client._engine, self._client._submitter
         payload = wire.Payload(item.codec, item.data, [submitter.keep(buffer) for buffer in item.buffers])
         number = submitter.importable_number(calls.put)
-        future = submitter.add(number, 0, wire.KIND_PYTHON, payload, [], flags=wire.IS_VALUE)
+        future = submitter.add(number, DEFAULTS, wire.KIND_PYTHON, payload, [], flags=wire.IS_VALUE)
         engine.lead.wait_for(future, None)
         if future.has_failed():
             future.result()

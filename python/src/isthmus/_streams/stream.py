@@ -14,6 +14,7 @@ from isthmus_bridge import neutral
 
 from .._base.interrupts import raise_if_from_handler
 from .._engine.engine import Engine
+from .._link.option_sets import DEFAULTS
 from .._protocol import wire
 from .._services.handle import calls_of
 from .._submitter import Submitter
@@ -183,7 +184,9 @@ class Stream(Generic[T_co]):
         """The future of a large item, whose payload names a value in a batch."""
         if self._large is None:
             payload = wire.Payload(wire.RAW, original, ())
-            self._large = self._submitter.add(0, 0, wire.KIND_PYTHON, payload, [], flags=wire.IS_ATTACHED)
+            self._large = self._submitter.add(
+                0, DEFAULTS, wire.KIND_PYTHON, payload, [], flags=wire.IS_ATTACHED
+            )
         return self._large
 
     def _unreadable(self, error: Exception, *, is_large: bool) -> BaseException:

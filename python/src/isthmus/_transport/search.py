@@ -139,15 +139,24 @@ class Search:
 
     def turned_away(self, session: Session, code: str, now: int) -> None:
         """The scheduler has refused with a code in `NOT_LEADING`. The session goes on elsewhere."""
-        self._hurry()
-        self._was_answered = True
-        address = self.channel.address
-        self._refusals[address] = f"the scheduler at {address} {NOT_LEADING[code]}"
         if code == "epoch" and self._outdated is None:
             self._outdated = now
         elif code == "epoch" and now - (self._outdated or 0) >= limits.OLD_EPOCH_SECONDS * _SECOND:
             session.epoch = 0
+        self.refused(session, NOT_LEADING[code], now)
+
+    def refused(self, session: Session, why: str, now: int) -> None:
+        """The scheduler does not take the session now. `why` follows its name in messages."""
+        self._hurry()
+        self._was_answered = True
+        address = self.channel.address
+        self._refusals[address] = f"the scheduler at {address} {why}"
         session.connection_lost(now)
+
+    def expect_restarts(self) -> None:
+        """Find a restarted scheduler at once, however long it was away."""
+        self.haste = math.inf
+        self._hurry()
 
     def sleep_limit(self, session: Session) -> float:
         """The longest sleep of an eager peer, in seconds. Nothing wakes it when a TCP connection fails."""

@@ -36,6 +36,9 @@ package protocol StreamConnection: Sendable {
     /// Returns when a stream may have an entry after its position, and after a while anyway; false if it
     /// has failed.
     func watch(_ positions: [(key: String, entry: String)]) async -> Bool
+
+    /// Ends a `watch` at once, and closes its connection.
+    func stopWatching()
 }
 
 extension Client {
@@ -65,6 +68,9 @@ extension Limits {
     static let streamTidyPeriod = Duration.seconds(1)
     /// How long the connections of an unused queue or topic are kept for its next use.
     static let streamIdleTime = Duration.seconds(10)
+    /// Beyond so many queues and topics, they are only kept between the calls of one request.
+    static let streamLanesKeptMax = 64
+    static let streamCrowdedIdleTime = Duration.milliseconds(20)
     /// How long a client that closes waits for Redis, or for room in a full queue.
     static let streamCloseTime = Duration.seconds(5)
     /// The first and the longest pause between two questions whether a full queue has room.

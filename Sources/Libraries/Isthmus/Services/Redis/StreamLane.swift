@@ -23,7 +23,7 @@ final class StreamLane {
 
     func run() async {
         while true {
-            let until = min(tidyAt, receiver.dueAt ?? tidyAt, sender.retryAt ?? tidyAt)
+            let until = min(tidyAt, receiver.dueAt ?? tidyAt, sender.retryAt ?? tidyAt, retiresAt ?? tidyAt)
             let (requests, isClosed) = await lanes.read(key, within: until - .now)
             if !requests.isEmpty { usedAt = .now }
             for request in requests { accept(request) }
@@ -31,10 +31,15 @@ final class StreamLane {
             if isClosed { break }
             await take()
             await tidy()
-            let isIdle = receiver.isIdle && sender.puts.isEmpty && usedAt + Limits.streamIdleTime < .now
-            if isIdle, lanes.retire(key) { break }
+            if let retiresAt, retiresAt <= .now, lanes.retire(key) { break }
         }
         await leave()
+        caller.connection.stopWatching()
+    }
+
+    /// Nil while it has something to do.
+    private var retiresAt: ContinuousClock.Instant? {
+        receiver.isIdle && sender.puts.isEmpty ? usedAt + lanes.idleTime : nil
     }
 
     private func accept(_ request: StreamRequest) {

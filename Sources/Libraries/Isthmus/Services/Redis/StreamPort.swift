@@ -79,6 +79,12 @@ final class StreamLanes: Sendable {
 
     var isClosed: Bool { state.withLock { $0.isClosed } }
 
+    /// How long a lane stays without anything to do.
+    var idleTime: Duration {
+        let isCrowded = state.withLock { $0.inboxes.count > Limits.streamLanesKeptMax }
+        return isCrowded ? Limits.streamCrowdedIdleTime : Limits.streamIdleTime
+    }
+
     func submit(_ request: StreamRequest, to port: StreamPort) {
         let key = port.key
         let bell = state.withLock { state -> Promise<Void>? in

@@ -1,0 +1,101 @@
+// Tasks name their function and their options by numbers. The scheduler is told to forget those that were
+// not used for long, and keeps them for the tasks that have them. So a client may use any number of both.
+
+import TaskModel
+import Wire
+
+extension Limits {
+    /// A quarter of what the scheduler takes, because a returning client repeats older ones beside those
+    /// that the store has.
+    static let functionsKeptMax = functionsPerSessionMax / 4
+    static let optionSetsKeptMax = optionSetsPerSessionMax / 4
+    /// The source texts of these functions.
+    static let functionBytesKeptMax = 64 << 20
+}
+
+/// The functions and options that the scheduler knows of a session.
+struct Definitions {
+    /// Whether the scheduler knows the record `forget options`.
+    var forgetsOptions = false
+    private var functions = Numbering<TaskFunction>(capacity: Limits.functionsKeptMax)
+    private var options = Numbering<TaskOptions>(capacity: Limits.optionSetsKeptMax)
+
+    /// - Parameter isInitializer: whether it is needed as long as the session lasts.
+    mutating func number(
+        of function: TaskFunction, _ definition: [UInt8], isInitializer: Bool = false,
+        _ outbox: inout [ClientRequest]
+    ) -> UInt32 {
+        defer { if isInitializer { functions.pin(function) } }
+        if let known = functions.find(function, bytes: definition.count) { return known }
+        outbox += functions.makeRoom().map { .forgetFunction($0) }
+        let number = functions.add(function, bytes: definition.count)
+        outbox.append(.defineFunction(number, function.kind, definition: definition))
+        return number
+    }
+
+    mutating func number(of set: TaskOptions, _ outbox: inout [ClientRequest]) throws(IsthmusError) -> UInt32
+    {
+        if let known = options.find(set) { return known }
+        if let problem = set.sizeProblem { throw .invalidOptions(problem) }
+        if forgetsOptions { outbox += options.makeRoom().map { .forgetOptions($0) } }
+        guard options.count < Limits.optionSetsPerSessionMax else {
+            throw .limit(
+                "this client has used \(options.count) different sets of options, and its scheduler is too "
+                    + "old to forget any: upgrade the scheduler, or make a new Client")
+        }
+        let number = options.add(set)
+        outbox.append(.defineOptions(number, set.fields))
+        return number
+    }
+}
+
+/// Numbers for the keys that were used last, in two generations: when the young one is full, it replaces the
+/// old one. A key that is in use costs one lookup.
+private struct Numbering<Key: Hashable & Sendable> {
+    private let capacity: Int
+    private var young: [Key: UInt32] = [:]
+    private var youngBytes = 0
+    private var old: [Key: UInt32] = [:]
+    private var pinned: [Key: UInt32] = [:]
+    private var taken: Set<UInt32> = []
+    private var last: UInt32 = 0
+
+    init(capacity: Int) { self.capacity = capacity }
+
+    var count: Int { taken.count }
+
+    mutating func find(_ key: Key, bytes: Int = 0) -> UInt32? {
+        if let number = young[key] ?? pinned[key] { return number }
+        guard let number = old.removeValue(forKey: key) else { return nil }
+        young[key] = number
+        youngBytes += bytes
+        return number
+    }
+
+    /// Returns the numbers that are given up.
+    mutating func makeRoom() -> [UInt32] {
+        var dropped: [UInt32] = []
+        // Twice if all keys are in use.
+        while young.count >= capacity / 2 || youngBytes >= Limits.functionBytesKeptMax / 2
+            || young.count + old.count >= capacity
+        {
+            dropped += old.values
+            (old, young, youngBytes) = (young, [:], 0)
+        }
+        taken.subtract(dropped)
+        return dropped.sorted()
+    }
+
+    /// A number comes again only after four billion others, so a repeated record cannot mean another key.
+    mutating func add(_ key: Key, bytes: Int = 0) -> UInt32 {
+        repeat { last = last % (Limits.reservedFunctionsStart - 1) + 1 } while !taken.insert(last).inserted
+        young[key] = last
+        youngBytes += bytes
+        return last
+    }
+
+    /// Keeps a key for good that was just found or added.
+    mutating func pin(_ key: Key) {
+        if let number = young.removeValue(forKey: key) { pinned[key] = number }
+    }
+}
