@@ -30,6 +30,12 @@ def test_a_short_soak_keeps_the_promises() -> None:
     require(*network)
 
 
+def test_a_short_run_of_requests_leaves_memory_flat() -> None:
+    command = [sys.executable, "-m", "benchmarks.soak.endurance", "--requests", "800"]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False, timeout=120)
+    assert done.stdout.count("flat") == 4, done.stdout + done.stderr
+
+
 def record(event: str, key: str = "c/0", **fields: Any) -> records.Record:
     return {"event": event, "key": key, "at": 0, "since": 0, **fields}
 
