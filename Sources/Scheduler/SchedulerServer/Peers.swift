@@ -90,6 +90,8 @@ final class ClientPeer {
     let isDurable: Bool
     /// Whether a service submits its tasks; see `JobSessions.swift`.
     let isJob: Bool
+    let isInsideTask: Bool
+    var jobTasks = JobTasks()
     var batch: Batch?
     /// Whether it has left its session to the batch.
     var hasLeft = false
@@ -117,6 +119,7 @@ final class ClientPeer {
     ) {
         self.isDurable = isDurable
         isJob = hello.keyName == Self.keyNameOfJobs
+        isInsideTask = hello.fields["parent"] != nil
         batch = Batch(hello, isDurable: isDurable)
         self.hello = hello
         self.handle = handle
@@ -283,6 +286,7 @@ struct PeerTable: ~Copyable {
     mutating func close(_ client: ClientPeer) {
         client.isClosed = true
         directory.remove(client)
+        directory.withJobTasks.remove(client.handle)
         if client.hasLeft { closedLeftCount += 1 }
     }
 

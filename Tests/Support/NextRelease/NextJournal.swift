@@ -9,7 +9,7 @@ import TaskModel
 import Wire
 
 final class NextJournal: CommitStore {
-    private static let optionalKind: UInt8 = 128
+    private static let optionalKind: UInt8 = 255
     private static let minorVersion: UInt32 = 1
 
     private let journal: JournalStore

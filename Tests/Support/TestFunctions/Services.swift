@@ -13,6 +13,10 @@ func registerServiceFunctions(in registry: inout TaskRegistry) {
         message.ack()
         return message.value
     }
+    registry.register("submitRelays") { (count: Int) async throws -> Int in
+        for _ in 0..<count { _ = try await client().submit(.swift("relay"), "go", "done", as: Int.self) }
+        return count
+    }
     registry.register("put") { (queue: String, value: Int) async throws -> Int in
         try await client().queue(queue).put(value, whenFull: .fail)
         return value

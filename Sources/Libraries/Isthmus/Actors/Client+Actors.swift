@@ -65,6 +65,7 @@ extension Client {
         do {
             let id = try await keeper.lease.submitHost(constructor, call, ofHost).entry.id
             await keeper.close()
+            lease.session.warnIfHeldUp(id)
             return RemoteActor(id: id.description, about: about, boundClient: self)
         } catch {
             await keeper.close()
@@ -92,6 +93,7 @@ extension SessionLease {
         {
             throw error
         }
+        session.warnIfHeldUp(host.entry.id)
         return host
     }
 }

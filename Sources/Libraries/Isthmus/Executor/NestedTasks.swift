@@ -52,6 +52,24 @@ extension ClientSession {
         }
     }
 
+    /// Lets the outcome of an attempt wait until the scheduler has what it has submitted. Otherwise these
+    /// tasks could be lost with the process, after their job has succeeded.
+    func handOver(upTo last: TaskID, atEndOf attempt: AttemptID) {
+        AttemptWork.whenEnded(attempt, key: "tasks of \(last.session)") { [self] in
+            guard state.withLock({ $0.accepted < last.sequence }), !isOver else { return }
+            let accepted = Promise<Void>()
+            AttemptWork.add(accepted, of: attempt, self, failsTask: true)
+            Task.detached { [self] in
+                do {
+                    try await flush()
+                    accepted.resolve(.success(()))
+                } catch {
+                    accepted.resolve(.failure(error))
+                }
+            }
+        }
+    }
+
     /// Awaits something of this session. If the caller is a task of the cluster, its slot is released
     /// meanwhile.
     func lendingSlot<Result: Sendable>(_ wait: () async -> Result) async -> Result {

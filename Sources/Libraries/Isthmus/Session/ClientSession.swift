@@ -210,6 +210,7 @@ final class ClientSession: Sendable {
             }
         }
         if mustWake { wake.signal() }
+        if let attempt = TaskContext.current?.attemptID { handOver(upTo: entry.id, atEndOf: attempt) }
         return entry
     }
 

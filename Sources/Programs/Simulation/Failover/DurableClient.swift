@@ -12,6 +12,8 @@ final class DurableClient: FailoverPeer {
     let kind: Kind
     let session: SessionID
     let batch: String?
+    /// The job inside which it is.
+    unowned let job: FailoverTask?
     let link: PeerLink
     private(set) var tasks: [FailoverTask] = []
     private(set) var hasLeft = false
@@ -28,20 +30,26 @@ final class DurableClient: FailoverPeer {
     private var functionsSent: Set<UInt32> = []
     private var optionsSent: Set<UInt32> = []
 
-    init(_ kind: Kind, world: FailoverWorld) {
+    init(_ kind: Kind, inside job: FailoverTask? = nil, world: FailoverWorld) {
         self.kind = kind
+        self.job = job
         self.world = world
         session = SessionID(world.newNumber())
         batch = kind == .plain || kind == .passing ? nil : world.random.element(of: Self.batchNames)
         link = PeerLink(.client, world: world)
         link.peer = self
+        // A new leader may give it up without having seen its link.
+        wasLost = job != nil
         link.search(after: .microseconds(1))
         world.auditor.clients[session] = self
         if !isDurable { world.count(.notDurable) }
     }
 
     var isDurable: Bool { kind != .passing && kind != .detachedPassing }
-    var mayBeForgotten: Bool { batch.map(world.auditor.forgottenBatches.contains) ?? false }
+    var mayBeForgotten: Bool {
+        batch.map(world.auditor.forgottenBatches.contains) ?? job?.client.mayBeForgotten ?? false
+    }
+    var isAllAccepted: Bool { accepted >= tasks.count }
     private var held: [FailoverTask] { tasks.filter { !$0.isReleased } }
 
     // MARK: The session
@@ -50,6 +58,7 @@ final class DurableClient: FailoverPeer {
         var fields = [Field("python", .string("3.11"))]
         if let batch { fields.append(Field("batch", .string(batch))) }
         if kind == .detached || kind == .detachedPassing { fields.append(Field("detached", .flag(true))) }
+        if let job { fields.append(Field("parent", .string("\(job.id)"))) }
         if !isDurable { fields.append(Field("durability", .string("none"))) }
         return (session, fields)
     }
@@ -181,11 +190,11 @@ final class DurableClient: FailoverPeer {
         let isCall = task.original == nil && !task.isPut
         if isCall { define(function: task.function, options: task.options) }
         let flags = isCall ? 0 : task.isPut ? Wire.Submission.isValue : Wire.Submission.isAttached
-        link.write(.submit, flags: flags) { writer in
+        link.write(.submit, flags: flags | (job == nil ? 0 : Wire.Submission.hasParent)) { writer in
             writer.submissionHead(
                 sequence: task.id.sequence, function: isCall ? task.function : 0,
                 options: task.options,
-                kind: .python, parent: nil, dependencies: task.inputs.map(\.id.sequence))
+                kind: .python, parent: job?.id, dependencies: task.inputs.map(\.id.sequence))
             guard let original = task.original else { return writer.number(task.label) }
             writer.payloadHeader(.raw, .inline, count: 16)
             writer.taskID(original.id)

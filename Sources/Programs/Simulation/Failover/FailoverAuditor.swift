@@ -90,7 +90,7 @@ final class FailoverAuditor {
         let client = task.client
         let isOrphan =
             task.submittedIn ?? .max < epoch && task.endedIn ?? .max >= epoch && !task.mayBeCancelled
-            && client.isStored && !client.saidGoodbye && !client.mayBeForgotten
+            && client.isStored && !client.saidGoodbye && !client.mayBeForgotten && task.mustRun
         let hasValues = task.inputs.allSatisfy { $0.endedIn ?? .max < epoch && $0.end?.value != nil }
         let isKnown = from >= term.previousEpoch || task.inputs.isEmpty
         world.expect(

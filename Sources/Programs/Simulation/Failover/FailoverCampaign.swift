@@ -2,6 +2,7 @@
 enum FailoverSituation: UInt8, CaseIterable, BitwiseCopyable {
     case put, followed, gpuUsed, cancelled, refused, functionForgotten, notDurable, shortVisit
     case attached, batchForgotten, retentionEnded, definedAhead, snapshot, replayCompared
+    case submittedByJob, jobOutlived
     // From here on, they need faults.
     case crashed, paused, partitioned, steppedDown, leaseEnded, writeFenced, twoLeaders, writeLost
     case takeover, takeoverOfTakeover, standbyReset, snapshotRead, sessionKnown

@@ -48,6 +48,8 @@ final class FailoverTask {
     /// Whether an attempt was sent that no worker has returned.
     var mayBeHeld = false
     var starts = 0
+    /// Whether the store had its job, and not that job's end, when it got this task.
+    var hasLivingJob = false
 
     init(_ id: TaskID, of client: DurableClient, label: UInt64, function: UInt32, inputs: [FailoverTask]) {
         self.id = id
@@ -55,6 +57,16 @@ final class FailoverTask {
         self.label = label
         self.function = function
         self.inputs = inputs
+    }
+
+    /// Whether what it submits belongs to a batch.
+    var isJob: Bool { client.kind == .detached || client.job != nil }
+
+    /// For a task of a job: whether nothing but its own end may take it away. A job may have been given up,
+    /// and have run to its end elsewhere, before the submissions of its first attempt arrive.
+    var mustRun: Bool {
+        guard let job = client.job else { return true }
+        return !isPut && hasLivingJob && job.mustRun && !job.mayBeCancelled && !client.mayBeForgotten
     }
 
     /// The number of its options, which has one bit for each.

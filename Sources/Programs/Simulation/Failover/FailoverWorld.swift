@@ -22,6 +22,8 @@ class FailoverWorld: SmallWorld<FailoverSituation> {
     private var aftershocks = 0
     /// Whether the next start of a task that must not start twice is followed by faults.
     private var isAiming = false
+    /// How many more jobs may submit tasks. Without a bound, a run might not end.
+    private var jobsLeft = 6
 
     init(_ options: SimulationOptions, isTraced: Bool) {
         var random = RandomNumbers(seed: options.seed)
@@ -71,6 +73,15 @@ class FailoverWorld: SmallWorld<FailoverSituation> {
             guard !worker.isDead, random.happens(700) else { return }
             if random.happens(500) { replace(worker) } else { worker.cutOff(for: upTo(.seconds(15))) }
         }
+    }
+
+    /// Now and then, a job submits tasks, which may do the same. Returns the client inside it.
+    func starts(_ task: FailoverTask) -> DurableClient? {
+        guard task.isJob, jobsLeft > 0, random.happens(300) else { return nil }
+        jobsLeft -= 1
+        let client = DurableClient(.plain, inside: task, world: self)
+        client.submitGraph()
+        return client
     }
 
     // MARK: The run

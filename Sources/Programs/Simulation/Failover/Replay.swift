@@ -65,7 +65,7 @@ extension StoredEntry {
             case .submitted, .ended, .endedWithObject: content.removeSubrange(0..<8)
             case .sessionOpened, .submittedAndEnded, .fetched: content.removeSubrange(8..<16)
             case .sessionClosed, .dispatched, .cancelled, .released, .clientLeft, .clientReturned, .restarted,
-                .workerJoined, .workerLeft, .service:
+                .workerJoined, .workerLeft, .service, .submittedByJob:
                 break
             }
             return StoredEntry(kind: entry.kind, session: entry.session, content: content)

@@ -222,13 +222,24 @@ final class ReturningWorker: FailoverPeer {
                 world.startsUnrepeatable(on: self)
             }
             if world.random.happens(500) { write(.workerStarted, attempt.id) }
-            world.plan(within: world.setting.runTimeMax) { [self] in
-                guard attempts.contains(where: { $0 === attempt }) else { return }
-                finish(attempt, value == nil ? .exception : .value, value)
-                startAttempts()
-                link.flush()
-            }
+            let client = world.auditor.tasks[attempt.id.task].flatMap { world.starts($0) }
+            world.plan(within: world.setting.runTimeMax) { [self] in returns(attempt, value, client) }
         }
+    }
+
+    /// A task ends when what it has submitted is accepted. Its process may end directly afterwards.
+    private func returns(_ attempt: Attempt, _ value: UInt64?, _ client: DurableClient?) {
+        let isRunning = attempts.contains { $0 === attempt }
+        if let client, !client.hasLeft {
+            if isRunning, !client.isAllAccepted {
+                return world.plan(after: .milliseconds(100)) { [self] in returns(attempt, value, client) }
+            }
+            if isRunning { client.leave() } else { client.cutOff(for: nil) }
+        }
+        guard isRunning else { return }
+        finish(attempt, value == nil ? .exception : .value, value)
+        startAttempts()
+        link.flush()
     }
 
     private func finish(_ attempt: Attempt, _ status: OutcomeStatus, _ value: UInt64?) {

@@ -33,6 +33,7 @@ extension FailoverAuditor {
                 if let task = task(at: 0, plus: offset) { released(task) }
             }
         case .fetched: if let task = task(at: 0) { task.retainedAt = task.retainedAt ?? world.now }
+        case .submittedByJob: world.count(.submittedByJob)
         case .clientLeft: world.note("the store has that client \(client.session) has left")
         case .clientReturned: world.count(.takenFromBatch)
         case .defined, .cancelled, .watermark, .restarted, .snapshot, .workerJoined, .workerLeft, .service:
@@ -71,6 +72,7 @@ extension FailoverAuditor {
         world.note("the store has the submission of \(task.id)")
         world.expect(task.submittedIn == nil, "a task is stored twice", task.id)
         task.submittedIn = world.redis.epoch
+        if let job = task.client.job { task.hasLivingJob = state[job.id].map { $0.end == nil } ?? false }
     }
 
     private func released(_ task: FailoverTask) {
@@ -78,6 +80,7 @@ extension FailoverAuditor {
         task.isReleaseStored = true
         let client = task.client
         if client.batch == nil, task.isReleased { return }
+        if client.job != nil, task.end != nil { return }
         // An attached task is no part of its client's batch.
         if task.original != nil, task.isReleased || client.saidGoodbye || client.wasLost { return }
         world.count(.retentionEnded)
@@ -92,6 +95,10 @@ extension FailoverAuditor {
     private func closed(_ client: DurableClient) {
         world.note("the store has the end of session \(client.session)")
         client.isStored = false
+        if client.job != nil {
+            let dropped = client.tasks.first { $0.submittedIn != nil && $0.end == nil && $0.mustRun }
+            return world.expect(dropped == nil, "an accepted task of a job is dropped", dropped?.id)
+        }
         let kept = client.tasks.first { $0.submittedIn != nil && !$0.isReleaseStored }
         if kept != nil, client.mayBeForgotten { return world.count(.batchForgotten) }
         world.expect(
@@ -111,6 +118,7 @@ extension FailoverAuditor {
         case (.value, _):
             let run = end.value.flatMap { runs[$0] }
             hasReason = run?.task === task
+            if task.client.job != nil, task.client.hasLeft { world.count(.jobOutlived) }
             world.expect(
                 zip(task.inputs, run?.inputs ?? []).allSatisfy { input, value in
                     input.end?.value == value || isPartial && input.end == nil
@@ -120,7 +128,7 @@ extension FailoverAuditor {
         case (.exception, _): hasReason = task.raises
         case (.cancelled, _):
             world.count(.cancelled)
-            hasReason = task.mayBeCancelled
+            hasReason = task.mayBeCancelled || task.client.job != nil && !task.mustRun
         case (.lost, .notIdempotent):
             world.count(.lostNotIdempotent)
             hasReason = !task.isIdempotent && world.options.faults != .none

@@ -9,6 +9,7 @@ struct StoredEntry: Hashable {
         case sessionClosed, defined, submitted, submittedAndEnded, dispatched, cancelled, ended, released
         case watermark, clientLeft, clientReturned, fetched, restarted, snapshot, workerJoined, workerLeft
         case endedWithObject, service
+        case submittedByJob = 128
     }
 
     let kind: Kind

@@ -20,6 +20,8 @@ struct StoredState {
         /// Their functions. A client that returns repeats them.
         var initializers: Set<UInt64> = []
         var hasLeft = false
+        /// The batches of the tasks that jobs have submitted.
+        var batches: [UInt64: ArraySlice<UInt8>] = [:]
     }
 
     private var sessions: [SessionID: Session] = [:]
@@ -40,6 +42,7 @@ struct StoredState {
         case .defined: define(content, in: id)
         case .submitted: sessions[id]?.tasks[content.number(at: 8 + Wire.Record.headerBytes)] = Task()
         case .submittedAndEnded: sessions[id]?.tasks[content.number(at: 0)] = Task()
+        case .submittedByJob: sessions[id]?.batches[content.number(at: 0)] = content[8...]
         case .dispatched:
             sessions[id]?.tasks[content.number(at: 0)]?.dispatched = content.number(at: 8, bytes: 4)
         case .cancelled: sessions[id]?.tasks[content.number(at: 0)]?.isCancelled = true
@@ -91,6 +94,9 @@ struct StoredState {
                 let what = Self.difference(
                     new.tasks[sequence], old.tasks[sequence], mayLackDispatch: mayLackDispatch(task))
                 if let what { return (what, task) }
+                if old.tasks[sequence]?.end == nil, new.batches[sequence] != old.batches[sequence] {
+                    return ("is wrong about the batch of a job's task", task)
+                }
             }
         }
         return nil

@@ -26,6 +26,8 @@ extension SchedulerLoop {
             guard let client = peers.client(session) else { return }
             client.acceptedUpTo = max(client.acceptedUpTo, upTo)
             acceptDue = min(acceptDue, now + Limits.acceptDelay)
+            // A task does not end before what it has submitted is accepted.
+            if client.isInsideTask { client.hasPendingRecords = true }
             markDirty(client)
         case .supply(let value, let route, _):
             supplied.append(SuppliedValue(task: value, route: route))
@@ -114,6 +116,7 @@ extension SchedulerLoop {
         arguments.remove(task, counted: tasks[task].submissionBytes)
         if let client = peers.client(tasks[task].client) {
             client.payloadBytes -= Int(tasks[task].submissionBytes)
+            if !client.jobTasks.isEmpty { peers.removeJobTask(tasks[task].id.sequence, of: client) }
         }
         if let objects = objectsInUse { releaseStoredArguments(of: task, objects) }
         releaseFunction(tasks[task].function)

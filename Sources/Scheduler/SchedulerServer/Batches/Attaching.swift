@@ -43,6 +43,8 @@ extension SchedulerLoop {
             if tasks[task].result.contains(.ended) { retainIfDone(task, of: client) }
             listRestored(task, of: client)
         }
+        // The last leader may have stored that the client has left, and not what follows from it.
+        endWhatNeeds(client)
     }
 
     /// The task of a batch to which this one is attached, if both are still there.

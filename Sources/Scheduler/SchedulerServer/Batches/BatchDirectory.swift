@@ -6,6 +6,8 @@ struct BatchDirectory {
     private var sessions: [String: Set<SessionHandle>] = [:]
     /// The number of sessions whose clients have left.
     private(set) var leftCount = 0
+    /// The open sessions that have `JobTasks`. There is about one for each executor.
+    var withJobTasks: Set<SessionHandle> = []
 
     var nameCount: Int { sessions.count }
 

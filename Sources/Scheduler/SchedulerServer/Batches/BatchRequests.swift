@@ -18,10 +18,22 @@ extension SchedulerLoop {
     mutating func answer(_ request: BatchRequest, of client: ClientPeer) {
         var members =
             request.verb == .list
-            ? peers.allClients().filter { $0.batch != nil }
+            ? peers.allClients().filter { $0.batch != nil && !$0.isKeptForJobs }
             : peers.directory.sessions(named: request.name).compactMap { peers.client($0) }
         members.sort { ($0.about.connectedAt, $0.handle.index) < ($1.about.connectedAt, $1.handle.index) }
-        let sessions = members.map { describe($0, withTasks: request.verb == .describe) }
+        let ofJobs = peers.jobTasks(named: request.verb == .list ? nil : request.name)
+        // They are counted with the first session of their batch. If that has gone, their own stands for it.
+        var counts = Dictionary(ofJobs.map { ($0.batch, $0.sequences.count) }, uniquingKeysWith: +)
+        var sessions: [NeutralValue] = []
+        for member in members {
+            let name = member.batch?.name ?? ""
+            let count = counts.removeValue(forKey: name) ?? 0
+            sessions.append(describe(member, as: name, jobTasks: count, withTasks: request.verb == .describe))
+        }
+        for (name, owner, _) in ofJobs {
+            guard let count = counts.removeValue(forKey: name) else { continue }
+            sessions.append(describe(owner, as: name, jobTasks: count, withTasks: request.verb == .describe))
+        }
         var answer: [(String, NeutralValue)] = [("sessions", .array(sessions))]
         if request.verb == .describe { answer.append(("batches", .int(Int64(peers.directory.nameCount)))) }
         if request.verb == .describe, members.contains(where: \.membership.hasInnerValues) {
@@ -34,6 +46,11 @@ extension SchedulerLoop {
                     + "close that client first"
                 answer = [("sessions", .array([])), ("error", .string(text))]
             } else {
+                for (_, owner, sequences) in ofJobs {
+                    for task in sequences.sorted().compactMap({ core.task(owner.handle, sequence: $0) }) {
+                        absorb(.cancelRequested(task, alsoRunning: true))
+                    }
+                }
                 for member in members { close(member, .closed) }
                 let delayed = DelayedAnswer(client: client, request: request.number, value: Self.map(answer))
                 return batches.answers.append(delayed)
@@ -54,20 +71,23 @@ extension SchedulerLoop {
         }
     }
 
-    private func describe(_ client: ClientPeer, withTasks: Bool) -> NeutralValue {
-        let kept = core.tasks(of: client.handle).filter {
+    private func describe(_ client: ClientPeer, as name: String, jobTasks: Int, withTasks: Bool)
+        -> NeutralValue
+    {
+        let isMember = client.batch?.name == name
+        let kept = (isMember ? core.tasks(of: client.handle) : []).filter {
             !core.isReleased($0) && !tasks[$0].result.contains(.attached)
         }
         let ended = kept.filter { tasks[$0].result.contains(.ended) }
         let opened = (client.about.connectedAt + configuration.clockOrigin).nanoseconds / 1_000
         var pairs: [(String, NeutralValue)] = [
-            ("name", .string(client.batch?.name ?? "")),
+            ("name", .string(name)),
             ("session", .unsigned(client.about.session.rawValue)),
             ("user", .string(client.hello.fields["user"]?.string ?? "")),
             ("host", .string(client.about.host)),
             ("opened", .int(opened)),
-            ("connected", .bool(client.transport != nil)),
-            ("unfinished", .int(Int64(kept.count - ended.count))),
+            ("connected", .bool(isMember && client.transport != nil)),
+            ("unfinished", .int(Int64(kept.count - ended.count + jobTasks))),
             ("finished", .int(Int64(ended.count))),
             ("unfetched", .int(Int64(ended.count { !tasks[$0].result.contains(.fetched) }))),
             ("bytes", .int(ended.reduce(0) { $0 + Int64(resultBytes(of: $1)) })),

@@ -12,6 +12,7 @@
 //     BatchRequests.swift    they list and drop batches
 //     BatchDirectory.swift   the sessions of each name
 //     DroppingResults.swift  when results go, also unread ones
+//     JobTasks.swift         the tasks that jobs submit
 //     LeftSessions.swift     what a session keeps without its client, and how many do
 
 import Logging
@@ -98,10 +99,11 @@ extension SchedulerLoop {
     /// The link of a client has ended, and nobody waits for its return. Its session is kept or closed.
     mutating func dismiss(_ client: ClientPeer, _ departure: Departure) {
         if hosting.isInUse { services.left(client.about.session) }
-        // The task that owns a nested client runs again, and submits everything anew.
+        // Unless it is a job, the task that owns a nested client runs again, and submits everything anew.
         let isAbandoned =
-            client.isDurable && departure != .closed && client.hello.fields["parent"] == nil
-            && configuration.resultsRetention > .zero
+            client.isInsideTask
+            ? !client.jobTasks.isEmpty
+            : client.isDurable && departure != .closed && configuration.resultsRetention > .zero
         guard client.batch != nil || isAbandoned, core.hasTasks(client.handle) else {
             return close(client, departure)
         }
@@ -121,17 +123,55 @@ extension SchedulerLoop {
                 retainIfDone(task, of: client)
             }
         }
+        endWhatNeeds(client)
         var details = metadata(client.about)
         details["batch"] = "\(client.batch?.name ?? "")"
         logger.info("client is gone, and its tasks go on", metadata: details)
         publish(.clientClosed(client.about.session, lost: departure != .closed))
     }
 
+    /// Ends those tasks of a kept session that cannot go on without its client, or are of no use to anybody.
+    mutating func endWhatNeeds(_ client: ClientPeer) {
+        guard client.batch?.kind == .abandoned else { return }
+        let incomplete = Set(client.uploads.queue.map(\.task))
+        for task in core.tasks(of: client.handle) {
+            guard let snapshot = core.snapshot(of: task), snapshot.phase != .ended, snapshot.phase != .settled
+            else { continue }
+            let isUseless = client.isInsideTask && !goesOnForJob(task, of: client)
+            if isUseless || core.actor(task) != nil || incomplete.contains(task) {
+                absorb(.cancelRequested(task, alsoRunning: true))
+            } else if snapshot.phase == .inside {
+                let report = AttemptReport(
+                    task: task, attempt: snapshot.attempt, worker: tasks[task].worker, status: .lost,
+                    reason: .workerLost, codec: .raw, ranMicroseconds: 0)
+                _ = core.finishInside(report, now: now, into: &actions)
+            }
+        }
+    }
+
+    /// A job that is stopped takes its tasks with it, also if its process was killed before it could say so.
+    private func goesOnForJob(_ task: TaskHandle, of client: ClientPeer) -> Bool {
+        guard client.jobTasks.batch(of: tasks[task].id.sequence) != nil else { return false }
+        let parent = family(of: task).parent.flatMap { core.task($0) }.flatMap { core.snapshot(of: $0) }
+        return parent?.cancelled != true
+    }
+
+    /// Call it for each new task that another one has submitted.
+    mutating func noteIfOfJob(_ task: TaskHandle, parent: TaskID, of client: ClientPeer) {
+        guard client.isInsideTask, client.batch == nil, core.actor(task) == nil,
+            let batch = self.client(parent.session)?.batchOfJob(parent.sequence)
+        else { return }
+        peers.addJobTask(tasks[task].id.sequence, of: client, to: batch)
+    }
+
     mutating func leaveToBatch(_ client: ClientPeer) {
         let wasBatch = client.batch != nil
         peers.directory.remove(client)
         (client.hasLeft, client.hasEverLeft) = (true, true)
-        if !wasBatch { client.batch = Batch(name: "\(client.about.session)", kind: .abandoned) }
+        if !wasBatch {
+            let name = "\(client.about.session)"
+            client.batch = Batch(name: name, kind: .abandoned, discardsResults: client.isInsideTask)
+        }
         peers.directory.insert(client)
         batches.isInUse = true
         review(client)

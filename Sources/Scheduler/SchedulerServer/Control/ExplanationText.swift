@@ -27,6 +27,7 @@ extension SchedulerLoop {
         }
         details += backendDetails(of: handle) + recomputationDetails(of: handle) + objectDetails(of: handle)
         details += pools.details(of: handle, core)
+        if let holders = describe(actorsHoldingUp: handle) { details.append(holders) }
         if let trouble = leadership.trouble { details.append("nothing can be recorded for now: \(trouble)") }
         if tasks.holds(handle), let made = tasks.made(handle) { details.append(made.detail) }
         if tasks.holds(handle), !tasks[handle].isMade, let detail = tasks[handle].outcome?.detail(),
@@ -233,7 +234,7 @@ extension SchedulerLoop {
 
     /// The dependencies and the parent of a task. They are read from the submit record, which is kept until
     /// the task ends.
-    private func family(of handle: TaskHandle) -> (dependencies: [TaskID], parent: TaskID?) {
+    func family(of handle: TaskHandle) -> (dependencies: [TaskID], parent: TaskID?) {
         if let source = core.conversionSource(of: handle) { return ([core.id(of: source)], nil) }
         guard tasks.holds(handle), let record = tasks[handle].submission else { return ([], nil) }
         let session = tasks[handle].id.session

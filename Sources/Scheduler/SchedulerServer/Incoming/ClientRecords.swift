@@ -98,8 +98,10 @@ extension SchedulerLoop {
             return absorb(.taskResumed(task, attempt: attempt.number))
         }
         // Only executors run the initializers of a session, but those that it has inherited have run there.
+        // A task of a batch must not depend on the process of its client.
         let canRunInside =
-            flags & Record.canRunInside != 0 && client.setups.allSatisfy { $0.record.flags & 1 != 0 }
+            flags & Record.canRunInside != 0 && client.batch == nil
+            && client.setups.allSatisfy { $0.record.flags & 1 != 0 }
         absorb(
             .taskBlocked(
                 task, attempt: attempt.number,
@@ -190,6 +192,7 @@ extension SchedulerLoop {
         case .admitted(let task):
             let stored = StoredRecord(record, of: frame)
             addEntry(task, stored, bytes: size, function: function, options: options, of: client)
+            if let parent = submission.parent, !isPut { noteIfOfJob(task, parent: parent, of: client) }
             if let upload {
                 let replicas = isPut ? asked.replicas : nil
                 begin(

@@ -63,7 +63,9 @@ extension SchedulerLoop {
         guard call.service == service.name else {
             return try services.take(call, from: session, caller: caller)
         }
-        service.concerned = actors(named: call.name).map { (tasks[$0].id, row(ofActor: $0)) }
+        service.concerned = actors(named: call.name).map {
+            (tasks[$0].id, row(ofActor: $0, isAlone: !call.name.isEmpty))
+        }
         let running = call.attempt.flatMap { core.task($0.task) }.flatMap { core.snapshot(of: $0) }
         service.isCallerRunning = running?.phase == .assigned && running?.attempt == call.attempt?.number
         try services.take(call, from: session, caller: caller)
@@ -73,7 +75,8 @@ extension SchedulerLoop {
         }
     }
 
-    private func row(ofActor task: TaskHandle) -> NeutralValue {
+    /// - Parameter isAlone: whether to add what is too costly for a list of all actors.
+    private func row(ofActor task: TaskHandle, isAlone: Bool) -> NeutralValue {
         guard let actor = core.actor(task), let entry = hosting.actors.entries[tasks[task].id] else {
             return .null
         }
@@ -87,7 +90,23 @@ extension SchedulerLoop {
             "concurrency": .int(Int64(actor.concurrency)), "waiting_calls": .int(Int64(actor.waitingCalls)),
             "running_calls": .int(Int64(actor.runningCalls)),
             "calls": .int(Int64(clamping: actor.endedCalls)),
+            "held_up": (isAlone ? describe(actorsHoldingUp: task) : nil).map { .string($0) } ?? .null,
         ])
+    }
+
+    /// Nil unless actors keep the task from starting.
+    func describe(actorsHoldingUp task: TaskHandle) -> String? {
+        let holders = core.actors(holdingUp: task)
+        if holders.isEmpty { return nil }
+        var names = holders.prefix(Limits.holdersNamedMax).map { holder in
+            let entry = hosting.actors.entries[tasks[holder].id]
+            let words = [entry?.type ?? "", entry?.name ?? ""].filter { !$0.isEmpty }
+            return "\(tasks[holder].id) (\(words.joined(separator: " ")))"
+        }
+        if holders.count > names.count { names.append("\(holders.count - names.count) more") }
+        return
+            "cannot start, because what it needs is held by the \(holders.count == 1 ? "actor" : "actors") "
+            + "\(names.joined(separator: ", ")); end an actor, ask for fewer resources, or add a worker"
     }
 
     // MARK: Outcomes

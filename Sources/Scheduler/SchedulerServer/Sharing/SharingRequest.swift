@@ -9,6 +9,8 @@ extension Limits {
     static let actorAboutBytesMax = 32 << 10
     /// How many ended actors can still say why they have ended.
     static let endedActorsKept = 1_024
+    /// The actors that a message names as the reason for a wait. More would not be read.
+    static let holdersNamedMax = 5
 }
 
 /// The options with which a task shares an executor.

@@ -49,6 +49,8 @@ enum EntryKind: UInt8 {
     case endedWithObject = 18
     /// A `ServiceEntry`, with the session 0. An older release stops here, and so cannot drop messages.
     case service = 19
+    /// u64 sequence, text of the batch: a job has submitted the task that follows in the same commit.
+    case submittedByJob = 128
 
     /// A reader may skip kinds from this number on if it does not know them.
     static let firstOptional: UInt8 = 128
@@ -86,7 +88,8 @@ final class CommitWriter {
         content()
         bytes.patch(UInt16(attachments.count - attachmentsBefore), at: start - 6)
         bytes.patch(UInt32(bytes.count - start), at: start - 4)
-        if bytes.count + attachedBytes >= bytesMax, kind != .submittedAndEnded { closeCommit() }
+        let needsNext = kind == .submittedAndEnded || kind == .submittedByJob
+        if bytes.count + attachedBytes >= bytesMax, !needsNext { closeCommit() }
     }
 
     /// Writes an entry that consists of numbers.

@@ -66,6 +66,7 @@ extension SchedulerLoop {
     {
         let entry = tasks[task]
         if let submission = entry.submission {
+            writer.write(batchOf: entry.id.sequence, by: client)
             return writer.write(submission: submission, of: client, at: time)
         }
         writer.write(.submittedAndEnded, entry.id.session) {

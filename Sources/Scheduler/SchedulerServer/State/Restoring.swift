@@ -71,6 +71,9 @@ extension SchedulerLoop {
             client.unstored.removeAll()
         case .submitted: try restoreSubmission(by: try owner(session), &entry)
         case .submittedAndEnded: try restoreEndedSubmission(by: try owner(session), &entry)
+        case .submittedByJob:
+            let (client, sequence, batch) = (try owner(session), try entry.number(), try entry.text())
+            peers.addJobTask(sequence, of: client, to: batch)
         case .dispatched:
             let task = TaskID(session: session, sequence: try entry.number())
             replay(.dispatched(task, attempt: try entry.content.uint32("attempt")))

@@ -18,7 +18,7 @@ from .._task import TaskFunction
 from ..errors import ActorExists, TaskRefused
 from ..future import Future
 from ..options import CONCURRENCY_MAX, ActorRole, SwiftFunction, TaskOptions
-from . import limits
+from . import held_up, limits
 from .about import about_constructor
 from .listing import find
 from .service import SERVICE
@@ -136,6 +136,9 @@ class Recipe:
             host.result()
         engine = engine_of(owner)
         engine.hosts.add(host.sequence)
+        # Gangs and batch inference wait for room on purpose, and say so themselves.
+        if not getattr(actors.class_of(self._constructor), "__module__", "").startswith("isthmus.ml."):
+            held_up.watch(self._client, host)
         if owner is not self._client or self._settings.name is not None:
             # Calls of another session must not arrive before it.
             try:

@@ -21,3 +21,7 @@ POOL_SIZE_MAX: Final = 1_024
 POOL_AHEAD_SECONDS: Final = 0.005
 #: The most calls that this may be, and the most results of a `map` that wait for an earlier one, per member.
 POOL_AHEAD_CALLS_MAX: Final = 256
+#: How long an actor waits before its client asks why. An actor that is replaced ends sooner. The pause
+#: doubles up to the second, so that many waiting actors cost the scheduler little.
+HELD_UP_SECONDS: Final = 3.0
+HELD_UP_SECONDS_MAX: Final = 60.0

@@ -20,11 +20,12 @@ from collections.abc import Callable
 from typing import Any, Protocol
 
 from isthmus_bridge import cancellation
-from isthmus_bridge.runtime import guests
+from isthmus_bridge.runtime import guests, task_end
 
 from .._base import limits
 from .._link.outbox import Outbox
 from .._protocol import attempt_records as records
+from ..errors import ClusterError
 from ..future import Awaited, Future
 from .inner import InnerTasks
 from .lead import Lead
@@ -46,7 +47,7 @@ class BlockedTask:
     """Tells the scheduler when the task that contains this client waits for other tasks."""
 
     def __init__(self, running: Callable[[], Attempt | None], engine: Reporter) -> None:
-        self.subtasks = SubTasks(running, engine)
+        self.subtasks = SubTasks(running, engine, self._hand_over)
         self.inner = InnerTasks(engine)
         self._running = running
         self._engine = engine
@@ -151,6 +152,27 @@ class BlockedTask:
         if isinstance(future, Future) and future.sequence in self._engine.ledger.table:
             return future.sequence
         return self.subtasks.oldest()
+
+    def _hand_over(self, how: task_end.How) -> None:
+        """Wait until the scheduler has what the ending task has submitted.
+
+        Otherwise these tasks could be lost with the process, after their job has succeeded.
+        """
+        ledger = self._engine.ledger
+        last = ledger.sequence
+        over = Condition(lambda: ledger.has_accepted(last) or not ledger.table)
+        if how == "stopped" or over.done():
+            return
+        self._engine.push()
+        if not self._engine.lead.wait_for(over, limits.IDLE_SECONDS):
+            # Large arguments may wait for room that only other tasks can make.
+            self.enter()
+            try:
+                self._engine.lead.wait_for(over, None)
+            finally:
+                self.leave()
+        if how == "returned" and ledger.has_failed and not ledger.has_accepted(last):
+            raise ClusterError(f"the tasks that this one has submitted were not accepted: {ledger.refusal}")
 
     def _refuse_endless(self, awaited: Awaited) -> None:
         """Raise `RuntimeError` if a task waits for itself, or for one that it runs inside."""

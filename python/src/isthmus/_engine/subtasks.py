@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, Protocol
 
 from isthmus_bridge import cancellation
-from isthmus_bridge.runtime import guests
+from isthmus_bridge.runtime import guests, task_end
 
 from .._ledger import Ledger
 
@@ -55,7 +55,14 @@ class Canceller(Protocol):
 class SubTasks:
     """The tasks of one client that the running task has submitted."""
 
-    def __init__(self, running: Callable[[], Attempt | None], engine: Canceller) -> None:
+    def __init__(
+        self,
+        running: Callable[[], Attempt | None],
+        engine: Canceller,
+        hand_over: Callable[[task_end.How], None],
+    ) -> None:
+        #: Runs at the end of each task that has submitted others.
+        self._hand_over = hand_over
         self._running = partial(_innermost, running)
         self._engine = engine
         self._ledger = engine.ledger
@@ -75,6 +82,8 @@ class SubTasks:
             return None
         if attempt != self._of[0]:
             self._of = (attempt, self._ledger.sequence + 1)
+            if attempt != guests.host.attempt:
+                task_end.add(attempt, self._hand_over)
         guest = guests.running()
         if guest is None:
             return attempt[:2]
@@ -85,6 +94,8 @@ class SubTasks:
         """A guest is submitting the next task."""
         if guest.subtasks is None:
             guest.subtasks = {}
+        if self._guest_stopped not in guest.subtasks:
+            task_end.add(guest.attempt, self._hand_over)
         own = guest.subtasks.setdefault(self._guest_stopped, [])
         if len(own) > 2 * len(self._ledger.table):
             own[:] = [number for number in own if number in self._ledger.table]

@@ -7,13 +7,15 @@ import threading
 import uuid
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 import optuna
 
 import isthmus
 
-from .messages import Question, Target, pack, send_now, unpack
+from .messages import Question, Target, pack, pack_error, send_now, unpack
+from .unanswered import lookout
 
 #: Attributes of a study that are not in its class. A trial gets copies of them.
 _OF_A_STUDY: Final = frozenset({"study_name", "sampler", "pruner"})
@@ -44,13 +46,21 @@ class Line:
             sent = requests.publish([self.number, self._name, self._asked, data])
             send_now(isthmus.get_client())
             if not sent.result():
-                raise RuntimeError(f"the call of optimize that has started trial {self.number} has ended")
-            # An earlier question may have been interrupted before its answer.
-            answer = next(answer for asked, answer in replies if asked == self._asked)
+                raise self._study_ended()
+            with lookout.calling(partial(self._look, isthmus.get_client(), self._asked)):
+                # An earlier question may have been interrupted before its answer.
+                answer = next(answer for asked, answer in replies if asked == self._asked)
         error, value = unpack(answer)
         if error is not None:
             raise error
         return value
+
+    def _look(self, client: isthmus.Client, asked: int) -> None:
+        if not client.topic(self.board).publish(None).result():
+            client.topic(self._name).publish([asked, pack_error(self._study_ended())])
+
+    def _study_ended(self) -> RuntimeError:
+        return RuntimeError(f"the call of optimize that has started trial {self.number} has ended")
 
 
 class RemoteStudy(optuna.Study):

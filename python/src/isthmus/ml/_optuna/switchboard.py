@@ -91,7 +91,8 @@ class Switchboard:
 
     def _route(self) -> None:
         try:
-            for request in self._requests:
+            # With None, a trial only looks whether anybody listens.
+            for request in filter(None, self._requests):
                 inbox = self._inboxes.get(request[0])
                 if inbox is None:
                     self._refuse(request)

@@ -1,0 +1,39 @@
+"""Jobs that submit tasks, and work that needs its client."""
+
+from __future__ import annotations
+
+import cluster_tasks as tasks
+
+import isthmus
+
+
+def after_gate(gate, log, line):
+    tasks.wait_for_file(gate)
+    tasks.append(log, line)
+
+
+def fan_out(gate, log, depth=1):
+    if depth > 1:
+        isthmus.current().submit(fan_out, gate, log, depth - 1)
+        return
+    for number in range(10):
+        isthmus.current().submit(after_gate, gate, log, str(number))
+    tasks.append(f"{log}.submitted", "all")
+
+
+def handle(message):
+    log, number = message
+    with isthmus.current().detached("mail") as batch:
+        batch.submit(tasks.append, log, str(number))
+    return isthmus.current().submit(tasks.sleep_then, 0.02, 0).result()
+
+
+def train(rank, log):
+    tasks.append(log, "rank")
+    tasks.wait_for_file(f"{log}.never")
+
+
+def objective(log, trial):
+    tasks.append(log, "trial")
+    while True:
+        trial.suggest_float("x", 0, 1)
