@@ -26,6 +26,7 @@ from ._client.arguments import (
     check_times,
     slots_of,
 )
+from ._client.awaiting import AwaitableMethods
 from ._client.embedded import Cluster
 from ._client.session import new_session, send_main_by_value
 from ._client.shipping_view import ShippingView
@@ -79,7 +80,7 @@ class TaskView(ShippingView):
             self._submitter, self._engine = client._submitter, client._engine
 
 
-class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
+class Client(ShippingView, ServiceMethods, AwaitableMethods, Executor):  # type: ignore[misc]
     """Runs Python callables and registered Swift functions on a cluster.
 
     Without an address, it starts a cluster on this machine, which ends together with the client. With an

@@ -100,6 +100,11 @@ RELEASES_GATHERED_MAX: Final = 4_096
 RELEASE_SECONDS: Final = 5e-3
 RELEASE_SECONDS_MAX: Final = 10e-3
 
+#: The threads that make requests for coroutines. Each takes a round trip, so few serve many coroutines.
+AWAIT_THREADS_MAX: Final = 16
+#: Such a thread ends after this time without work. Starting one costs a thousandth of it.
+AWAIT_THREAD_IDLE_SECONDS: Final = 0.1
+
 #: Output of tasks waiting to be printed by `forward_output`. Output beyond this is not printed.
 FORWARDED_BYTES_MAX: Final = 64 << 20
 
