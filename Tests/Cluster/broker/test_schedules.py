@@ -48,7 +48,6 @@ def test_time_zones_and_failures(cluster: Cluster) -> None:
     cluster.scheduler()
     cluster.worker()
     client = cluster.client()
-    # This fails if the linker has left out the time zones.
     yearly = client.schedule("yearly", "30 3 1 1 *", print, timezone="Asia/Tokyo")
     assert yearly.next.timetuple()[1:5] == (12, 31, 18, 30)
     with pytest.raises(isthmus.ServiceError, match="position 3: expected an hour"):

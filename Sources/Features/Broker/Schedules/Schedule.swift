@@ -37,7 +37,10 @@ struct Schedule {
     let job: Job
 
     /// If the clock shows less than this, it has been set back too far to wait for it.
-    var earliestTime: Microseconds { progress.plannedAt - timing.setbackMax }
+    var earliestTime: Microseconds { pause == nil ? progress.plannedAt - timing.setbackMax : .min }
+
+    /// Why it has no ticks on this machine.
+    var pause: String? { timing.zoneFailure.map { "it is paused: \($0.message)" } }
 
     /// Whether its ticks have to wait for the end of a run.
     func isHeldBack(running: Int) -> Bool { overlap != .skip && running >= overlap.runsMax }
@@ -67,7 +70,7 @@ struct Schedule {
             "next": .int(progress.next), "last": time(progress.last), "running": NeutralValue(running),
             "runs": .int(progress.runs), "failures": .int(progress.failures),
             "skipped": .int(progress.skipped),
-            "last_task": text(progress.lastTask), "last_error": text(progress.lastError),
+            "last_task": text(progress.lastTask), "last_error": text(pause ?? progress.lastError),
         ])
     }
 }

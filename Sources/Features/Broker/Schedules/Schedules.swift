@@ -57,6 +57,7 @@ final class Schedules: HostedService {
                 .invalid, "it never fires, because the clocks of \(timing.zone) skip its times")
         }
         if let old, old.timing.hasSameTicks(as: timing) { progress = old.progress }
+        progress.next = timing.corrected(progress.next, plannedAt: progress.plannedAt)
         // A job without runs makes room for the one that replaces it.
         if old?.job.runs.isEmpty != true { try table.checkRoom() }
         let schedule = Schedule(
@@ -80,15 +81,24 @@ final class Schedules: HostedService {
                 .invalid,
                 "the interval of a schedule is from \(Limits.scheduleIntervalMin / 1_000) ms to 100 years")
         }
-        return try Timing(
+        let timing = try Timing(
             expression: expression ?? "", zone: try arguments.text("timezone") ?? "UTC",
             interval: interval ?? 0)
+        try ZoneData.checkNew(timing.zone)
+        if let failure = timing.zoneFailure { throw failure }
+        return timing
     }
 
     // MARK: Runs
 
     func leads(_ host: ServiceHost) {
         for job in table.all { run(job.orderedRuns.map(\.sequence), of: job, host) }
+        for (name, schedule) in schedules.sorted(by: { $0.key < $1.key }) {
+            if let pause = schedule.pause { host.warn("zone of \(name)", "the schedule \(name): \(pause)") }
+            let (planned, plannedAt) = (schedule.progress.next, schedule.progress.plannedAt)
+            let next = schedule.timing.corrected(planned, plannedAt: plannedAt)
+            if next != planned { host.record(Change("tick", name, [next, plannedAt, 0]), of: self) }
+        }
     }
 
     func decide(_ host: ServiceHost) {
@@ -107,7 +117,8 @@ final class Schedules: HostedService {
     }
 
     private func dueTime(of schedule: Schedule, _ name: String) -> Microseconds {
-        schedule.isHeldBack(running: running[name] ?? 0) ? .max : schedule.progress.next
+        let waits = schedule.pause != nil || schedule.isHeldBack(running: running[name] ?? 0)
+        return waits ? .max : schedule.progress.next
     }
 
     private func run(_ sequences: some Sequence<UInt64>, of job: Job, _ host: ServiceHost) {

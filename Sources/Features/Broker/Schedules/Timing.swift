@@ -13,14 +13,16 @@ struct Timing {
     let zone: String
     let interval: Microseconds
     private let rule: Rule
+    /// Why the zone cannot be read here. A stored schedule then pauses, so that the state still opens.
+    private(set) var zoneFailure: ServiceFailure?
 
     init(expression: String, zone: String, interval: Microseconds) throws(ServiceFailure) {
         (self.expression, self.zone, self.interval) = (expression, zone, interval)
-        guard zone.utf8.count <= Limits.cronBytesMax, let known = Zone(named: zone) else {
-            throw ServiceFailure(
-                .invalid,
-                "the time zone \(String(zone.prefix(64)).debugDescription) is unknown; use a name of the "
-                    + "IANA database with its capitals, such as Europe/Berlin or UTC")
+        var known = Zone.utc
+        do throws(ServiceFailure) {
+            known = try ZoneData().zone(named: String(zone.prefix(Limits.cronBytesMax)))
+        } catch {
+            zoneFailure = error
         }
         guard interval == 0 else {
             rule = .interval(interval)
@@ -54,6 +56,14 @@ struct Timing {
         case .cron(let cron, let zone):
             cron.next(after: time / 1_000_000, in: zone).map { $0 * 1_000_000 } ?? .max
         }
+    }
+
+    /// The time of a tick that may have been planned with other zone data.
+    func corrected(_ next: Microseconds, plannedAt: Microseconds) -> Microseconds {
+        guard interval == 0, zoneFailure == nil, next < .max, tick(after: next - 1) != next else {
+            return next
+        }
+        return tick(after: max(min(plannedAt, next), next - Limits.cronSetbackMax))
     }
 
     /// Passes over the ticks from `first` on that are before `end`, except for the last few. The work is

@@ -38,7 +38,6 @@ package struct ServiceRunner {
         _ services: [ServiceGroupConfiguration.ServiceConfiguration],
         ready: @Sendable @escaping () async throws -> String
     ) async throws {
-        logTimeZoneData(to: logger)
         let group = ServiceGroup(configuration: .init(services: services, logger: quiet(logger)))
         let requests = try await requests()
         let drain = Drain()

@@ -14,7 +14,7 @@ func seconds(_ text: String) throws -> Int64 {
         _ text: String, in name: String = "UTC", _ times: String...,
         at place: SourceLocation = #_sourceLocation
     ) throws {
-        let (cron, zone) = (try CronParser.parse(text), try #require(Zone(named: name)))
+        let (cron, zone) = (try CronParser.parse(text), try ZoneData().zone(named: name))
         for (time, next) in zip(times, times.dropFirst()) {
             let found = cron.next(after: try seconds(time), in: zone)
             #expect(found == (try seconds(next)), "\(text) after \(time)", sourceLocation: place)
@@ -93,22 +93,22 @@ func seconds(_ text: String) throws -> Int64 {
     }
 
     @Test func anExpressionThatOnlyMatchesSkippedTimesHasNoTick() throws {
-        let zone = try #require(Zone(named: "America/Havana"))
+        let zone = try ZoneData().zone(named: "America/Havana")
         var cron = try CronParser.parse("0 */24 8-14 3 */7")
         #expect(cron.next(after: try seconds("2027-01-01T00:00Z"), in: zone) == nil)
         cron.followsRealTime = false
         #expect(cron.next(after: try seconds("2027-01-01T00:00Z"), in: zone) != nil)
     }
 
-    @Test(arguments: ["", "Berlin", "Europe/Berlim", "../../etc/passwd"])
-    func anUnknownZoneIsRefused(_ name: String) { #expect(Zone(named: name) == nil) }
+    @Test(arguments: ["", "Berlin", "Europe/Berlim", "../zoneinfo/UTC", "Europe", "localtime", "right/UTC"])
+    func anUnknownZoneIsRefused(_ name: String) { #expect((try? ZoneData().zone(named: name)) == nil) }
 
     /// Compares with a clock that is read every quarter of an hour, by Foundation's calendar.
     @Test(arguments: ["America/Santiago", "Australia/Lord_Howe", "Asia/Kathmandu"])
     func ticksAgreeWithWatchingTheClock(_ name: String) throws {
         var calendar = Calendar(identifier: .gregorian)
         calendar.timeZone = .gmt
-        let (zone, rules) = (try #require(Zone(named: name)), try #require(TimeZone(identifier: name)))
+        let (zone, rules) = (try ZoneData().zone(named: name), try #require(TimeZone(identifier: name)))
         let (start, end) = (try seconds("2028-02-20T00:00Z"), try seconds("2028-10-10T00:00Z"))
         let readings = stride(from: start, through: end, by: 900).map { time in
             (time, time + Int64(rules.secondsFromGMT(for: Date(timeIntervalSince1970: Double(time)))))
