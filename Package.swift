@@ -19,8 +19,8 @@ let generatedSettings: [SwiftSetting] = [.swiftLanguageMode(.v6)]
 /// The executables carry the runtimes of Swift and C++ with them, so that a wheel works without a toolchain.
 let staticRuntimes: [LinkerSetting] = [
     // What follows the first flag is what Foundation's static library needs and does not name by itself.
-    .unsafeFlags(["-static-stdlib", "-l_FoundationCShims", "-l_FoundationCollections", "-l_FoundationICU"]),
-    // ICU, which has the time zones, must be followed by the library of C++.
+    .unsafeFlags(["-static-stdlib", "-l_FoundationCShims", "-l_FoundationCollections"]),
+    // The runtime needs the library of C++. Using `FoundationInternationalization` would add 40 MB.
     .unsafeFlags(["-lstdc++"]),
     // If the executor loaded the system's libstdc++, the newer one of a conda environment would be ignored.
     .unsafeFlags(["-L", Context.packageDirectory + "/Sources/Base/CStandalone/linker"]),
