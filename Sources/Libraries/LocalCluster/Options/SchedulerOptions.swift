@@ -53,16 +53,16 @@ package struct SchedulerOptions: ParsableArguments {
         parsing: .unconditional,
         help: ArgumentHelp(
             "How long a task waits that no connected or expected worker can run before it is refused: "
-                + "seconds, or never. Default: 10, but 0 with --expect, and for `up` without --listen.",
-            valueName: "seconds"),
+                + "a duration, or never. Default: 10s, but 0 with --expect, and for `up` without --listen.",
+            valueName: "duration"),
         transform: Grace.parse)
     var unservableGrace: Grace?
 
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "How long a worker may be silent before its tasks run elsewhere. Default: 5.",
-            valueName: "seconds"),
+            "How long a worker may be silent before its tasks run elsewhere. Default: 5s.",
+            valueName: "duration"),
         transform: Seconds.workerLease)
     var workerLease: Interval?
 
@@ -70,14 +70,14 @@ package struct SchedulerOptions: ParsableArguments {
         parsing: .unconditional,
         help: ArgumentHelp(
             "How long a client over tcp may be silent or without a connection before its tasks are dropped. "
-                + "A client may ask for another time. Default: 60.", valueName: "seconds"),
+                + "A client may ask for another time. Default: 60s.", valueName: "duration"),
         transform: Seconds.clientLease)
     var clientLease: Interval?
 
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "The longest such time that a client may ask for. Default: a day.", valueName: "seconds"),
+            "The longest such time that a client may ask for. Default: a day.", valueName: "duration"),
         transform: Seconds.clientLease)
     var clientLeaseMax: Interval?
 

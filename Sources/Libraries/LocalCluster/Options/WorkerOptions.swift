@@ -80,8 +80,8 @@ package struct WorkerOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "How long the initializer of a client may run in an executor. Default: 60.",
-            valueName: "seconds"),
+            "How long the initializer of a client may run in an executor. Default: 60s.",
+            valueName: "duration"),
         transform: Seconds.positive)
     var initializerTimeout: Interval?
 
@@ -89,7 +89,7 @@ package struct WorkerOptions: ParsableArguments {
         parsing: .unconditional,
         help: ArgumentHelp(
             "How long a drain waits for running tasks, and for large values to reach other stores. "
-                + "Default: 30.", valueName: "seconds"),
+                + "Default: 30s.", valueName: "duration"),
         transform: Seconds.positive)
     var drainTimeout: Interval?
 
@@ -103,8 +103,8 @@ package struct WorkerOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "How long running tasks go on while the scheduler cannot be reached: seconds, or never. "
-                + "Default: 60.", valueName: "seconds"),
+            "How long running tasks go on while the scheduler cannot be reached: a duration, or never. "
+                + "Default: 60s.", valueName: "duration"),
         transform: Grace.parse)
     var giveUpAfter: Grace?
 

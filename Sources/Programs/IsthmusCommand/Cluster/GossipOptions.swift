@@ -24,8 +24,8 @@ struct GossipOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "How often a member probes another one; the same for all members. Default: 1.",
-            valueName: "seconds"),
+            "How often a member probes another one; the same for all members. Default: 1s.",
+            valueName: "duration"),
         transform: { try Seconds.parse($0, least: 0.05, most: 60) })
     var gossipInterval: Interval?
 

@@ -24,8 +24,8 @@ struct StateOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "With Redis, how long a leader may be silent before a standby takes over. Default: 2.",
-            valueName: "seconds"),
+            "With Redis, how long a leader may be silent before a standby takes over. Default: 2s.",
+            valueName: "duration"),
         transform: { try Seconds.parse($0, least: 0.2, most: 60) })
     var leaderLease: Interval?
 
@@ -33,7 +33,7 @@ struct StateOptions: ParsableArguments {
         parsing: .unconditional,
         help: ArgumentHelp(
             "How long the results of batches are kept after they were fetched. Default: a day.",
-            valueName: "seconds"),
+            valueName: "duration"),
         transform: { try Seconds.parse($0, least: 0) })
     var resultsRetention: Interval?
 
@@ -56,8 +56,8 @@ struct StateOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "How long the results of batches are kept if nobody fetches them: seconds, or never. Default: 30 "
-                + "days.", valueName: "seconds"),
+            "How long the results of batches are kept if nobody fetches them, or never. Default: 30 "
+                + "days.", valueName: "duration"),
         transform: Grace.parse)
     var resultsExpiry: Grace?
 
