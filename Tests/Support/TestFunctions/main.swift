@@ -104,6 +104,14 @@ if CommandLine.arguments.dropFirst().first == "forward" {
     await client.shutdown()
     exit(0)
 }
+if CommandLine.arguments.dropFirst().first == "embedded" {
+    let client = try await Client.makeEmbedded(
+        slots: 1, python: CommandLine.arguments[2], binary: CommandLine.arguments[3])
+    _ = try await client.submit(.python("builtins:print"), "at work", as: NoValue.self).value
+    await client.shutdown()
+    print("the end")
+    exit(0)
+}
 if CommandLine.arguments.dropFirst().first == "flow", let bytes = Int(CommandLine.arguments[4]) {
     try await runFlowClient(address: CommandLine.arguments[2], keys: CommandLine.arguments[3], bytes: bytes)
     exit(0)

@@ -49,7 +49,8 @@ public final class Client: Sendable {
     ///     `PATH`.
     ///   - name: the name of this client in listings.
     ///   - initializer: called once in each executor before its first task of this client.
-    ///   - forwardOutput: whether to print the output of tasks here, as in `init(connecting:)`.
+    ///   - forwardOutput: whether to print the output of tasks here, as in `init(connecting:)`. By default
+    ///     it is printed if standard output is a terminal.
     ///   - reconnectTimeout: how long to try to reach a scheduler that does not answer, as in
     ///     `init(connecting:)`. If the process of the cluster has ended, unfinished tasks end at once.
     ///   - lease: how long the scheduler keeps this client's tasks after the connection is lost; nil: 15
@@ -66,7 +67,7 @@ public final class Client: Sendable {
         slots: Int? = nil, autoscale: ClosedRange<Int>? = nil, python: String? = nil,
         swiftExecutable: String? = nil, backends: [String] = [], dashboard: Bool = false,
         binary: String? = nil, name: String = "", initializer: TaskInitializer? = nil,
-        forwardOutput: Bool = false, reconnectTimeout: Duration? = Client.unsetTimeout,
+        forwardOutput: Bool? = nil, reconnectTimeout: Duration? = Client.unsetTimeout,
         lease: Duration? = nil,
         durability: Durability? = nil, pythonModules: [String] = [], workingDirectory: String? = nil,
         environment: [String: String] = [:], maxTasksPerChild: Int? = nil
@@ -105,7 +106,8 @@ public final class Client: Sendable {
         starter.join()
         let cluster = try result.get()
         let settings = ClientSettings(
-            address: cluster.address, name: name, initializer: initializer, forwardOutput: forwardOutput,
+            address: cluster.address, name: name, initializer: initializer,
+            forwardOutput: forwardOutput ?? StandardStream.output.isTerminal,
             reconnectTimeout: reconnectTimeout, lease: lease, durability: durability, shipment: shipment)
         return try await Client(settings, cluster: cluster)
     }

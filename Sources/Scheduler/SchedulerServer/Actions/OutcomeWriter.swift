@@ -121,17 +121,19 @@ extension SchedulerLoop {
         link.endRecord()
     }
 
-    /// Sends only the head of an outcome, because the client will not request the value. The flag says that
-    /// the value is large, so that the client releases it sooner.
+    /// Sends only the head of an outcome and what was printed, because the client will not request the value.
+    /// The flag says that the value is large, so that the client releases it sooner.
     private static func writeHead(
         of outcome: StoredRecord, _ entry: TaskEntry, omitsValue: Bool, over link: OutgoingLink
     ) {
         var head = outcome.head()
-        head.parts = 0
+        let printed = head.parts > 1 ? outcome.parts { $0 == .standardOutput || $0 == .standardError } : []
+        head.parts = printed.count
         head.detailCount = 0
         entry.complete(&head)
         link.beginRecord(.outcome, flags: omitsValue ? Record.valueIsLeft : 0)
         link.writer.outcomeHead(head)
+        append(printed, of: outcome, over: link)
         link.endRecord()
     }
 
