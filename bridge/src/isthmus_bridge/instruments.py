@@ -11,6 +11,7 @@ import os
 import threading
 from bisect import bisect_right
 from contextvars import ContextVar
+from datetime import timedelta
 from time import perf_counter
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
@@ -163,6 +164,10 @@ _entered: Final[ContextVar[Any]] = ContextVar("isthmus_timers", default=None)
 
 class Timer(Histogram):
     """A histogram of seconds. As a context manager, it records how long its block takes."""
+
+    def record(self, value: float | timedelta) -> None:
+        """Count one duration."""
+        super().record(value.total_seconds() if isinstance(value, timedelta) else value)
 
     def __enter__(self) -> Self:
         _entered.set((self, perf_counter(), _entered.get()))

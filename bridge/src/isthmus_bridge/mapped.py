@@ -18,13 +18,15 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from isthmus_bridge._limits import MAPPED_BYTES_MIN
 
+from .base_error import IsthmusError
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 __all__ = ["MappedFileError", "Receiver", "copied", "frozen", "mapping_of", "reduced", "remapped", "senders"]
 
 
-class MappedFileError(OSError):
+class MappedFileError(OSError, IsthmusError):
     """The file of a `numpy.memmap` cannot be mapped in this process."""
 
 

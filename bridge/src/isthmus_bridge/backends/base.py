@@ -11,6 +11,8 @@ import abc
 import json
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ..base_error import IsthmusError
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
@@ -38,7 +40,7 @@ PART_BYTES_MAX = 256 << 20
 TOO_LARGE = f'an engine takes at most {PART_BYTES_MAX} bytes in one piece: use backend="native"'
 
 
-class BackendError(Exception):
+class BackendError(IsthmusError):
     """The engine cannot be used as requested. The message says what is wrong and what to do."""
 
 

@@ -22,6 +22,8 @@ from isthmus_bridge import arrays, per_process
 from isthmus_bridge._limits import KEY_PARTS_DEPTH_MAX, SORTING_STEPS_MAX
 from isthmus_bridge.cached import tables
 
+from ..base_error import IsthmusError
+
 __all__ = ["LEAVES", "Hasher", "Parts", "UnhashableError", "encoded", "unnamed"]
 
 LEAVES: Final = frozenset({type(None), bool, int, float, complex, str, bytes})
@@ -37,7 +39,7 @@ _OPAQUE: Final = (
 )
 
 
-class UnhashableError(TypeError):
+class UnhashableError(IsthmusError, TypeError):
     """A value cannot be part of the key of a cached task. The message says which one, and what to do."""
 
 

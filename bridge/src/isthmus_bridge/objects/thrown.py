@@ -8,8 +8,10 @@ import _isthmus
 from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.objects.limits import RAISED_KEPT_MAX
 
+from ..base_error import IsthmusError
 
-class SwiftError(Exception):
+
+class SwiftError(IsthmusError):
     """An error of Swift, with its text."""
 
     swift_type = ""

@@ -9,6 +9,8 @@ from isthmus_bridge import neutral_arrays
 from isthmus_bridge._limits import NEUTRAL_DEPTH_MAX
 from isthmus_bridge.values import neutral_runs, neutral_scalars, neutral_tags
 
+from ..base_error import IsthmusError
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -22,7 +24,7 @@ SHORT_LIST = 8
 """Shorter lists are encoded and decoded element by element."""
 
 
-class NeutralError(TypeError):
+class NeutralError(IsthmusError, TypeError):
     """A value has no neutral form, or data is not a valid neutral value."""
 
     # Tracebacks and stored pickles have this name.

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from ...errors import IsthmusError
 
-class GraphFileError(ValueError):
+
+class GraphFileError(IsthmusError, ValueError):
     """A file is damaged, or it could mean several graphs.
 
     `line` counts from 1. It is the row in a Parquet file, and None if the whole file is concerned.

@@ -41,7 +41,7 @@ _RESULTS_MAX = 16
 _on_progress: ContextVar[Callable[[int], object] | None] = ContextVar("on_progress", default=None)
 
 
-class EdgeError(ValueError):
+class EdgeError(IsthmusError, ValueError):
     """An edge is not acceptable. `source` and `target` are node numbers, or ids if the graph was known."""
 
     def __init__(self, source: Any, target: Any, problem: str) -> None:
