@@ -31,6 +31,7 @@ nav:
   - Guides:
       - guides/python-client.md
       - guides/notebooks.md
+      - guides/asyncio.md
       - guides/code.md
       - guides/swift-client.md
       - guides/python-objects.md

@@ -110,9 +110,9 @@ ROWS: dict[str, list[Row]] = {
         Row("a value for many calls", "Client.put; TaskView.put", "Client.put; TaskView.put"),
         Row(
             "without blocking",
-            "Client.submit_async; TaskView.submit_async",
+            "*_async*",
             "",
-            "Swift's `submit` is asynchronous",
+            "Swift's calls are asynchronous",
         ),
         Row(
             "type of the value", "", "Client.submit(as); Client.map(as); TaskNode(as); TaskView*(as)", _TYPED
@@ -185,7 +185,7 @@ ROWS: dict[str, list[Row]] = {
         Row("error", "Future.exception", "TaskOutcome.error"),
         Row(
             "forwarding the output of tasks",
-            "Client(forward_output)",
+            "Client(forward_output); show_output",
             "Client(forwardOutput); Client.makeEmbedded(forwardOutput)",
         ),
         Row(

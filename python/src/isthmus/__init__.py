@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 from ._base import backend_check as _backend_check  # noqa: F401 - it has to run before the other modules
 from ._batches import Batch
 from ._current_client import current, dask_get, get_client
+from ._link.output import show_output
 from ._memory import StoreMemory
 from ._outcomes import Outcome, Output
 from ._progress import progress
@@ -70,6 +71,7 @@ if TYPE_CHECKING:
     from ._actors.handle import Actor, ActorMethod
     from ._actors.listing import ActorStatus
     from ._actors.pool import ActorPool
+    from ._awaiting import as_completed_async, wait_async
     from ._cache.cache import Cache
     from ._code.stale import StaleCodeWarning
     from ._command import Command, CommandFailed, CommandResult, command
@@ -157,6 +159,7 @@ __all__ = [
     "VersionMismatch",
     "WorkerLost",
     "as_completed",
+    "as_completed_async",
     "command",
     "current",
     "dask_get",
@@ -167,9 +170,11 @@ __all__ = [
     "ml",
     "output",
     "progress",
+    "show_output",
     "swift",
     "task",
     "wait",
+    "wait_async",
 ]
 
 
@@ -207,7 +212,9 @@ _OF_PARTS = {
     "CommandResult": "_command",
     "StaleCodeWarning": "_code.stale",
     "Stream": "_streams.stream",
+    "as_completed_async": "_awaiting",
     "command": "_command",
+    "wait_async": "_awaiting",
 }
 
 if not TYPE_CHECKING:  # type checkers would accept any name

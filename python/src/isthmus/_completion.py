@@ -8,7 +8,10 @@ import time
 from collections.abc import Callable, Iterable, Iterator, KeysView, ValuesView
 from typing import Any
 
+from ._base import limits
+from ._base.durations import Duration, in_seconds
 from ._base.interrupts import is_interactive
+from ._base.threaded import stop_of_thread
 from .future import cancel_interrupted
 
 #: Polars installs a handler for Ctrl-C after which the system resumes a wait, unless that has a timeout.
@@ -16,13 +19,23 @@ _FOR_EVER_SECONDS = 1e9
 
 
 def wait(
-    fs: Iterable[Any], timeout: float | None = None, return_when: str = concurrent.futures.ALL_COMPLETED
+    fs: Iterable[Any], timeout: Duration | None = None, return_when: str = concurrent.futures.ALL_COMPLETED
 ) -> Any:
     """Wait for futures; see `concurrent.futures.wait`.
 
     If interrupted in a notebook or at a prompt, it cancels the unfinished futures; see `Future.result`.
     """
-    futures, timeout = set(fs), _FOR_EVER_SECONDS if timeout is None else timeout
+    futures, timeout = set(fs), _FOR_EVER_SECONDS if timeout is None else in_seconds(timeout)
+    stop, moment = stop_of_thread.get(), limits.FOLLOW_SECONDS
+    # For a coroutine, as in `gang_async`, look from time to time whether it was cancelled.
+    while stop is not None and timeout > moment:
+        stop.raise_if_cancelled()
+        began = time.monotonic()
+        waited = concurrent.futures.wait(futures, moment, return_when)
+        passed = time.monotonic() - began
+        if passed < moment or not waited.not_done:
+            return waited
+        timeout -= passed
     try:
         return concurrent.futures.wait(futures, timeout, return_when)
     except KeyboardInterrupt:
@@ -30,12 +43,12 @@ def wait(
         raise
 
 
-def as_completed(fs: Iterable[Any], timeout: float | None = None) -> Iterator[Any]:
+def as_completed(fs: Iterable[Any], timeout: Duration | None = None) -> Iterator[Any]:
     """Yield futures as they complete; see `concurrent.futures.as_completed`. They may have different clients.
 
     If interrupted in a notebook or at a prompt, it cancels the unfinished futures; see `Future.result`.
     """
-    timeout = _FOR_EVER_SECONDS if timeout is None else timeout
+    timeout = _FOR_EVER_SECONDS if timeout is None else in_seconds(timeout)
     if not is_interactive():
         yield from concurrent.futures.as_completed(fs, timeout)
         return
@@ -54,12 +67,13 @@ def as_completed(fs: Iterable[Any], timeout: float | None = None) -> Iterator[An
         del future
 
 
-def gather(futures: Any, timeout: float | None) -> Any:
+def gather(futures: Any, timeout: Duration | None) -> Any:
     """See `Client.gather`."""
+    timeout = in_seconds(timeout)
     deadline = None if timeout is None else time.monotonic() + timeout
     nested = list(futures) if isinstance(futures, Iterator | KeysView | ValuesView) else futures
     found: list[concurrent.futures.Future[Any]] = []
-    _replaced(nested, found.append)
+    replaced(nested, found.append)
     done, unfinished = wait(found, timeout, concurrent.futures.FIRST_EXCEPTION)
 
     def value(future: concurrent.futures.Future[Any]) -> Any:
@@ -73,20 +87,21 @@ def gather(futures: Any, timeout: float | None) -> Any:
         raise concurrent.futures.TimeoutError(
             f"{len(unfinished)} of {len(done) + len(unfinished)} tasks have not ended after {timeout} s"
         )
-    return _replaced(nested, value)
+    return replaced(nested, value)
 
 
-def _replaced(nested: Any, replace: Callable[[concurrent.futures.Future[Any]], Any]) -> Any:
+def replaced(nested: Any, replace: Callable[[concurrent.futures.Future[Any]], Any]) -> Any:
+    """A copy of nested containers in which each future is replaced."""
     if isinstance(nested, concurrent.futures.Future):
         return replace(nested)
     if isinstance(nested, dict):
         # A copy keeps the class, and the factory of a `defaultdict`.
         mapping = copy.copy(nested)
         for key, item in nested.items():
-            mapping[key] = _replaced(item, replace)
+            mapping[key] = replaced(item, replace)
         return mapping
     if type(nested) in {list, tuple, set, frozenset}:
-        return type(nested)(_replaced(item, replace) for item in nested)
+        return type(nested)(replaced(item, replace) for item in nested)
     if isinstance(nested, tuple) and hasattr(nested, "_fields"):
-        return type(nested)(*(_replaced(item, replace) for item in nested))
+        return type(nested)(*(replaced(item, replace) for item in nested))
     return nested

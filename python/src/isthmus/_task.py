@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, overload
 
 from isthmus_bridge.by_value import is_importable
 
+from ._base.results import AsyncResults
 from ._current import current
 from ._pickling.packing import PickledByName
 from .future import Future
@@ -68,6 +69,16 @@ class TaskFunction(PickledByName, Generic[P, R]):
     def map(self, *iterables: Iterable[Any], **how: Any) -> Iterator[R]:
         """Map the function over iterables with the current client; see `Client.map`."""
         results: Iterator[R] = current().map(self, *iterables, **how)
+        return results
+
+    async def submit_async(self, *args: Any, **kwargs: Any) -> Future[R]:
+        """Like `submit`, for event loops; see `Client.submit_async`."""
+        future: Future[R] = await current().submit_async(self, *args, **kwargs)
+        return future
+
+    def map_async(self, *iterables: Iterable[Any], **how: Any) -> AsyncResults[R]:
+        """Like `map`, for `async for`."""
+        results: AsyncResults[R] = current().map_async(self, *iterables, **how)
         return results
 
     def delayed(self, *args: Any, **kwargs: Any) -> Node[R]:
@@ -182,6 +193,11 @@ class Node(Generic[R]):
     def compute(self) -> R:
         """Compute the graph with the current client and return the value of this node."""
         value: R = current().compute(self).result()
+        return value
+
+    async def compute_async(self) -> R:
+        """Like `compute`, without blocking the event loop while the tasks run."""
+        value: R = await current().compute(self)
         return value
 
     def __reduce__(self) -> Any:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, cast
 
 from . import _batches, _memory
 from ._base import import_guard as _import_guard
+from ._base.durations import Duration, in_seconds
 from ._base.folder import FolderWatch
 from ._base.interrupts import is_interactive
 from ._client import metric_outlet as _metric_outlet
@@ -37,6 +38,7 @@ from ._code.stale import StaleWatch
 from ._completion import gather
 from ._current import enter, leave, offer
 from ._engine.engine import Engine
+from ._link.output import is_watched
 from ._methods.services import ServiceMethods
 from ._protocol.wire_fields import check_text
 from ._requests import questions as _questions
@@ -48,6 +50,7 @@ from .options import TaskOptions
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
+    from ._link.outage import Timeout
     from .options import Options
 
 #: Exceptions that interrupt a program. Under `asyncio.run`, Ctrl-C cancels the running task.
@@ -115,7 +118,7 @@ class Client(ShippingView, ServiceMethods, AwaitableMethods, Executor):  # type:
             waiting while the scheduler is restarted or replaced.
         forward_output: print the output of each task in this process when the task ends, each line prefixed
             with the task's name. Output that arrives faster than the terminal shows it is omitted here;
-            `future.output` has all of it.
+            `future.output` has all of it. Default: for an embedded cluster on a terminal or in a notebook.
         reconnect_timeout: seconds without a connection to the scheduler after which unfinished tasks end with
             `SessionLost`, which says what is known about each task. Until then, the client tries to reconnect
             and logs one warning (logger `isthmus`). After a successful reconnect, all tasks continue. None
@@ -149,14 +152,15 @@ class Client(ShippingView, ServiceMethods, AwaitableMethods, Executor):  # type:
         max_tasks_per_child: int | None = None,
         name: str = "",
         durability: Durability | None = None,
-        forward_output: bool = False,
-        reconnect_timeout: float | Literal["auto"] | None = "auto",
-        lease: float | None = None,
+        forward_output: bool | None = None,
+        reconnect_timeout: Duration | Literal["auto"] | None = "auto",
+        lease: Duration | None = None,
     ) -> None:
         slots = slots_of(slots, max_workers)
         address = None if address is None else joined(address)
         check_arguments(address, slots, python, swift, backends, initializer, keys, dashboard)
         check_autoscale(autoscale, address, max_workers)
+        reconnect_timeout, lease = cast("Timeout", in_seconds(reconnect_timeout)), in_seconds(lease)
         check_times(reconnect_timeout, lease)
         check_durability(durability, address)
         check_text("the name of a client", str(name))
@@ -182,6 +186,8 @@ class Client(ShippingView, ServiceMethods, AwaitableMethods, Executor):  # type:
             "forward_output": forward_output, "reconnect_timeout": reconnect_timeout, "lease": lease,
             "py_modules": shipment,
         }  # fmt: skip
+        if forward_output is None:
+            forward_output = cluster is not None and is_watched()
         make_session = partial(
             new_session, address, loaded, name=name, lease=lease, durability=durability,
             is_detached=isinstance(self, _DetachedClient), discards=isinstance(self, _DiscardingClient),
@@ -276,7 +282,7 @@ class Client(ShippingView, ServiceMethods, AwaitableMethods, Executor):  # type:
         """
         return TaskView(self, TaskOptions().changed({**options}))
 
-    def gather(self, futures: Any, timeout: float | None = None) -> Any:
+    def gather(self, futures: Any, timeout: Duration | None = None) -> Any:
         """The values of futures: `gather([a, {"b": b}])` is `[a.result(), {"b": b.result()}]`.
 
         Futures are found in lists, tuples, sets and the values of dicts, at any depth; anything else stays as
@@ -313,7 +319,7 @@ class Client(ShippingView, ServiceMethods, AwaitableMethods, Executor):  # type:
         """What the accepted tasks of this client survive: "none", "journal" or "redis"."""
         return cast("Durability", self._engine.link.durability)
 
-    def flush(self, timeout: float | None = None) -> None:
+    def flush(self, timeout: Duration | None = None) -> None:
         """Wait until the scheduler has accepted all tasks that were submitted so far.
 
         If the session is durable, they are in its store then. A task that was refused has the error in its
@@ -321,7 +327,7 @@ class Client(ShippingView, ServiceMethods, AwaitableMethods, Executor):  # type:
         `TimeoutError` after `timeout` seconds, and the reason if the session is lost.
         """
         self._leave_parent()
-        _questions.flush(self._engine, self._submitter, timeout)
+        _questions.flush(self._engine, self._submitter, in_seconds(timeout))
 
     def detached(self, name: str | None = None, *, discard_results: bool = False) -> Client:
         """A new client of the same cluster, whose tasks outlive it. `attach(name)` finds them later.

@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from isthmus_bridge.dependencies import dependency
 
 from . import _outcomes as outcomes
+from ._base.durations import Duration, in_seconds
 from ._base.limits import INLINE_BYTES_MAX
 from ._hyperlink import as_html
 from ._ledger import (
@@ -177,7 +178,7 @@ class Future(Entry[T], pickling.Dependency):
         state = self._state
         return state == FINISHED or state == CANCELLED_AND_NOTIFIED
 
-    def result(self, timeout: float | None = None) -> T:
+    def result(self, timeout: Duration | None = None) -> T:
         """The value of the task. Waits for at most `timeout` seconds.
 
         A large value stays in the cluster until it is requested by this method, by a callback or by an
@@ -192,7 +193,7 @@ class Future(Entry[T], pickling.Dependency):
         """
         stage = self._stage
         if stage == NOTHING or stage == UNFETCHED:
-            self._arrive(timeout)
+            self._arrive(None if timeout is None else in_seconds(timeout))
             stage = self._stage
         if stage == PICKLED or stage == RAW:
             stage = self._load()
@@ -207,14 +208,14 @@ class Future(Entry[T], pickling.Dependency):
             # The traceback refers to this frame. Remove the future from the frame to avoid a reference cycle.
             self = None  # type: ignore[assignment]
 
-    def exception(self, timeout: float | None = None) -> BaseException | None:
+    def exception(self, timeout: Duration | None = None) -> BaseException | None:
         """The exception that `result` would raise, or None. Waits for at most `timeout` seconds.
 
         A large value stays in the cluster (see `result`). In this case None is returned, because the task is
         known to have ended with a value. Only `result` can detect that the value cannot be unpickled here.
         """
         if self._stage == NOTHING:
-            self._wait(timeout)
+            self._wait(in_seconds(timeout))
         stage = self._stage
         if stage == PICKLED or stage == RAW:
             stage = self._load()

@@ -10,6 +10,7 @@ from typing import Any, Final, Literal, NamedTuple, TypedDict, get_args
 
 from . import _requirements as requirements
 from ._base import limits
+from ._base.durations import Duration, in_seconds
 from ._protocol.wire import FieldValue
 from ._protocol.wire_fields import check_text
 from .errors import LimitExceeded
@@ -31,13 +32,13 @@ ExceptionName = type[BaseException] | str
 class ServeOptions(TypedDict, total=False):
     """The options of `Queue.serve`, which has a parameter `concurrency` of its own."""
 
-    timeout: float | None
-    deadline: float | None
-    grace: float | None
+    timeout: Duration | None
+    deadline: Duration | None
+    grace: Duration | None
     retries: int | None
     retry_on: ExceptionName | tuple[ExceptionName, ...] | None
-    backoff: float | None
-    backoff_max: float | None
+    backoff: Duration | None
+    backoff_max: Duration | None
     idempotent: bool | None
     replicas: int | None
     name: str | None
@@ -117,8 +118,8 @@ class TaskOptions:
 
     def __post_init__(self) -> None:
         """Refuse invalid values here, and not only at a worker."""
-        _check_seconds("timeout", self.timeout)
-        for name in ("grace", "deadline", "backoff", "backoff_max"):
+        for name in ("timeout", "grace", "deadline", "backoff", "backoff_max"):
+            object.__setattr__(self, name, in_seconds(getattr(self, name)))
             _check_seconds(name, getattr(self, name))
         _check_integer("retries", self.retries, 0, 2**31)
         _check_integer("priority", self.priority, -limits.PRIORITY_MAX, limits.PRIORITY_MAX + 1)
@@ -285,7 +286,7 @@ def _check_seconds(name: str, value: float | None) -> None:
     if value is None:
         return
     if isinstance(value, bool) or not isinstance(value, (int, float)):
-        raise TypeError(f"{name} is a number of seconds, not {value!r}")
+        raise TypeError(f"{name} is a number of seconds or a timedelta, not {value!r}")
     if not 0 <= value * 1000 <= _MILLISECONDS_MAX:
         raise ValueError(f"{name} is between 0 and {_MILLISECONDS_MAX // 1000} seconds, not {value!r}")
 

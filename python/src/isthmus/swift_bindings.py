@@ -17,6 +17,7 @@ from isthmus_bridge import hints
 
 from ._actors.creation import Settings
 from ._actors.handle import Actor
+from ._base.durations import Duration
 from ._ledger import VALUE
 from ._methods.actors import recipe_of
 from ._streams.stream import Stream
@@ -65,7 +66,7 @@ class ActorSettings(TypedDict, total=False):
 class MapSettings(TypedDict, total=False):
     """See `Client.map`."""
 
-    timeout: float | None
+    timeout: Duration | None
     chunksize: int | None
     buffersize: int | None
     progress: bool | str
@@ -105,7 +106,7 @@ class _TypedFuture(Future[Any]):
     __slots__ = ()
     _typed_as: _Result
 
-    def result(self, timeout: float | None = None) -> Any:
+    def result(self, timeout: Duration | None = None) -> Any:
         own = vars(self)
         try:
             if "_built" not in own:
@@ -116,7 +117,7 @@ class _TypedFuture(Future[Any]):
             # As in `Future.result`, this avoids a cycle through the traceback.
             del self, own
 
-    def exception(self, timeout: float | None = None) -> BaseException | None:
+    def exception(self, timeout: Duration | None = None) -> BaseException | None:
         error = super().exception(timeout)
         if self._stage == VALUE:
             try:

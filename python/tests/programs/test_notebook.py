@@ -193,7 +193,6 @@ def test_client_and_future_are_shown_as_html(notebook: Notebook) -> None:
     assert "<" in notebook.run("future = client.submit(abs, -1)\nfuture.result()\nfuture")
 
 
-def test_output_of_tasks_is_shown_in_the_cell_on_request(notebook: Notebook) -> None:
-    notebook.run("loud = isthmus.Client(slots=1, forward_output=True)")
-    text = notebook.run("loud.submit(print, 'at work').result()\nloud.shutdown()")
-    assert "at work" in text
+def test_output_of_tasks_is_shown_in_their_cell(notebook: Notebook) -> None:
+    for number in range(3):
+        assert notebook.run(f"client.submit(print, {number}).result()").strip() == f"[print] {number}"

@@ -6,6 +6,7 @@ import os
 import pty
 import select
 import signal
+import subprocess
 import sys
 import textwrap
 import time
@@ -208,12 +209,33 @@ def test_a_stopped_script_continues(start: Callable[[str], Terminal], tmp_path: 
     assert terminal.ended() == 0
 
 
-def test_output_of_tasks_is_shown_on_request(start: Callable[[str], Terminal]) -> None:
+def test_output_is_shown_once_and_not_in_a_pipe(start: Callable[[str], Terminal], tmp_path: Path) -> None:
     terminal = start("""
         import isthmus
         if __name__ == "__main__":
-            with isthmus.Client(slots=1, forward_output=True) as client:
-                client.submit(print, "at work").result()
+            with isthmus.Client(slots=1) as client:
+                client.submit(print, "of a task").result()
+                list(client.map(print, ["of a map"]))
+                client.get({"a": (print, "of a node"), "b": (str, "a"), "c": (max, "b", (str, "a"))}, "c")
+                client.gang(lambda rank: print("of a gang"), size=1)
+                with isthmus.Client(client.address) as other:
+                    other.submit(print, "hidden").result()
+            with isthmus.Client(slots=1, forward_output=False) as client:
+                client.submit(print, "hidden").result()
+            print("the end")
     """)
-    terminal.shows("at work")
+    terminal.shows("the end")
     assert terminal.ended() == 0
+    shown = [line.rpartition("] ")[2] for line in terminal.screen.splitlines()]
+    assert shown == ["of a task", "of a map", "of a node", "of a gang", "the end"]
+    piped = subprocess.check_output([sys.executable, tmp_path / "script.py"], timeout=DEADLINE_SECONDS)
+    assert piped == b"of a gang\nthe end\n"
+
+
+def test_swift_shows_output_too(start: Callable[[str], Terminal]) -> None:
+    built = ROOT / ".build" / "release"
+    command = [str(built / "TestFunctions"), "embedded", sys.executable, str(built / "isthmus")]
+    terminal = start(f"import os; os.execv({command[0]!r}, {command!r})")
+    terminal.shows("the end")
+    assert terminal.screen.count("at work") == 1
+    assert subprocess.check_output(command, timeout=DEADLINE_SECONDS) == b"the end\n"

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge import actors
 
+from .._base.durations import Duration
+from .._base.results import AsyncResults
+from .._base.threaded import ThreadedCall, leave_block
 from ..future import Future
 from .about import read_about
 from .mapping import Spreader
@@ -21,7 +25,7 @@ if TYPE_CHECKING:
     from ..options import Options
 
 #: The methods of a handle. Those of the actor's class have precedence.
-_OWN: Final = frozenset({"close", "kill", "method", "options"})
+_OWN: Final = frozenset({"close", "close_async", "kill", "kill_async", "method", "options"})
 
 
 class ActorMethod:
@@ -50,12 +54,18 @@ class ActorMethod:
         return start(self._target.view(), self._target.function, (self._method, *args), kwargs)
 
     def map(
-        self, *iterables: Iterable[Any], timeout: float | None = None, buffersize: int | None = None
+        self, *iterables: Iterable[Any], timeout: Duration | None = None, buffersize: int | None = None
     ) -> Iterator[Any]:
         """Call the method for each element; see `ActorPool.map`."""
         found = request(self._target.client(), "find", self._target.id).result()
         spreader = Spreader([self._target], found["concurrency"] if found else 1)
         return spreader.map(self._method, iterables, timeout, buffersize)
+
+    def map_async(
+        self, *iterables: Iterable[Any], timeout: Duration | None = None, buffersize: int | None = None
+    ) -> AsyncResults[Any]:
+        """Like `map`, for `async for`."""
+        return AsyncResults(partial(self.map, *iterables, timeout=timeout, buffersize=buffersize))
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Actor.method, (Actor(self._target), self._method)
@@ -122,6 +132,22 @@ class Actor:
 
     def __dir__(self) -> list[str]:
         return sorted({*super().__dir__(), *(self._target.about.methods or ())})
+
+    async def close_async(self) -> None:
+        """Like `close`, without blocking the event loop. It goes on if this is cancelled."""
+        await ThreadedCall(partial(Actor.close, self)).result()
+
+    async def kill_async(self) -> None:
+        """Like `kill`, without blocking the event loop. It goes on if this is cancelled."""
+        await ThreadedCall(partial(Actor.kill, self)).result()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        await leave_block(self, kind, error, trace)
 
     def __enter__(self) -> Self:
         return self

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any
 
+from .._base.durations import Duration
 from .._engine.waiting import Condition
 from .._services.handle import check_integer, engine_of
 from .._services.steps import checked_timeout
@@ -51,7 +52,11 @@ class Spreader:
         return best
 
     def map(
-        self, method: str, iterables: tuple[Iterable[Any], ...], timeout: float | None, buffersize: int | None
+        self,
+        method: str,
+        iterables: tuple[Iterable[Any], ...],
+        timeout: Duration | None,
+        buffersize: int | None,
     ) -> Iterator[Any]:
         """See `ActorPool.map`."""
         if not iterables:

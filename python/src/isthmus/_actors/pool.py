@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import actors
 
+from .._base.durations import Duration
+from .._base.results import AsyncResults
+from .._base.threaded import ThreadedCall, leave_block
 from ..future import Future
 from .handle import Actor
 from .mapping import Spreader
@@ -35,7 +39,7 @@ class ActorPool:
         method: str,
         /,
         *iterables: Iterable[Any],
-        timeout: float | None = None,
+        timeout: Duration | None = None,
         buffersize: int | None = None,
     ) -> Iterator[Any]:
         """Call the method with this name for each element, and return the results in order.
@@ -46,6 +50,17 @@ class ActorPool:
         """
         self._check(method)
         return self._spreader.map(method, iterables, timeout, buffersize)
+
+    def map_async(
+        self,
+        method: str,
+        /,
+        *iterables: Iterable[Any],
+        timeout: Duration | None = None,
+        buffersize: int | None = None,
+    ) -> AsyncResults[Any]:
+        """Like `map`, for `async for`."""
+        return AsyncResults(partial(self.map, method, *iterables, timeout=timeout, buffersize=buffersize))
 
     def _check(self, method: object) -> None:
         about = self._spreader.targets[0].about
@@ -63,6 +78,22 @@ class ActorPool:
         """End the actors now."""
         for actor in self.actors:
             Actor.kill(actor)
+
+    async def close_async(self) -> None:
+        """Like `close`, without blocking the event loop. It goes on if this is cancelled."""
+        await ThreadedCall(partial(ActorPool.close, self)).result()
+
+    async def kill_async(self) -> None:
+        """Like `kill`, without blocking the event loop. It goes on if this is cancelled."""
+        await ThreadedCall(partial(ActorPool.kill, self)).result()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        await leave_block(self, kind, error, trace)
 
     def __enter__(self) -> Self:
         return self

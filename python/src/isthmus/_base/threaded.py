@@ -27,9 +27,9 @@ T = TypeVar("T")
 class Stop:
     """Tells a thread that the coroutine for which it waits was cancelled; see `CancellationCheck`."""
 
-    def __init__(self) -> None:
-        self.task = asyncio.current_task()
-        self.is_asked = False
+    #: Not None, which tells a wait that there is something to check.
+    task = True
+    is_asked = False
 
     def raise_if_cancelled(self) -> None:
         """Raise `CancelledError` once, because the thread may wait again while it cleans up."""
@@ -135,6 +135,15 @@ async def request(call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) ->
         made.future.cancel()
 
 
+async def leave_block(manager: Any, *exception: object) -> None:
+    """The `__aexit__` for an `__exit__` that waits for tasks. They belong to the block, and end with it."""
+    try:
+        await ThreadedCall(functools.partial(manager.__exit__, *exception)).result()
+    except asyncio.CancelledError:
+        await ThreadedCall(functools.partial(manager.__exit__, asyncio.CancelledError, None, None)).result()
+        raise
+
+
 def awaitable(
     method: Callable[Concatenate[S, P], T], *, waits_for_tasks: bool = False
 ) -> Callable[Concatenate[S, P], Coroutine[Any, Any, T]]:
@@ -144,13 +153,18 @@ def awaitable(
     """
     name = method.__name__
 
-    @functools.wraps(method)
     async def form(self: S, /, *args: P.args, **kwargs: P.kwargs) -> T:
         # A subclass may have replaced the method.
         call: Callable[[], T] = functools.partial(getattr(type(self), name), self, *args, **kwargs)
         return await (ThreadedCall(call).result(stops=True) if waits_for_tasks else request(call))
 
+    named_after(method, form)
+    return form
+
+
+def named_after(method: Callable[..., object], form: Callable[..., object]) -> None:
+    """Give an awaitable form the name and the parameters of its method."""
+    functools.update_wrapper(form, method)
     form.__name__ += "_async"
     form.__qualname__ += "_async"
-    form.__doc__ = f"Like `{name}`, without blocking the event loop."
-    return form
+    form.__doc__ = f"Like `{method.__name__}`, without blocking the event loop."

@@ -11,6 +11,7 @@ from datetime import timedelta
 from typing import Any, Generic, Literal, TypeAlias, TypeVar, cast, get_args, overload
 
 from .._base import limits
+from .._base.threaded import awaitable
 from .._services.codec import Codec, check_codec
 from .._services.handle import Owner, check_integer, microseconds
 from .._services.locks import Lock
@@ -171,6 +172,8 @@ class Cache(Generic[T]):
     def destroy(self) -> None:
         """Remove the cache with its settings. A handle that is used afterwards makes it again."""
         self._link.drop()
+
+    destroy_async = awaitable(destroy)
 
     def _write(self, verb: int, items: list[Item], number: int = 0, ttl_ns: int = 0) -> Steps[Reply]:
         memory = self._link.memory

@@ -98,7 +98,7 @@ def check_times(timeout: Timeout, lease: float | None) -> None:
     reconnect_timeout: Any = None if timeout == "auto" else timeout
     for name, value in (("reconnect_timeout", reconnect_timeout), ("lease", lease)):
         if value is not None and (isinstance(value, bool) or not isinstance(value, (int, float))):
-            raise TypeError(f"{name} is a number of seconds, not {value!r}")
+            raise TypeError(f"{name} is a number of seconds or a timedelta, not {value!r}")
     if reconnect_timeout is not None and not reconnect_timeout > 0:
         raise ValueError("reconnect_timeout must be greater than 0, or None to wait for ever")
     if lease is not None and not limits.LEASE_SECONDS_MIN <= lease <= limits.LEASE_SECONDS_MAX:

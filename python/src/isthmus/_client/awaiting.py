@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar
 
+from .._awaiting import gather_async
 from .._base.durations import Duration
-from .._base.threaded import ThreadedCall, request
+from .._base.threaded import ThreadedCall, leave_block, request
 from .._batches import Batch
 from .._current import enter, leave
 from .._memory import StoreMemory
@@ -45,13 +45,7 @@ class AwaitableMethods:
     ) -> Literal[False]:
         """Like the end of a `with` block, without blocking the event loop."""
         leave(self)
-        end = self._blocking.__exit__
-        try:
-            await ThreadedCall(partial(end, kind, error, trace)).result()
-        except asyncio.CancelledError:
-            # The tasks belong to the block, and end with it.
-            await ThreadedCall(partial(end, asyncio.CancelledError, None, None)).result()
-            raise
+        await leave_block(self, kind, error, trace)
         return False
 
     async def shutdown_async(self, *, cancel_futures: bool = False) -> None:
@@ -62,6 +56,10 @@ class AwaitableMethods:
         """Like `close`, without blocking the event loop."""
         leave(self)
         await ThreadedCall(self._blocking.close).result()
+
+    async def gather_async(self, futures: Any, timeout: Duration | None = None) -> Any:
+        """Like `gather`, without blocking the event loop. If this is cancelled, the tasks go on."""
+        return await gather_async(futures, timeout)
 
     async def flush_async(self, timeout: Duration | None = None) -> None:
         """Like `flush`, without blocking the event loop."""

@@ -5,13 +5,16 @@ from __future__ import annotations
 import asyncio
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from isthmus_bridge.references import Reference, are_possible, replaced
 
 from .._base import limits
+from .._base.durations import Duration, in_seconds
+from .._base.results import AsyncResults
+from .._base.threaded import awaitable
 from .._batches import map_calls
 from .._engine.engine import Engine
 from .._graph.run import compute, start
@@ -34,6 +37,7 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from .._signatures.argument_types import DaskCollection
+    from .._signatures.calls import Reading
     from ..options import Options
 
 T = TypeVar("T")
@@ -151,7 +155,7 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
             self,
             fn: Callable[..., T] | SwiftFunction,
             *iterables: Iterable[Any],
-            timeout: float | None = None,
+            timeout: Duration | None = None,
             chunksize: int | None = None,
             buffersize: int | None = None,
             progress: bool | str = False,
@@ -176,6 +180,7 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
             A detached client submits all calls at once, each as a task of its own, and cancels none.
             """
             self._leave_parent()
+            timeout = in_seconds(timeout)
             if self._engine.ledger.detached:
                 results = map_calls(partial(self.submit, fn), iterables, timeout, buffersize)
             else:
@@ -184,6 +189,13 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
                     fn, iterables, timeout, chunksize, buffersize,
                 )  # fmt: skip
             return shown(results, iterables, progress, fn) if progress else results
+
+    def map_async(
+        self, fn: Callable[..., Coroutine[Any, Any, T] | T], *iterables: Iterable[Any], **how: Unpack[Reading]
+    ) -> AsyncResults[T]:
+        """Like `map`, for `async for`. The calls and the `timeout` begin with the iteration."""
+        start: Callable[..., Iterator[T]] = self.map
+        return AsyncResults(partial(start, fn, *iterables, **how))
 
     def put(self, value: T, /) -> Future[T]:
         """Send a value to the cluster once. The future stands for it in the arguments of any number of calls.
@@ -221,6 +233,8 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
         return compute(self._engine, self._submitter, self._task_options, graph, keys, callbacks)
 
     dask_get = get
+    put_async = awaitable(put)
+    get_async = awaitable(get, waits_for_tasks=True)  # type: ignore[arg-type]
 
     @overload
     def compute(self, nodes: Node[T], **options: Unpack[Options]) -> Future[T]: ...

@@ -24,6 +24,7 @@ import time
 from collections.abc import Callable
 
 from .._base import limits
+from .._base.threaded import Stop, stop_of_thread
 from .._ledger import sleep_until_done
 from .._link.link import Link
 from ..future import Arrival, Awaited, Future
@@ -76,7 +77,7 @@ class Lead:
         if awaited.done():
             return True
         deadline = None if timeout is None else _monotonic() + timeout
-        cancellation = None if running_loop() is None else CancellationCheck()
+        cancellation = stop_of_thread.get() if running_loop() is None else CancellationCheck()
         if self._ledger.link_lock._is_owned() or self._ledger.is_changing_here():
             # Driving the link needs these locks.
             raise RuntimeError(
@@ -110,7 +111,7 @@ class Lead:
                 return True
 
     def _drive(
-        self, awaited: Awaited, deadline: float | None, cancellation: CancellationCheck | None
+        self, awaited: Awaited, deadline: float | None, cancellation: CancellationCheck | Stop | None
     ) -> bool:
         """Drive the link as the leader. Returns false when the time is up or the client has ended."""
         link, lock = self._link, self._ledger.link_lock

@@ -1,17 +1,53 @@
-"""Prints the output of tasks in the client's process: `Client(forward_output=True)`."""
+"""Prints the output of tasks in the client's process; see `forward_output` of `Client`."""
 
 from __future__ import annotations
 
 import sys
 import threading
 from collections import deque
-from typing import Any
+from contextlib import suppress
+from contextvars import copy_context
+from typing import Any, Protocol
 
 from .._base import limits
 from .._ledger import label_of
 from .._outcomes import Output, RawOutcome, decode
 from ..future import Future
 from .outbox import Outbox
+
+
+def is_watched() -> bool:
+    """Whether a person reads what this program prints: on a terminal, or in a notebook."""
+    try:
+        return sys.stdout.isatty() or hasattr(_shell(), "kernel")
+    except (AttributeError, ValueError):
+        # There is no such stream, or it was closed.
+        return False
+
+
+def _shell() -> Any:
+    ipython = sys.modules.get("IPython")
+    return None if ipython is None else ipython.get_ipython()
+
+
+class _Owned(Protocol):
+    """A future."""
+
+    _owner: Any
+
+
+def show_output(future: Future[Any]) -> None:
+    """Print the output of a task here, unless its client forwards it. Waits until the task has ended."""
+    owned: _Owned = future
+    output = future.output
+    if owned._owner.link.receiver.forwarder is not None:
+        return
+    for text, stream in ((output.stdout, sys.stdout), (output.stderr, sys.stderr)):
+        if text:
+            # A closed or missing stream must not stop the work.
+            with suppress(OSError, ValueError, AttributeError):
+                stream.write(text)
+                stream.flush()
 
 
 class Forwarder:
@@ -26,6 +62,13 @@ class Forwarder:
         self._bytes = self._dropped = 0
         self._closed = False
         self._changed = threading.Condition()
+        self._is_showing = False
+        #: A notebook tells by this in which cell the output of a thread belongs.
+        self._context = copy_context()
+        self._shell = _shell()
+        if self._shell is not None:
+            self._shell.events.register("pre_execute", self._cell_begins)
+            self._shell.events.register("post_execute", self._cell_ends)
         self._thread = threading.Thread(target=self._run, name="isthmus-output", daemon=True)
         self._thread.start()
 
@@ -38,14 +81,26 @@ class Forwarder:
                 return
             self._bytes += len(raw.body)
             self._waiting.append((name, raw))
-            self._changed.notify()
+            self._changed.notify_all()
 
     def close(self) -> None:
         """Print the remaining output, for a limited time."""
         with self._changed:
             self._closed = True
-            self._changed.notify()
+            self._changed.notify_all()
         self._thread.join(limits.STOP_SECONDS)
+        shell, self._shell = self._shell, None
+        if shell is not None:
+            shell.events.unregister("pre_execute", self._cell_begins)
+            shell.events.unregister("post_execute", self._cell_ends)
+
+    def _cell_begins(self) -> None:
+        self._context = copy_context()
+
+    def _cell_ends(self) -> None:
+        """What is printed later would be missing in the saved notebook, or stand in the next cell."""
+        with self._changed:
+            self._changed.wait_for(lambda: not self._waiting and not self._is_showing, limits.STOP_SECONDS)
 
     def _name(self, function: int, options: int) -> str:
         given = self._outbox.option_sets[options].name
@@ -60,14 +115,17 @@ class Forwarder:
     def _run(self) -> None:
         while True:
             with self._changed:
+                self._is_showing = False
+                self._changed.notify_all()
                 while not self._waiting and not self._closed:
                     self._changed.wait()
                 if not self._waiting:
                     return
+                self._is_showing = True
                 name, raw = self._waiting.popleft()
                 self._bytes -= len(raw.body)
                 dropped, self._dropped = self._dropped, 0
-            self._show(name, decode(raw)[0].output)
+            self._context.run(self._show, name, decode(raw)[0].output)
             if dropped:
                 words = f"the output of {dropped} tasks came faster than it could be shown; see future.output"
                 _write("isthmus", words, sys.stderr)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+from .._base.threaded import awaitable, request
+
 if TYPE_CHECKING:
     from .._actors.creation import Recipe, Settings
     from .._actors.handle import Actor
@@ -96,6 +98,16 @@ class ActorMethods:
         from .._actors.listing import listed
 
         return listed(self._root())
+
+    async def actor_async(self, cls: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Actor:
+        """Like `actor`, without blocking the event loop while the scheduler looks at the name."""
+        if kwargs.get("name") is None:
+            # This does not wait. In a thread, a cancellation could leave an actor that nobody knows.
+            return self.actor(cls, *args, **kwargs)
+        return await request(self.actor, cls, *args, **kwargs)
+
+    get_actor_async = awaitable(get_actor)
+    actors_async = awaitable(actors)
 
 
 def recipe_of(view: ActorMethods, cls: Callable[..., Any], settings: Settings) -> Recipe:

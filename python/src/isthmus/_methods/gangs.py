@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from .._base.durations import Duration, in_seconds
+from .._base.threaded import awaitable
 from .._task import TaskFunction
 from ..options import SwiftFunction, TaskOptions
 
@@ -27,7 +29,7 @@ class GangMethods:
         *args: Any,
         size: int,
         restarts: float = 0,
-        start_timeout: float | None = None,
+        start_timeout: Duration | None = None,
         **kwargs: Any,
     ) -> list[T]:
         """Call `fn(rank, *args, **kwargs)` in `size` processes at once, and wait for their results.
@@ -61,4 +63,6 @@ class GangMethods:
         given = {name: value for name, value in vars(options).items() if value is not None}
         demand = Demand(*(dict(given.pop(name, ())) for name in ("resources", "affinity", "anti_affinity")))
         client: Any = getattr(self, "_client", self)
-        return Gang(client, demand, given, size, restarts, start_timeout).run(fn, args, kwargs)
+        return Gang(client, demand, given, size, restarts, in_seconds(start_timeout)).run(fn, args, kwargs)
+
+    gang_async = awaitable(gang, waits_for_tasks=True)

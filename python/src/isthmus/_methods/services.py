@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Literal, cast
 
+from .._base.threaded import awaitable
 from .._engine.engine import Engine
 from .._requirements import parse_size
 
@@ -176,3 +177,10 @@ class ServiceMethods:
         from .._services.schedules import Schedule
 
         return Schedule(self, name).remove()
+
+    queue_async = awaitable(queue)
+    topic_async = awaitable(topic)
+    cache_async = awaitable(cache)
+    schedule_async = awaitable(schedule)
+    schedules_async = awaitable(schedules)
+    unschedule_async = awaitable(unschedule)

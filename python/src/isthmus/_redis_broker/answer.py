@@ -12,6 +12,7 @@ from concurrent import futures
 from typing import Any, Final, TypeVar
 
 from .._base import limits
+from .._base.durations import Duration, in_seconds
 from .._engine.blocking import BlockedTask
 from .._services.confirmation import Confirmation
 
@@ -54,14 +55,14 @@ class Answer(Confirmation[T]):
         """Whether it has failed, and the program has not asked."""
         return self._failure is not None and not self._failure.is_seen
 
-    def result(self, timeout: float | None = None) -> T:
+    def result(self, timeout: Duration | None = None) -> T:
         """See `concurrent.futures.Future`."""
         self.exception(timeout)
         return super().result()
 
-    def exception(self, timeout: float | None = None) -> BaseException | None:
+    def exception(self, timeout: Duration | None = None) -> BaseException | None:
         """See `concurrent.futures.Future`."""
-        error = super().exception(self._lend(timeout))
+        error = super().exception(self._lend(in_seconds(timeout)))
         if self._failure is not None:
             self._failure.is_seen = True
         return error

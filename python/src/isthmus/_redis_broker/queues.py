@@ -120,6 +120,8 @@ class RedisConsumer(Consumer[T]):
 class RedisQueue(Queue[T]):
     """A `Queue` in Redis. The ids of its messages are texts. It has no priorities and no `serve`."""
 
+    _has_window = False
+
     def __init__(self, client: Owner | None, url: str, name: str, codec: Any = None) -> None:
         super().__init__(client, name)
         self._port = Port(client, url, "queue", name, codec)

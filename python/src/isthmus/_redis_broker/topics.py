@@ -79,6 +79,8 @@ class RedisSubscription(Subscription[T]):
 class RedisTopic(Topic[T]):
     """A `Topic` in Redis."""
 
+    _has_window = False
+
     def __init__(self, client: Owner | None, url: str, name: str, codec: Any = None) -> None:
         super().__init__(client, name)
         self._port = Port(client, url, "topic", name, codec)

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from isthmus_bridge import neutral
 
 from .._base import limits
+from .._base.durations import Duration, in_seconds
 from .._engine.engine import Engine
 from .._engine.subtasks import Attempt
 from .._ledger import EXCEPTION, NOTHING, RAW, VALUE, Entry, outcome_lock
@@ -218,7 +219,7 @@ class Call(Entry[T], Confirmation[T]):
         """Whether it is not confirmed yet."""
         return self._stage == NOTHING
 
-    def result(self, timeout: float | None = None) -> T:
+    def result(self, timeout: Duration | None = None) -> T:
         """The value of the reply. Waits for at most `timeout` seconds."""
         error = self.exception(timeout)
         if error is not None:
@@ -233,8 +234,9 @@ class Call(Entry[T], Confirmation[T]):
         value: T = self._data
         return value
 
-    def exception(self, timeout: float | None = None) -> BaseException | None:
+    def exception(self, timeout: Duration | None = None) -> BaseException | None:
         """The exception that `result` would raise, or None. Waits for at most `timeout` seconds."""
+        timeout = in_seconds(timeout)
         if self._stage == NOTHING and not wait_for_confirmation(self.table.engine, Reply(self), timeout):
             raise FutureTimeoutError(f"{self.what or 'the call'} was not confirmed within {timeout} seconds")
         unseen = self._unseen

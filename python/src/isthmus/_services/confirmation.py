@@ -7,6 +7,8 @@ from collections.abc import Generator
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
+from .._base.durations import Duration, in_seconds
+
 T = TypeVar("T")
 
 
@@ -16,6 +18,14 @@ class Confirmation(Future[T]):
     def cancel(self) -> bool:
         """Return false: the request is on its way, and cannot be taken back."""
         return False
+
+    def result(self, timeout: Duration | None = None) -> T:
+        """The value of the reply. Waits for at most `timeout` seconds."""
+        return super().result(in_seconds(timeout))
+
+    def exception(self, timeout: Duration | None = None) -> BaseException | None:
+        """The exception that `result` would raise, or None. Waits for at most `timeout` seconds."""
+        return super().exception(in_seconds(timeout))
 
     def __await__(self) -> Generator[Any, None, T]:
         return asyncio.wrap_future(self).__await__()

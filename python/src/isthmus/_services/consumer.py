@@ -72,6 +72,10 @@ class Consumer(Generic[T]):
     def __exit__(self, *_: object) -> None:
         self.close()
 
+    async def aclose(self) -> None:
+        """Like `close`, without blocking the event loop."""
+        await self.__aexit__()
+
     async def __aenter__(self) -> Self:
         return self
 

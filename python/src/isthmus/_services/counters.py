@@ -21,14 +21,28 @@ class Counter(Handle):
         check_integer("amount", amount)
         return int(self._ask("add", amount=amount))
 
+    async def add_async(self, amount: int = 1) -> int:
+        """Like `add`, without blocking the event loop."""
+        check_integer("amount", amount)
+        return int(await self._ask_async("add", amount=amount))
+
     def get(self) -> int:
         """The present value."""
         return int(self._ask("get"))
+
+    async def get_async(self) -> int:
+        """Like `get`, without blocking the event loop."""
+        return int(await self._ask_async("get"))
 
     def set(self, value: int) -> int:
         """Replace the value. Returns the one before."""
         check_integer("value", value)
         return int(self._ask("set", value=value))
+
+    async def set_async(self, value: int) -> int:
+        """Like `set`, without blocking the event loop."""
+        check_integer("value", value)
+        return int(await self._ask_async("set", value=value))
 
     def wait(self, at_least: int, timeout: float | timedelta | None = None) -> int:
         """Wait until the value is at least this large, and return it. Raises `TimeoutError`."""
@@ -59,13 +73,25 @@ class Event(Handle):
         """Set the flag, and wake all who wait."""
         self._ask("set", value=1)
 
+    async def set_async(self) -> None:
+        """Like `set`, without blocking the event loop."""
+        await self._ask_async("set", value=1)
+
     def clear(self) -> None:
         """Reset the flag."""
         self._ask("set", value=0)
 
+    async def clear_async(self) -> None:
+        """Like `clear`, without blocking the event loop."""
+        await self._ask_async("set", value=0)
+
     def is_set(self) -> bool:
         """Whether the flag is set."""
         return bool(self._ask("get"))
+
+    async def is_set_async(self) -> bool:
+        """Like `is_set`, without blocking the event loop."""
+        return bool(await self._ask_async("get"))
 
     def wait(self, timeout: float | timedelta | None = None) -> bool:
         """Wait until the flag is set. Returns false after `timeout` seconds."""

@@ -15,7 +15,7 @@ from .._engine.engine import Engine
 from .._protocol import service_records as records
 from .call import Call
 from .calls import Calls
-from .steps import Steps, ask, run
+from .steps import Steps, ask, run, run_async
 
 C = TypeVar("C", bound=Call[Any])
 
@@ -124,6 +124,13 @@ class Handle:
     def _ask(self, verb: str, payloads: bytes = b"", /, **arguments: object) -> Any:
         """Make a call that the scheduler answers at once, and return its value."""
         return self._answer(verb, payloads, arguments).result()
+
+    async def _ask_async(self, verb: str, /, **arguments: object) -> Any:
+        """Like `_ask`, without blocking the event loop."""
+        calls = self._calls()
+        call: Call[Any] = Call(calls, records.call_body(self._service, verb, self.name, packed(arguments)))
+        await run_async(ask(calls, call))
+        return call.result()
 
     def _answer(self, verb: str, payloads: bytes, arguments: Mapping[str, object]) -> Call[Any]:
         calls = self._calls()

@@ -55,6 +55,12 @@ class Held:
             raise NotHeld(f"the lock {self._name!r} was already released")
         self._let_go().result()
 
+    async def release_async(self) -> None:
+        """Like `release`, without blocking the event loop. It is released also if this is cancelled."""
+        if self._is_released:
+            raise NotHeld(f"the lock {self._name!r} was already released")
+        await self._let_go()
+
     def _let_go(self) -> Call[None]:
         calls = self._calls
         call = _release(calls, self._name, self.token)

@@ -8,6 +8,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
 
 from .._base import limits
+from .._base.threaded import awaitable
 from .._protocol import service_records as records
 from ..errors import NotHeld
 from . import deliveries, jobs
@@ -18,7 +19,7 @@ from .consumer import Consumer
 from .deliveries import Deliveries, Holder
 from .handle import Owner, check_integer, microseconds, packed
 from .message import Message
-from .sending import Sender
+from .sending import Sender, confirmed
 from .steps import Steps, ask, checked_timeout, deadline_of, left_until, run, run_async
 
 if TYPE_CHECKING:
@@ -236,6 +237,16 @@ class Queue(Sender, Generic[T]):
             names = (field.name for field in fields(QueueStatus))
             return QueueStatus(**{name: told[name] for name in names if name in told})
         return QueueStatus(self.name)
+
+    put_async = confirmed(put)
+    put_many_async = confirmed(put_many, is_one=False)
+    serve_async = awaitable(serve)
+    unserve_async = awaitable(unserve)
+    peek_async = awaitable(peek)
+    purge_async = awaitable(purge)
+    refill_async = awaitable(refill)
+    delete_async = awaitable(delete)
+    status_async = awaitable(status)
 
 
 def configured(client: Owner, name: str, codec: Codec, **settings: int | None) -> Queue[Any]:

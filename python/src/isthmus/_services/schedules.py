@@ -8,6 +8,7 @@ from datetime import datetime, timedelta, timezone
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
+from .._base.threaded import awaitable
 from .._protocol import service_records as records
 from ..errors import ServiceError
 from . import jobs
@@ -85,6 +86,9 @@ class Schedule(Handle):
     def remove(self) -> bool:
         """Make no more tasks. Returns whether the schedule existed."""
         return bool(self._ask("remove"))
+
+    status_async = awaitable(status)
+    remove_async = awaitable(remove)
 
     def _define(
         self,

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from typing import Any, Final
+from collections.abc import Callable, Coroutine, Iterable, Iterator
+from concurrent.futures import Future
+from functools import partial
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from .._base import limits
+from .._base.threaded import ThreadedCall, Threads, named_after
 from .._engine.waiting import Condition
 from .._protocol import service_records as records
 from .._protocol.wire import FORM_INLINE
@@ -13,9 +16,13 @@ from ..errors import MessageTooLarge
 from .call import Call, Group, Reply, Window, wait_for_confirmation
 from .calls import Calls
 from .codec import Codec, check_codec, encode
+from .confirmation import Confirmation
 from .handle import Handle, Owner, check_many
 
 _pack_payload: Final = records.PAYLOAD_HEAD.pack
+
+P = ParamSpec("P")
+S = TypeVar("S", bound="Sender")
 
 
 class Sender(Handle):
@@ -26,6 +33,12 @@ class Sender(Handle):
     #: The bounds of a queue, as far as this handle knows them.
     _messages_max = limits.CHUNK_MESSAGES_MAX
     _bytes_max = limits.MESSAGE_BYTES_MAX
+    #: Where coroutines wait for room. It is one thread, so that their messages keep their order.
+    _line: Threads | None = None
+    #: The last of their calls.
+    _last_sent: Future[Any] | None = None
+    #: Whether its window tells if a message would have to wait.
+    _has_window = True
 
     def __init__(self, client: Owner | None, name: str, codec: Codec) -> None:
         super().__init__(client, name)
@@ -96,6 +109,12 @@ class Sender(Handle):
         if chunk:
             yield chunk
 
+    def _may_block(self) -> bool:
+        if not self._has_window or not (self._last_sent is None or self._last_sent.done()):
+            return True
+        window = self._calls().window(self._service, self.name)
+        return window.calls >= limits.WINDOW_CALLS_MAX or window.size >= limits.WINDOW_BYTES_MAX
+
     def _wait_for_room(self) -> tuple[Calls, Window]:
         route = self._route
         if route is None or self._client is None or route[0].engine.ledger.refusal is not None:
@@ -120,3 +139,26 @@ class Sender(Handle):
             f"the message takes {size} bytes, but the queue {self.name!r} keeps at most {self._bytes_max} "
             "(max_bytes). It was not sent"
         )
+
+
+def confirmed(
+    method: Callable[Concatenate[S, P], Confirmation[int]], *, is_one: bool = True
+) -> Callable[Concatenate[S, P], Coroutine[Any, Any, int]]:
+    """The awaitable form of a method that sends. If it is cancelled, the messages are sent all the same."""
+
+    async def form(self: S, /, *args: P.args, **kwargs: P.kwargs) -> int:
+        send: Callable[[], Confirmation[int]] = partial(getattr(self, method.__name__), *args, **kwargs)
+        if is_one and not self._may_block():
+            return await send()
+        self._line = self._line or Threads(1)
+        call = ThreadedCall(send, self._line)
+        self._last_sent = call.future
+        try:
+            return await (await call.result())
+        finally:
+            if self._last_sent is call.future and call.future.done():
+                self._last_sent = None
+
+    named_after(method, form)
+    form.__doc__ = f"{form.__doc__} Returns the result of its confirmation."
+    return form

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
 
 from .._base import limits
 from .._base.interrupts import raise_if_from_handler
+from .._base.threaded import awaitable
 from .._protocol import service_records as records
 from ..errors import NotHeld
 from .call import Items, Stream
@@ -17,7 +18,7 @@ from .calls import Calls
 from .codec import Codec, decode
 from .confirmation import Confirmation
 from .handle import Owner, packed
-from .sending import Sender
+from .sending import Sender, confirmed
 from .steps import Steps, catch_up, checked_timeout, deadline_of, left_until, run, run_async
 
 if TYPE_CHECKING:
@@ -94,6 +95,10 @@ class Subscription(Generic[T]):
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    async def aclose(self) -> None:
+        """Like `close`, without blocking the event loop."""
+        await self.__aexit__()
 
     async def __aenter__(self) -> Self:
         return self
@@ -223,3 +228,7 @@ class Topic(Sender, Generic[T]):
         if not stream.received:
             raise stream.error or calls.refusal()
         return subscription
+
+    publish_async = confirmed(publish)
+    publish_many_async = confirmed(publish_many, is_one=False)
+    subscribe_async = awaitable(subscribe)

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import TypedDict, Unpack
 
+    from .._base.durations import Duration
     from ..future import Future
     from ..options import SwiftFunction
     from .argument_types import ArgumentMissing, Held
@@ -40,7 +41,7 @@ if TYPE_CHECKING:
         """How `map` reads its iterables; see `Client.map`."""
 
         progress: bool | str
-        timeout: float | None
+        timeout: Duration | None
         chunksize: int | None
         buffersize: int | None
 
@@ -50,10 +51,10 @@ if TYPE_CHECKING:
         done: set[F]
         not_done: set[F]
 
-    def as_completed(fs: Iterable[F], timeout: float | None = None) -> Iterator[F]:
+    def as_completed(fs: Iterable[F], timeout: Duration | None = None) -> Iterator[F]:
         """Yield futures as they complete; see `concurrent.futures.as_completed`."""
 
-    def wait(fs: Iterable[F], timeout: float | None = None, return_when: str = ...) -> Waited[F]:
+    def wait(fs: Iterable[F], timeout: Duration | None = None, return_when: str = ...) -> Waited[F]:
         """Wait for futures; see `concurrent.futures.wait`."""
 
     class Calls(AsyncCalls):

@@ -43,7 +43,7 @@ class Gang:
             check_count("restarts", restarts, 0)
         if start_timeout is not None:
             if isinstance(start_timeout, bool) or not isinstance(start_timeout, (int, float)):
-                raise TypeError(f"start_timeout is a number of seconds, not {start_timeout!r}")
+                raise TypeError(f"start_timeout is a number of seconds or a timedelta, not {start_timeout!r}")
             if not start_timeout > 0:
                 raise ValueError(f"start_timeout is more than 0 seconds, not {start_timeout!r}")
         for name, value in options.items():

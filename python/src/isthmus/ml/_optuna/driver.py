@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextvars
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -21,7 +22,7 @@ def optimize(
     study: Study,
     objective: Callable[[Trial], float | Sequence[float]],
     n_trials: int | None = None,
-    timeout: float | None = None,
+    timeout: float | timedelta | None = None,
     n_jobs: int = -1,
     catch: Iterable[type[Exception]] | type[Exception] = (),
     callbacks: Iterable[Callable[[Study, FrozenTrial], None]] | None = None,
@@ -52,6 +53,7 @@ def optimize(
     if type(n_jobs) is not int or (n_jobs < 1 and n_jobs != -1):
         raise ValueError(f"n_jobs must be a positive integer, or -1 for all slots, not {n_jobs!r}")
     check_view(client)
+    timeout = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
     view = client or isthmus.get_client()
     jobs = estimated_slots(view) if n_jobs == -1 else n_jobs
     caught = (*(catch if isinstance(catch, Iterable) else [catch]), isthmus.TaskLost)
