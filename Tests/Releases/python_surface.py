@@ -138,6 +138,9 @@ def _own_members(kind: type) -> set[str]:
     names: set[str] = set()
     for each in filter(_is_ours, kind.__mro__):
         names |= {*vars(each), *inspect.get_annotations(each)}
+        # It sets no attributes, and its source is not in the module that it names.
+        if each.__name__ == "IsthmusError":
+            continue
         names |= {
             node.attr
             for node in ast.walk(ast.parse(textwrap.dedent(inspect.getsource(each))))

@@ -20,7 +20,7 @@ LAYERS = {
     "values": "_pickling _command_outcomes _outcomes _requirements options _command",
     "connection": "_transport _ledger future _link _engine",
     "tasks": "_running_task _completion _signatures _progress _task _submitter _requests _memory _batches",
-    "many calls": "_awaiting _map _graph",
+    "many calls": "_completion_async _map _graph",
     "features": "_services metrics _streams _actors _cache _redis_broker _netcdf",
     "client": "_methods _cached_tasks _code _client client _current_client swift_bindings",
     "libraries": "graph viz __init__ ml",

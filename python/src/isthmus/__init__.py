@@ -71,10 +71,10 @@ if TYPE_CHECKING:
     from ._actors.handle import Actor, ActorMethod
     from ._actors.listing import ActorStatus
     from ._actors.pool import ActorPool
-    from ._awaiting import as_completed_async, wait_async
     from ._cache.cache import Cache
     from ._code.stale import StaleCodeWarning
     from ._command import Command, CommandFailed, CommandResult, command
+    from ._completion_async import as_completed_async, wait_async
     from ._services.confirmation import Confirmation
     from ._services.consumer import Consumer
     from ._services.counters import Counter, Event
@@ -212,9 +212,9 @@ _OF_PARTS = {
     "CommandResult": "_command",
     "StaleCodeWarning": "_code.stale",
     "Stream": "_streams.stream",
-    "as_completed_async": "_awaiting",
+    "as_completed_async": "_completion_async",
     "command": "_command",
-    "wait_async": "_awaiting",
+    "wait_async": "_completion_async",
 }
 
 if not TYPE_CHECKING:  # type checkers would accept any name

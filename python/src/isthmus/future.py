@@ -267,10 +267,7 @@ class Future(Entry[T], pickling.Dependency):
 
     @property
     def output(self) -> outcomes.Output:
-        """The output of the task on stdout, on stderr and through `logging`.
-
-        Waits until the task has ended.
-        """
+        """The output of the task on stdout, on stderr and through `logging`. Waits until it has ended."""
         if self._stage == NOTHING:
             self._wait(None)
         head = self._head if self.sequence else None

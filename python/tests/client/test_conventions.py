@@ -36,7 +36,7 @@ SIGNALS = """
     NotSerializableError OutcomeError RestoreError StaleNumber TaskCancelled TooLargeError UnknownValueError
     Unwanted Unwatchable WireError Ambiguous TooMuch"""
 DURATION = re.compile(
-    r"(^|_)(timeout|deadline|grace|backoff|delay|lease|ttl|staleness|interval|every)(_|$)|^per$"
+    r"(^|_)(timeout|deadline|grace|backoff|delay|lease|ttl|staleness|interval|every|keep)(_|$)|^per$"
 )
 PROTOCOLS = {"__enter__": "__aenter__", "__exit__": "__aexit__", "__next__": "__anext__"}
 MINUTE = timedelta(minutes=1)

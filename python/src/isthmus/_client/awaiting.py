@@ -7,10 +7,10 @@ from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar
 
-from .._awaiting import gather_async
 from .._base.durations import Duration
 from .._base.threaded import ThreadedCall, leave_block, request
 from .._batches import Batch
+from .._completion_async import gather_async
 from .._current import enter, leave
 from .._memory import StoreMemory
 from ..future import Future
