@@ -74,6 +74,7 @@ nav:
       - guides/own-backend.md
   - Deploy:
       - deploy/cluster.md
+      - deploy/new-code.md
       - deploy/security.md
       - deploy/durable-state.md
       - deploy/engines.md

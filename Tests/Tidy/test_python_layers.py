@@ -21,8 +21,8 @@ LAYERS = {
     "connection": "_transport _ledger future _link _engine",
     "tasks": "_running_task _completion _signatures _progress _task _submitter _requests _memory _batches",
     "many calls": "_map _graph",
-    "features": "_services metrics _streams _actors _cache _redis_broker _netcdf",
-    "client": "_methods _cached_tasks _code _client client _current_client swift_bindings",
+    "features": "_code _services metrics _streams _actors _cache _redis_broker _netcdf",
+    "client": "_methods _cached_tasks _client client _current_client swift_bindings",
     "libraries": "graph viz __init__ ml",
     "entry points": "_backend_worker backend_worker _for_bridge __main__",
 }

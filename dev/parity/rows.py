@@ -57,6 +57,11 @@ ROWS: dict[str, list[Row]] = {
             "Client.restart_executors; Client(max_tasks_per_child)",
             "Client.restartExecutors; Client(maxTasksPerChild); Client.makeEmbedded(maxTasksPerChild)",
         ),
+        Row(
+            "new executors in the whole cluster",
+            "Client.restart_all_executors; Client.restart_all_executors_async; RestartReport*",
+            "Client.restartAllExecutors; RestartReport*",
+        ),
         Row("warning of old code", "StaleCodeWarning", "", "A Swift program reloads no modules"),
         Row("name in listings", "Client.name", "Client.name; Client.makeEmbedded(name)"),
         Row(

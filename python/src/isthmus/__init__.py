@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 
 from ._base import backend_check as _backend_check  # noqa: F401 - it has to run before the other modules
 from ._batches import Batch
+from ._code.report import RestartReport
 from ._current_client import current, dask_get, get_client
 from ._memory import StoreMemory
 from ._outcomes import Outcome, Output
@@ -131,6 +132,7 @@ __all__ = [
     "QueueFull",
     "QueueStatus",
     "RemoteError",
+    "RestartReport",
     "ResultNotLoadable",
     "RunningTask",
     "Schedule",

@@ -36,6 +36,7 @@ from ._code.stale import StaleWatch
 from ._completion import gather
 from ._current import enter, leave, offer
 from ._engine.engine import Engine
+from ._methods.deploying import DeployMethods
 from ._methods.services import ServiceMethods
 from ._protocol.wire_fields import check_text
 from ._requests import questions as _questions
@@ -79,7 +80,7 @@ class TaskView(ShippingView):
             self._submitter, self._engine = client._submitter, client._engine
 
 
-class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
+class Client(ShippingView, ServiceMethods, DeployMethods, Executor):  # type: ignore[misc]
     """Runs Python callables and registered Swift functions on a cluster.
 
     Without an address, it starts a cluster on this machine, which ends together with the client. With an
@@ -288,7 +289,8 @@ class Client(ShippingView, ServiceMethods, Executor):  # type: ignore[misc]
         """Run the Python tasks submitted from now on in new processes, so that edited modules count.
 
         `py_modules` and `working_dir` are read again. This does not wait: an executor is replaced when the
-        next task of this client reaches it. Running tasks and actors go on with the code that they have.
+        next task of this client reaches it. Running tasks and actors go on with the code that they have,
+        and so do served queues and schedules; see `restart_all_executors`.
         Raises `LimitExceeded`, `OSError` if a file cannot be read, and `RuntimeError` after `shutdown`.
         """
         self._leave_parent()

@@ -78,9 +78,11 @@ final class ClientSession: Sendable {
     private let isLocal: Bool
     /// Whether the tasks outlive the client.
     let isDetached: Bool
+    let shipment: Shipment
 
     init(_ settings: ClientSettings, _ forwarder: OutputForwarder?, isLocal: Bool) throws(IsthmusError) {
         isDetached = settings.purpose == .detached
+        shipment = settings.shipment
         self.isLocal = isLocal
         self.forwarder = forwarder
         state = Mutex(State(id: SessionID(randomUInt64())))

@@ -34,7 +34,7 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .backend(.substituteDefined): self = .substituteDefined
         case .backend(.expected): self = .backendExpected
         case .backend(.preferred): self = .backendPreferred
-        case .value, .upload, .taskAttached, .sessionKnown, .pause: return nil
+        case .value, .upload, .taskAttached, .sessionKnown, .executorsOutdated, .pause: return nil
         }
     }
 }
@@ -46,10 +46,10 @@ enum WorkerEventName: UInt8, CaseIterable {
     case executorDied, executorBroke, executorUnfit, memoryExceeded, attemptReturned, probed, initializerEnded
     case workerStarted, functionRemoved
 
-    /// Nil for what these workers do not do: return with their attempts, or host guests.
+    /// Nil for what these workers do not do: return with their attempts, host guests, or get new code.
     init?(_ event: WorkerCore.Event) {
         switch event {
-        case .attemptDisowned, .hostBegan: return nil
+        case .attemptDisowned, .hostBegan, .executorOutdated: return nil
         case .workerStarted: self = .workerStarted
         case .functionRemoved: self = .functionRemoved
         case .retractRequested: self = .retractRequested
