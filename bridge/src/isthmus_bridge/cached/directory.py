@@ -9,7 +9,7 @@ import os
 import stat
 import struct
 import zlib
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from typing import Any, Final
 
 from isthmus_bridge._limits import INLINE_BYTES_MAX
@@ -24,6 +24,8 @@ _HEAD: Final = struct.Struct("<8sII")
 #: Key, flags, number of parts.
 _FACTS: Final = struct.Struct("<32sII")
 _NAMES_CLASSES: Final = 1
+#: How often a coroutine tries a lock again. An event loop cannot wait for one.
+_LOCK_POLL_SECONDS: Final = 0.05
 
 
 class Directory:
@@ -113,10 +115,25 @@ class Directory:
                     stack.close()
             yield
 
-    def _lock(self, path: str, stack: contextlib.ExitStack) -> bool:
+    @contextlib.asynccontextmanager
+    async def locked_async(self, key: str) -> AsyncIterator[None]:
+        """Like `locked`, without blocking the event loop."""
+        import asyncio
+
+        with contextlib.ExitStack() as stack:
+            with contextlib.suppress(OSError):
+                while not self._lock(f"{self._path}/{key}.lock", stack, fcntl.LOCK_NB):
+                    stack.close()
+                    await asyncio.sleep(_LOCK_POLL_SECONDS)
+            yield
+
+    def _lock(self, path: str, stack: contextlib.ExitStack, flags: int = 0) -> bool:
         descriptor = self._create(path, 0)
         stack.callback(os.close, descriptor)
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | flags)
+        except BlockingIOError:
+            return False
         # Closing is not enough if the task has forked.
         stack.callback(fcntl.flock, descriptor, fcntl.LOCK_UN)
         if not os.fstat(descriptor).st_nlink:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import pickle
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import AsyncIterator, Iterator
+from typing import Any, Final
 
 from isthmus_bridge.cached.entries import Entry
 from isthmus_bridge.runtime import client_features
 
-__all__ = ["NAME", "InCluster", "turn"]
+__all__ = ["NAME", "InCluster", "turn", "turn_async"]
 
 NAME: Final = "isthmus.tasks"
 
@@ -42,6 +42,10 @@ class InCluster:
         """No other cluster has these results, so `turn` is enough."""
         return contextlib.nullcontext()
 
+    def locked_async(self, key: str) -> contextlib.AbstractAsyncContextManager[None]:  # noqa: ARG002
+        """See `locked`."""
+        return contextlib.nullcontext()
+
 
 @contextlib.contextmanager
 def turn(key: str) -> Iterator[None]:
@@ -57,4 +61,16 @@ def turn(key: str) -> Iterator[None]:
         else:
             with contextlib.suppress(client.unavailable):
                 stack.enter_context(client.lock(f"{NAME}/{key}"))
+        yield
+
+
+@contextlib.asynccontextmanager
+async def turn_async(key: str) -> AsyncIterator[None]:
+    """Like `turn`, without blocking the event loop."""
+    async with contextlib.AsyncExitStack() as stack:
+        with contextlib.suppress(ImportError):
+            client = client_features.load()
+            with contextlib.suppress(client.unavailable):
+                lock: Any = client.lock(f"{NAME}/{key}")
+                await stack.enter_async_context(lock)
         yield

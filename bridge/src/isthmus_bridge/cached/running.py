@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import logging
 import sys
+import threading
 import types
 from collections.abc import Callable, Sequence
 from typing import Any, Final
@@ -15,10 +16,11 @@ from typing import Any, Final
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.cached import entries, outlines
 from isthmus_bridge.cached.directory import Directory
-from isthmus_bridge.cached.in_cluster import InCluster, turn
+from isthmus_bridge.cached.in_cluster import InCluster, turn, turn_async
 from isthmus_bridge.cached.keys import KeyHasher
 from isthmus_bridge.cached.values import LEAVES, encoded
 from isthmus_bridge.results import CACHED, Detailed
+from isthmus_bridge.runtime import guests
 
 __all__ = ["Runner"]
 
@@ -57,12 +59,29 @@ class Runner:
             key = hashlib.sha256(self._prefix + encoded(args)).hexdigest()
         else:
             key, classes = self._key(*_normalised(self._function, args, kwargs))
+        if self._needs_coroutine and guests.running() is not None:
+            return self._run_beside_others(key, classes, args, kwargs)
         result = self._stored(key, classes)
         if result is None:
             with turn(key), self._store.locked(key):
                 result = self._stored(key, classes) or self._computed(key, classes, args, kwargs)
         value = result if self._is_whole_task and result.detail else result.value
         return _returning(value) if self._needs_coroutine else value
+
+    async def _run_beside_others(
+        self, key: str, classes: Sequence[type], args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Any:
+        """The same in an event loop that other tasks share, one of which may be computing this result."""
+        from asyncio import to_thread
+
+        result = await to_thread(self._stored, key, classes)
+        if result is None:
+            async with turn_async(key), self._store.locked_async(key):
+                result = await to_thread(self._stored, key, classes)
+                if result is None:
+                    value = await self._call(args, kwargs)
+                    result = await to_thread(self._kept, key, classes, value)
+        return result if result.detail else result.value
 
     def _key(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[str, Sequence[type]]:
         if not kwargs and LEAVES.issuperset(map(type, args)):
@@ -88,15 +107,26 @@ class Runner:
     def _computed(
         self, key: str, classes: Sequence[type], args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Detailed:
-        value = self._function(*args, **kwargs)
+        value = self._call(args, kwargs)
         if isinstance(value, types.CoroutineType):
+            import asyncio
+
             from isthmus_bridge.runtime import coroutines
 
-            value = coroutines.run(value)
-        elif self._needs_coroutine:
+            # The executor's loop belongs to its main thread.
+            is_main = threading.current_thread() is threading.main_thread()
+            value = coroutines.run(value) if is_main else asyncio.run(value)
+        return self._kept(key, classes, value)
+
+    def _call(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        value = self._function(*args, **kwargs)
+        if self._needs_coroutine and not isinstance(value, types.CoroutineType):
             raise TypeError(
                 f"{self._function!r} was submitted with mode asyncio, but is not a coroutine function"
             )
+        return value
+
+    def _kept(self, key: str, classes: Sequence[type], value: Any) -> Detailed:
         try:
             self._store.put(key, entries.dump(value, classes))
         except Exception as error:
