@@ -13,7 +13,7 @@ from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.errors import MISSING_MODULE
 from isthmus_bridge.namespaces import loading
-from isthmus_bridge.pickles import caches
+from isthmus_bridge.pickles import caches, script_classes
 from isthmus_bridge.values import both_forms, layouts
 
 if TYPE_CHECKING:
@@ -167,6 +167,7 @@ class Functions:
             self.forget(*key)
         namespaces.forget_session(session)
         caches.forget_session(session)
+        script_classes.forget_session(session)
 
     def load(self, session: int, function: int) -> Callable[..., Any]:
         """Return the callable. Raises `FunctionError`."""

@@ -17,12 +17,14 @@ import contextlib
 import os
 import threading
 import types
+from collections import OrderedDict
 from enum import Enum
 from typing import TYPE_CHECKING, Any
 
 import cloudpickle.cloudpickle as base
 
 from isthmus_bridge import lazy_annotations, per_process
+from isthmus_bridge.pickles import script_classes
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -59,6 +61,14 @@ _MEMBER_ATTRIBUTES = frozenset({"_value_", "_name_", "__objclass__", "_sort_orde
 def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
     """How a class is pickled by value. `is_owner`: its attributes replace those in the other process."""
     setter = _fill if is_owner else _fill_new
+    # The type of a dict marks a class that is not its owner's: older releases take no further argument.
+    marked = dict if is_owner else OrderedDict
+    if kind not in base._DYNAMIC_CLASS_TRACKER_BY_CLASS and script_classes.is_of_script(kind):
+        new = script_classes.new_identity(kind)
+        with base._DYNAMIC_CLASS_TRACKER_LOCK:
+            base._DYNAMIC_CLASS_TRACKER_BY_ID[base._DYNAMIC_CLASS_TRACKER_BY_CLASS.setdefault(kind, new)] = (
+                kind
+            )
     identity = base._get_or_create_tracker_id(kind)
     if issubclass(kind, Enum):
         members = kind.__members__
@@ -67,11 +77,12 @@ def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
             state.pop(name, None)
         lazy_annotations.replace_in_class(kind, state)
         values = {name: member.value for name, member in members.items()}
-        made = kind.__bases__, kind.__name__, kind.__qualname__, values, kind.__module__, identity
+        made = kind.__bases__, kind.__name__, kind.__qualname__, marked(values), kind.__module__, identity
         own = {name: _own_attributes(member) for name, member in members.items()}
         return _make_enum, made, (state, own, None), None, None, setter
     if not _needs_no_metaclass_call(type(kind)):
         arguments = base._class_getnewargs(kind)
+        arguments = (*arguments[:3], marked(arguments[3]), *arguments[4:])
         return _make_by_metaclass, arguments, (_attributes(kind), {}, None), None, None, setter
     state = _attributes(kind)
     head: dict[str, Any] = {"__qualname__": kind.__qualname__}
@@ -84,7 +95,7 @@ def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
         if isinstance(value, types.MemberDescriptorType) and value.__objclass__ is kind:
             del state[name]
     state.pop("__slots__", None)
-    arguments = (type(kind), kind.__name__, kind.__bases__, head, identity)
+    arguments = (type(kind), kind.__name__, kind.__bases__, marked(head), identity)
     return _make, arguments, (state, {}, kind.__bases__), None, None, setter
 
 
@@ -142,9 +153,21 @@ def _nothing(cls: Any, **_: Any) -> None:
     pass
 
 
-def _known(identity: str) -> Any:
+def _known(identity: str, marked: dict[str, Any]) -> Any:
+    """The class of this process that stands for a received one. `marked` is its head, or its members."""
+    own = script_classes.counterpart(identity) if type(marked) is OrderedDict else None
+    if own is not None and (not issubclass(own, Enum) or _has_members(own, marked)):
+        return own
     with base._DYNAMIC_CLASS_TRACKER_LOCK:
         return base._DYNAMIC_CLASS_TRACKER_BY_ID.get(identity)
+
+
+def _has_members(kind: type[Enum], members: dict[str, Any]) -> bool:
+    try:
+        return all(kind[name].value == value for name, value in members.items())
+    except Exception:
+        # A member is gone, or its value cannot be compared.
+        return False
 
 
 def _tracked(made: type, identity: str) -> Any:
@@ -156,7 +179,7 @@ def _tracked(made: type, identity: str) -> Any:
 
 def _make(metaclass: Any, name: str, bases: tuple[type, ...], head: dict[str, Any], identity: str) -> Any:
     """The class with this identity if it is known here, otherwise a new one without attributes."""
-    found = _known(identity)
+    found = _known(identity, head)
     if found is not None:
         return found
     new: Any = abc.ABCMeta.__new__ if issubclass(metaclass, abc.ABCMeta) else type.__new__
@@ -169,7 +192,7 @@ def _make_by_metaclass(
     metaclass: Any, name: str, bases: tuple[Any, ...], head: dict[str, Any], identity: str, _: Any
 ) -> Any:
     """Like `_make`, for a class whose metaclass must be called."""
-    found = _known(identity)
+    found = _known(identity, head)
     if found is not None:
         return found
     made = types.new_class(name, bases, {"metaclass": metaclass}, lambda space: space.update(head))
@@ -184,7 +207,7 @@ def _make_enum(
     module: str,
     identity: str,
 ) -> Any:
-    found = _known(identity)
+    found = _known(identity, members)
     if found is not None:
         return found
     return _tracked(base._make_skeleton_enum(bases, name, qualname, members, module, None, None), identity)
@@ -192,6 +215,11 @@ def _make_enum(
 
 def _fill(kind: Any, state: _State) -> None:
     """Set the received attributes, and delete those that were received before but not this time."""
+    script_classes.note(kind, base._DYNAMIC_CLASS_TRACKER_BY_CLASS.get(kind, ""))
+    _set_attributes(kind, state)
+
+
+def _set_attributes(kind: Any, state: _State) -> None:
     # Import this only here: it marks values, for which it needs cloudpickle.
     from isthmus_bridge.pickles.attributes import fill
 
@@ -203,4 +231,4 @@ def _fill(kind: Any, state: _State) -> None:
 def _fill_new(kind: Any, state: _State) -> None:
     """Like `_fill`, but only if the class is new in this process."""
     if id(kind) in _unfilled:
-        _fill(kind, state)
+        _set_attributes(kind, state)

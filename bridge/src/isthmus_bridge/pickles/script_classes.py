@@ -1,0 +1,87 @@
+"""Lets a value from another run of a script be an object of the reader's own class.
+
+Classes of `__main__` are sent by value, under a random identity. So a message of yesterday's run would bring
+a second class, whose objects equal none of the reader's. Instead, the reader uses its class of that name, as
+`pickle` does, if it has the same fields. In an executor, the reader is the session of the task.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import weakref
+from enum import Enum
+from typing import Any, Final
+
+from isthmus_bridge.namespaces import loading
+
+__all__ = ["counterpart", "forget_session", "is_of_script", "new_identity", "note"]
+
+_RUN: Final = os.urandom(8).hex()
+_LISTS_OF_FIELDS: Final = ("__dataclass_fields__", "__pydantic_fields__", "_fields", "__slots__")
+
+_sent: Final[dict[int, weakref.WeakValueDictionary[str, type]]] = {}
+"""In an executor: the classes that each session has sent, by their identities, the latest last."""
+
+
+def is_of_script(kind: type) -> bool:
+    """Whether another run of the script has a class of this name."""
+    return kind.__module__ in {"__main__", "__mp_main__"} and "<" not in kind.__qualname__
+
+
+def new_identity(kind: type) -> str:
+    """A random text, the run, the fields and the name. To older releases, all of it is only a random text."""
+    return f"{os.urandom(8).hex()}:{_RUN}:{_shape(kind)}:{kind.__qualname__}"
+
+
+def _shape(kind: type) -> str:
+    """A digest of what says which attributes its objects have. Methods may differ."""
+    # Every executor imports this module, and few need this one.
+    import hashlib
+
+    parts: list[object] = []
+    for one in kind.__mro__:
+        parts.append(one.__name__)
+        if not is_of_script(one) or issubclass(one, Enum):
+            continue
+        for name in _LISTS_OF_FIELDS:
+            fields = vars(one).get(name)
+            if isinstance(fields, (dict, tuple, list)):
+                parts.append([field for field in fields if isinstance(field, str)])
+        code = getattr(vars(one).get("__init__"), "__code__", None)
+        if code is not None:
+            parts.append(sorted({*code.co_varnames, *code.co_names}))
+    return hashlib.sha256(repr(parts).encode()).hexdigest()[:16]
+
+
+def note(kind: type, identity: str) -> None:
+    """The session whose function or arguments are being loaded has sent this class as its own."""
+    if loading.session is not None and ":" in identity:
+        sent = _sent.setdefault(loading.session, weakref.WeakValueDictionary())
+        sent.pop(identity, None)
+        sent[identity] = kind
+
+
+def forget_session(session: int) -> None:
+    """A session has ended."""
+    _sent.pop(session, None)
+
+
+def counterpart(identity: str) -> Any:
+    """The reader's class for one of another run, or None. Classes that one run has redefined stay apart."""
+    if identity.count(":") != 3:
+        return None
+    _, run, shape, name = identity.split(":")
+    executor = sys.modules.get("_isthmus")
+    if executor is None:
+        if run == _RUN:
+            return None
+        found: Any = sys.modules.get("__main__")
+        for part in name.split("."):
+            found = getattr(found, part, None)
+        return found if isinstance(found, type) and is_of_script(found) and _shape(found) == shape else None
+    sent = _sent.get(loading.session or (executor.running() or (0,))[0])
+    if sent is None or identity in sent:
+        return None
+    alike = [(one, kind) for one, kind in list(sent.items()) if one.endswith(f":{shape}:{name}")]
+    return alike[-1][1] if alike and all(f":{run}:" not in one for one, _ in alike) else None
