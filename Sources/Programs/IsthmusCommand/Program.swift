@@ -30,7 +30,8 @@ struct Verbs: AsyncParsableCommand {
                     Results.self, Actors.self, Queues.self, Locks.self, Schedules.self, Caches.self,
                     Scaling.self,
                 ]),
-            CommandGroup(name: "Acting on it:", subcommands: [Cancel.self, Drain.self]),
+            CommandGroup(
+                name: "Acting on it:", subcommands: [Cancel.self, Drain.self, RestartExecutors.self]),
             CommandGroup(name: "Other:", subcommands: [Bindings.self, Simulate.self, Version.self]),
         ])
 }

@@ -44,6 +44,8 @@ package enum Event: Sendable, BitwiseCopyable {
     case drainRequested(WorkerHandle)
     /// The worker accepts no further attempts, and returns those that have not started.
     case workerDraining(WorkerHandle)
+    /// The worker replaces its executors when they are idle, so the pools there take no further guests.
+    case executorsOutdated(WorkerHandle)
     /// A worker that was closed as `gone` has rejoined from the same process. It was only disconnected, so
     /// none of its tasks has killed it.
     case workerRejoined(WorkerHandle)

@@ -138,6 +138,7 @@ package struct Scheduler: ~Copyable {
             recorded(upTo: number, now: now, into: &actions)
         case .workerDraining(let worker):
             startDraining(worker)
+        case .executorsOutdated(let worker): outdateHosts(on: worker)
         case .workerRejoined(let worker):
             acquit(worker)
         case .leadTaken(let awaitsWorkers):

@@ -16,7 +16,9 @@ package enum TaskEnd: Hashable, Sendable {
 
 package final class Job {
     /// The arguments of a call that describe a job.
-    package static let argumentNames = ["kind", "digest", "options", "function"]
+    package static let argumentNames = ["kind", "digest", "options", "function", "code"]
+    /// Added to the stored kind of a job with code, so that a release that would drop the code refuses it.
+    private static let hasCode: Int64 = 0x80
 
     package let session: SessionID
     /// The name of its session, such as "queue jobs", and that of its function.
@@ -32,6 +34,11 @@ package final class Job {
     package let options: [UInt8]
     /// The arguments, if they are the same for all tasks.
     package let arguments: EncodedValue?
+    /// The arguments of the setup with the files and the environment of the client that has defined it.
+    package private(set) var code: EncodedValue?
+    /// How many of its tasks share an executor.
+    package private(set) lazy var concurrency = Int(
+        clamping: max((try? optionFields())?["concurrency"]?.unsigned ?? 1, 1))
     package fileprivate(set) var nextSequence: UInt64 = 1
     /// What each unfinished task is for, such as the id of a message or the time of a tick.
     package fileprivate(set) var runs: [UInt64: Int64] = [:]
@@ -45,10 +52,12 @@ package final class Job {
         guard call.caller.kind != .guest else {
             throw ServiceFailure(.denied, "the control API cannot define tasks; use a client")
         }
+        var values = call.values
+        code = try arguments.flag("code") == true ? values.popLast() : nil
         guard let number = try arguments.number("kind", in: 0...255),
             let kind = ExecutorKind(rawValue: UInt8(number)),
             let digest = try arguments.bytes("digest"), digest.count == FunctionDefinition.digestBytes,
-            (1...2).contains(call.values.count)
+            (1...2).contains(values.count)
         else { throw ServiceFailure(.invalid, "a job needs a kind, a digest of 16 bytes and a definition") }
         // The caller's id is random, and the odd factor keeps the jobs of one caller apart.
         session = SessionID(call.id.session.rawValue &+ call.id.request &* 0x9e37_79b9_7f4a_7c15)
@@ -56,15 +65,22 @@ package final class Job {
         function = String((try arguments.text("function") ?? "").prefix(Limits.serviceNameBytesMax))
         (python, cloudpickle) = (call.caller.python, call.caller.cloudpickle)
         options = try arguments.bytes("options") ?? [0, 0, 0, 0]
-        (definition, self.arguments) = (call.values[0], call.values.dropFirst().first)
+        (definition, self.arguments) = (values[0], values.dropFirst().first)
         if let problem = host.problem(self) { throw ServiceFailure(.invalid, problem) }
+        if code != nil, !host.hasRoom(for: bytes) {
+            // The workers may have the code, so the job is not refused for it.
+            code = nil
+            host.warn(
+                "code of \(title)", "\(title) runs without its shipped code: \(host.lackOfRoom.message)")
+        }
         try host.checkRoom(for: bytes)
     }
 
     /// Reads what `append(to:)` has written. Its values must be the last ones of the change.
     package init(reading reader: inout ChangeReader) throws(WireError) {
         session = try reader.session()
-        guard let kind = ExecutorKind(rawValue: UInt8(truncatingIfNeeded: try reader.number())) else {
+        let form = try reader.number()
+        guard let kind = ExecutorKind(rawValue: UInt8(truncatingIfNeeded: form & ~Self.hasCode)) else {
             throw WireError("a job of an unknown kind; use a newer release")
         }
         self.kind = kind
@@ -73,21 +89,31 @@ package final class Job {
         (python, cloudpickle) = (try reader.text(), try reader.text())
         (digest, options) = (try reader.value().bytes, try reader.value().bytes)
         definition = try reader.value()
+        code = form & Self.hasCode == 0 ? nil : try reader.value()
         arguments = reader.values.isEmpty ? nil : try reader.value()
     }
 
     /// Describes the job without its runs.
     package func append(to change: inout Change) {
-        change.numbers += [
-            session.number, Int64(kind.rawValue), Int64(bitPattern: nextSequence), isRetired ? 1 : 0,
-        ]
+        let form = Int64(kind.rawValue) | (code == nil ? 0 : Self.hasCode)
+        change.numbers += [session.number, form, Int64(bitPattern: nextSequence), isRetired ? 1 : 0]
         change.texts += [title, function, python, cloudpickle]
         change.values += [EncodedValue(.raw, digest), EncodedValue(.raw, options), definition]
+        if let code { change.values.append(code) }
         if let arguments { change.values.append(arguments) }
     }
 
     package var bytes: Int {
-        Limits.serviceRowBytes + definition.bytes.count + options.count + (arguments?.bytes.count ?? 0)
+        let optional = (arguments?.bytes.count ?? 0) + (code?.bytes.count ?? 0)
+        return Limits.serviceRowBytes + definition.bytes.count + options.count + optional
+    }
+
+    package func optionFields() throws(WireError) -> [Field] {
+        try NeutralBuffer.array(options).withBytes { (bytes: RawSpan) throws(WireError) in
+            var reader = ByteReader(bytes)
+            let count = try reader.uint32("number of fields")
+            return try reader.fields(count: count)
+        }
     }
 
     /// Its runs, in the order in which their tasks have to be submitted.

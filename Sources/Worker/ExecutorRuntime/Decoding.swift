@@ -20,7 +20,7 @@ extension ReceivedRecord {
             let count = Int(try reader.uint32("text length"))
             try reader.skip(4, "zero")
             return .devices(try reader.string(count, "text"))
-        case .shutdown: return .shutdown
+        case .shutdown: return .shutdown(isReplaced: flags & 1 != 0)
         case .retract, .stop, .forgetSegment: return nil
         }
     }

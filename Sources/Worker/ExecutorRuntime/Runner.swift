@@ -33,7 +33,7 @@ extension ExecutorChannel {
                 return .attempt(attempt)
             }
             if state.hosting?.isEnding == true { return endHosting(&state, now) }
-            return state.isOver ? .shutdown : nil
+            return state.isOver ? .shutdown(isReplaced: false) : nil
         }
         reportActivity(work)
         if work != nil { becomeBusy(now) }

@@ -15,8 +15,9 @@ package enum Work: Sendable {
     case devices(String)
     /// The host has no guests any more, and is the running attempt again. It has to be finished.
     case hostEnds
-    /// Exit, because no more work will arrive.
-    case shutdown
+    /// Exit, because no more work will arrive. An executor that is replaced first waits for the tasks that
+    /// its tasks have submitted, which would end with it.
+    case shutdown(isReplaced: Bool)
 }
 
 /// A received record with its attachments.

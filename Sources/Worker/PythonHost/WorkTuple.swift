@@ -18,6 +18,7 @@ struct WorkTuple {
         case noMemory = 7
         case hostEnds = 8
         case stopGuest = 9
+        case replaced = 10
     }
 
     let bufferType: AttachmentBuffer.TypeObject
@@ -50,6 +51,8 @@ struct WorkTuple {
                 .devices, SessionID(0), 0, python.bytes(Array(list.utf8)[...]), python.none(), python)
         case .hostEnds:
             return try tuple(.hostEnds, SessionID(0), 0, python.none(), python.none(), python)
+        case .shutdown(isReplaced: true):
+            return try tuple(.replaced, SessionID(0), 0, python.none(), python.none(), python)
         case .shutdown:
             return try python.none()
         }

@@ -41,6 +41,7 @@ struct Affinity: Hashable, Sendable, BitwiseCopyable {
 extension WorkerStateMachine {
     /// Whether the process may run the attempt.
     func suits(_ executor: ExecutorIndex, _ attempt: AttemptRow) -> Bool {
+        if executors[executor.int].isOutdated { return false }
         guard let affinity = executors[executor.int].affinity else { return true }
         return affinity == attempts[attempt].affinity
     }
@@ -82,7 +83,7 @@ extension WorkerStateMachine {
         var fresh: Int?
         for number in slots.indices where slots[number].pipeline.isEmpty {
             guard let executor = slots[number].executor(attempts[attempt].kind),
-                executors[executor.int].isReady
+                executors[executor.int].isReady, !executors[executor.int].isOutdated
             else { continue }
             if executors[executor.int].affinity == attempts[attempt].affinity { return number }
             if executors[executor.int].affinity == nil, fresh == nil { fresh = number }
@@ -96,7 +97,7 @@ extension WorkerStateMachine {
         guard let capacity = shape.kinds[kind]?.capacity, capacity > 1 else { return nil }
         for (place, executor) in executors.enumerated()
         where executor.kind == kind && executor.isReady && executor.affinity == affinity
-            && executor.served > 0
+            && executor.served > 0 && !executor.isOutdated
         {
             guard let seat = freeSeat(in: ExecutorIndex(place)),
                 let number = slots.firstIndex(where: { $0.pipeline.isEmpty && !$0.isAside }),

@@ -103,6 +103,7 @@ extension WorkerStateMachine {
         let free = executors.indices.filter { place in
             let executor = executors[place]
             guard executor.kind == kind, freeSeat(in: ExecutorIndex(place)) != nil else { return false }
+            if executor.isOutdated { return false }
             // Others could not use the slot if the executor has served special attempts and has more.
             let isOpen = executor.served == 0 || executor.affinity?.isPlain ?? true
             return onlyFresh ? executor.affinity == nil : isOpen

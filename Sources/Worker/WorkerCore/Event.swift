@@ -94,6 +94,8 @@ package enum Event: Sendable, BitwiseCopyable {
     /// The executor reports that it cannot run further attempts properly. It runs nothing now, and has not
     /// begun with the next attempt of any seat.
     case executorUnfit(ExecutorIndex)
+    /// New code was deployed after this process had started.
+    case executorOutdated(ExecutorIndex)
     /// The executor and its child processes use more memory than allowed.
     case memoryExceeded(ExecutorIndex)
     /// The executor returned the attempt without starting it.

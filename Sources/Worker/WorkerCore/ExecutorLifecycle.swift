@@ -87,6 +87,7 @@ extension WorkerStateMachine {
     }
 
     mutating func executorDied(_ executor: ExecutorIndex, now: Instant, into actions: inout [Action]) {
+        executors[executor.int].isOutdated = false
         switch executors[executor.int].phase {
         case .starting, .killed(.start):
             executors[executor.int].failures += 1

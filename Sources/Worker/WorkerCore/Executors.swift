@@ -40,6 +40,8 @@ struct Executor: Sendable, BitwiseCopyable {
     var wasCrowded = false
     /// Whether the process is useless once it is idle, because its owner needs it no more.
     var endsWhenIdle = false
+    /// Whether it gets no further attempt; see `OutdatedExecutors.swift`.
+    var isOutdated = false
     /// When a process without a slot ends, unless it is needed as a spare or gets a slot before.
     var surplusUntil = Instant.distantFuture
 

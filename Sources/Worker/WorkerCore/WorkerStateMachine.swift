@@ -32,6 +32,8 @@ package struct WorkerStateMachine: ~Copyable {
     var sparesWanted = false
     /// Whether executors may have served different devices or owners; see `Affinity.swift`.
     var hasAffinities: Bool
+    /// Whether an executor may be outdated.
+    var hasOutdated = false
     /// The number of attempts that are being moved to an idle slot. No more are stolen until it is 0.
     var stealing = 0
     /// The number of attempts in pipelines whose slot and resources the scheduler has given to others.
@@ -187,6 +189,7 @@ package struct WorkerStateMachine: ~Copyable {
         case .executorDied(let executor): executorDied(executor, now: now, into: &actions)
         case .executorBroke(let executor): kill(executor, .broken, into: &actions)
         case .executorUnfit(let executor): kill(executor, .hung, into: &actions)
+        case .executorOutdated(let executor): outdate(executor, into: &actions)
         case .memoryExceeded(let executor): kill(executor, .memory, into: &actions)
         case .attemptReturned(let handle, let executor):
             attemptReturned(handle, by: executor, now: now, into: &actions)
@@ -202,6 +205,7 @@ package struct WorkerStateMachine: ~Copyable {
         attempts.reclaim()
         runTimers(now: now, into: &actions)
         closeSlotsAside(now: now)
+        if hasOutdated { replaceOutdated(now: now, into: &actions) }
         if draining { returnQueued(into: &actions) }
         if hasQueued { for kind in ExecutorKind.allCases { failUnservable(kind, into: &actions) } }
         fillPipelines(now: now, into: &actions)

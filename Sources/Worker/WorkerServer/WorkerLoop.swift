@@ -113,6 +113,7 @@ final class WorkerLoop {
     var memoryAt = Instant.distantFuture
     let selfWatch: SelfWatch
     let parts: RunningParts
+    var restarts = ExecutorRestarts()
     var busy: [ExecutorIndex] = []
     var now = MonotonicClock.now
 

@@ -36,7 +36,11 @@ final class RunningParts {
     }
 
     var helloFields: [Field] {
-        parts.isEmpty ? [] : [Field("services", .string(parts.map(\.service).joined(separator: "\n")))]
+        [
+            Field(
+                "services",
+                .string((parts.map(\.service) + [ExecutorRestarts.service]).joined(separator: "\n")))
+        ]
     }
 
     /// The environment of executors. Inherited values belong to another cluster, whose task started this one.
@@ -46,11 +50,7 @@ final class RunningParts {
         }
     }
 
-    func take(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
-        let message = try frame.withBytes(of: 0) { (bytes) throws(WireError) in
-            var body = ByteReader(body: record, of: bytes)
-            return try ServiceMessage(decoding: &body)
-        }
+    func take(_ message: ServiceMessage) {
         let service = message.service
         guard let part = parts.first(where: { $0.service == service }) else { return }
         if !started.contains(where: { $0.service == service }) {

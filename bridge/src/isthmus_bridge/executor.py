@@ -24,7 +24,7 @@ from isthmus_bridge import calls, cancellation, endings, results, state
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.endings import OutcomeError
 from isthmus_bridge.namespaces import loading
-from isthmus_bridge.runtime import devices, output, stale_imports, task_end
+from isthmus_bridge.runtime import client_features, devices, output, stale_imports, task_end
 from isthmus_bridge.runtime.builtin_names import watch
 from isthmus_bridge.runtime.setup import Setups
 from isthmus_bridge.runtime.work import (
@@ -38,6 +38,7 @@ from isthmus_bridge.runtime.work import (
     HOST_ENDS,
     NO_MEMORY,
     PLAIN_CALL,
+    REPLACED,
     SETUP,
     THREAD_HOST,
     Work,
@@ -201,6 +202,8 @@ class Executor:
             self._functions.forget(session, function)
         elif kind == DEVICES:
             self._state.rebase(functools.partial(devices.use, payload.decode()))
+        elif kind == REPLACED:
+            _exit(is_replaced=True)
 
     def _call(self, kind: int, session: int, function: int, payload: Any, rest: Any) -> None:
         if kind == PLAIN_CALL:
@@ -419,7 +422,13 @@ def main() -> None:
         )
     )
     executor.run()
-    # Do not return, because finalisation would wait for threads that tasks have left running.
+    _exit(is_replaced=False)
+
+
+def _exit(*, is_replaced: bool) -> None:
+    """End without finalisation, which would wait for threads that tasks have left running."""
+    while is_replaced and client_features.when_replaced:
+        client_features.when_replaced.pop()()
     atexit._run_exitfuncs()
     output.flush()
     os._exit(0)

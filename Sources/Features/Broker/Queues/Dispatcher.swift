@@ -210,7 +210,8 @@ final class Dispatcher {
         guard let queue = state.queues[name], let job = queue.job else { return progress[name] = nil }
         guard pauses[name] == nil else { return }
         let ahead = progress[name]?.ended(before: host.now) ?? 0
-        let usual = min(Limits.servedPerSlot * max(host.slots, 1) + ahead, Int(Limits.servedMax))
+        let places = max(host.slots, 1) * job.concurrency
+        let usual = min(Limits.servedPerSlot * places + ahead, Int(Limits.servedMax))
         let room = (queue.concurrency > 0 ? Int(queue.concurrency) : usual) - queue.taken
         let (first, readsPickles) = (job.nextSequence, job.kind == .python && !job.python.isEmpty)
         var bytes = state.served[job.session]?.bytes ?? 0

@@ -241,9 +241,9 @@ final class Queues: HostedService {
     /// The messages that would become tasks if the cluster had more slots.
     private func backlog(_ name: String) -> NeutralValue? {
         guard let queue = state.queues[name], let job = queue.job, queue.concurrency == 0 else { return nil }
-        return NeutralValue(pairs: [
-            "session": .int(job.session.number), "ready": NeutralValue(queue.ready.count),
-        ])
+        // Tasks that share an executor need one slot together.
+        let ready = (queue.ready.count + job.concurrency - 1) / job.concurrency
+        return NeutralValue(pairs: ["session": .int(job.session.number), "ready": NeutralValue(ready)])
     }
 
     private func describe(_ name: String) -> NeutralValue? {

@@ -74,12 +74,24 @@ final class Shipment: Sendable {
             state.sentBytes = Self.size(state.files)
             return state
         }
-        let hasCode = !now.files.isEmpty || sources.hasWorkingDirectory
+        return try firstSetup(now, withFiles: true)
+    }
+
+    var hasCode: Bool { sources.hasWorkingDirectory || state.withLock { !$0.files.isEmpty } }
+
+    /// The arguments of the one setup of a job, which has what this session has now; nil if it needs none.
+    func forJob(withFiles: Bool) throws(IsthmusError) -> [UInt8]? {
+        let copy = forNewSession()
+        return try firstSetup(copy.state.withLock { $0 }, withFiles: withFiles)?.arguments.encoding.joined()
+    }
+
+    private func firstSetup(_ now: State, withFiles: Bool) throws(IsthmusError) -> TaskInitializer? {
+        let hasCode = withFiles && (!now.files.isEmpty || sources.hasWorkingDirectory)
         guard hasCode || !environment.isEmpty || maxTasks != nil || !now.inherited.isEmpty else { return nil }
         return try Self.setup(
-            now.files,
+            hasCode ? now.files : [:],
             [
-                "has_working_dir": sources.hasWorkingDirectory, "env": environment,
+                "has_working_dir": hasCode && sources.hasWorkingDirectory, "env": environment,
                 "max_tasks": maxTasks ?? 0,
                 "inherited": now.inherited,
             ])
@@ -127,7 +139,7 @@ extension Client {
     ///
     /// `pythonModules` and `workingDirectory` are read again. This does not wait: an executor is replaced
     /// when the next task of this client reaches it. Running tasks and actors go on with the code that they
-    /// have.
+    /// have, and so do served queues and schedules; see `restartAllExecutors`.
     ///
     /// - Throws: `IsthmusError.limit`, `invalidOptions` if a file cannot be read, `closed` or `sessionLost`.
     public func restartExecutors() throws { try settings.shipment.restart(in: lease.session) }

@@ -1,6 +1,7 @@
 // Support for tasks that submit tasks and wait for them. While a task waits, its slot is available to other
 // tasks. Otherwise tasks that occupy all slots would wait forever for the tasks that they submitted.
 
+import Dispatch
 import Posix
 import Synchronization
 import TaskModel
@@ -16,6 +17,16 @@ extension TaskContext {
     }
 }
 
+/// Blocks until the tasks have ended that the tasks of this process have submitted.
+func waitForSubmittedTasks() {
+    let ended = DispatchSemaphore(value: 0)
+    Task {
+        await ClientOfTasks.shared.shutdown()
+        ended.signal()
+    }
+    ended.wait()
+}
+
 /// The client that all tasks in this process share. It is created on first use.
 private actor ClientOfTasks {
     static let shared = ClientOfTasks()
@@ -27,6 +38,8 @@ private actor ClientOfTasks {
         self.opening = opening
         return try await opening.value
     }
+
+    func shutdown() async { try? await opening?.value.shutdown() }
 
     private static func open() async throws -> Client {
         guard let address = environmentVariable("ISTHMUS_SCHEDULER") else {

@@ -93,7 +93,9 @@ final class SwiftExecutor: Sendable {
                 guard host(attempt, &known) else { return }
             case .attempt(let attempt): finish(ending(of: attempt, known))
             case .hostEnds: endHost(&known)
-            case .shutdown: return
+            case .shutdown(let isReplaced):
+                if isReplaced { waitForSubmittedTasks() }
+                return
             case let other: learn(other, &known)
             }
         }

@@ -1,13 +1,21 @@
+import Logging
 import TaskModel
 import Wire
 
 /// A function with its options, which a service runs without the client: for the messages of a queue, or at
 /// the ticks of a schedule.
 struct ServiceJob {
-    let arguments: ServiceArguments
+    private(set) var arguments: ServiceArguments
     let definition: EncodedValue
+    /// The payloads of the call that defines it.
+    private(set) var values: [EncodedValue]
 
-    init(_ function: TaskFunction, _ options: TaskOptions) throws(IsthmusError) {
+    /// - Parameters:
+    ///   - call: the arguments, if they are the same for all tasks.
+    ///   - session: the job keeps the code and the environment that this has now.
+    init(
+        _ function: TaskFunction, _ options: TaskOptions, call: EncodedValue? = nil, of session: ClientSession
+    ) throws(IsthmusError) {
         if let problem = options.problem ?? options.sizeProblem { throw .invalidOptions(problem) }
         let (bytes, fields) = (try function.definition(), options.fields)
         var writer = ByteWriter(capacity: 256)
@@ -18,5 +26,46 @@ struct ServiceJob {
             "options": .bytes(writer.bytes), "function": .string(function.description),
         ]
         definition = EncodedValue(.neutral, bytes)
+        values = [definition, call].compactMap { $0 }
+        guard function.kind == .python, let loss = try keepCode(of: session, options) else { return }
+        Logger(label: "isthmus").warning("\(function.description) will run without \(loss)")
+    }
+
+    /// Returns what cannot be kept, and why. That is no error, because the workers may have the code.
+    private mutating func keepCode(of session: ClientSession, _ options: TaskOptions) throws(IsthmusError)
+        -> String?
+    {
+        guard var code = try session.shipment.forJob(withFiles: true) else { return nil }
+        // The release that has this service is the first whose jobs keep code.
+        guard session.state.withLock({ $0.calls.services.contains("executors") }) else {
+            return "this client's files and environment, which the scheduler cannot keep: update it"
+        }
+        let room = Limits.serviceValueBytesMax - values.byteCount
+        let tooLarge = "a definition keeps at most \(Limits.serviceValueBytesMax >> 20) MiB"
+        let hasEngine = (options.placement.backend ?? "native") != "native"
+        var loss: String?
+        if session.shipment.hasCode, hasEngine || code.count > room {
+            let why = hasEngine ? "other engines get no files" : tooLarge
+            loss = "this client's files, because \(why): install the code where it runs"
+            guard let rest = try session.shipment.forJob(withFiles: false) else { return loss }
+            code = rest
+        }
+        guard code.count <= room else { return "this client's files and environment, because \(tooLarge)" }
+        arguments["code"] = .bool(true)
+        values.append(EncodedValue(.neutral, code))
+        return loss
+    }
+}
+
+extension TaskOptions {
+    /// The options of a served function, of whose tasks `limit` may be unfinished. Coroutines share an
+    /// executor up to that number, because they would otherwise take a slot each.
+    func serving(_ function: TaskFunction, limit: Int?) -> TaskOptions {
+        guard let limit, limit > 1, concurrency == nil, mode == .asyncio, function.kind != .command,
+            (placement.backend ?? "native") == "native"
+        else { return self }
+        var options = self
+        options.concurrency = min(limit, Int(Limits.concurrencyMax))
+        return options
     }
 }

@@ -51,6 +51,8 @@ struct Role: BitwiseCopyable {
     /// Whether it was asked to stop, although its group goes on.
     var isLeaving = false
     var hasHadGuests = false
+    /// Whether the executor of its attempt waits to be replaced.
+    var isOutdated = false
 }
 
 /// Guests in the order in which they are to start. An entry may be out of date.

@@ -123,8 +123,18 @@ extension Scheduler {
         for _ in queued.count..<wanted { addHost(like: next, now: now) }
     }
 
+    @inline(never) mutating func outdateHosts(on worker: WorkerHandle) {
+        guard workers.isCurrent(worker) else { return }
+        for group in shared.groups.indices where !shared.groups[group].isActor {
+            for host in shared.groups[group].hosts where tasks[host].phase.holding?.worker == worker.row {
+                shared[host].isOutdated = true
+                shared.mark(group)
+            }
+        }
+    }
+
     private func takesGuests(_ host: TaskRow, on worker: WorkerRow, othersWait: Bool, now: Instant) -> Bool {
-        if workers[worker].isDraining { return false }
+        if workers[worker].isDraining || shared[host].isOutdated { return false }
         // A worker that is short of memory gets a host only as a last resort.
         if shared[host].guests > 0, !placement.members[Int(worker)].pauses.isEmpty { return false }
         let since = tasks[host].phase.holding?.since ?? now
@@ -196,6 +206,7 @@ extension Scheduler {
     mutating func noteUnheld(host: TaskRow) {
         shared[groupOf: host].strays += Int(shared[host].guests)
         (shared[host].guests, shared[host].limit, shared[host].hostAttempt) = (0, .max, nil)
+        shared[host].isOutdated = false
         shared.mark(shared[host].group)
     }
 

@@ -16,17 +16,22 @@ extension Job {
     /// Why its options are refused; nil if they are not.
     var problem: String? {
         do throws(WireError) {
-            let fields = try NeutralBuffer.array(options).withBytes { (bytes: RawSpan) throws(WireError) in
-                var reader = ByteReader(bytes)
-                let count = try reader.uint32("number of fields")
-                return try reader.fields(count: count)
-            }
+            let fields = try optionFields()
             if case .failure(let refusal) = OptionTable.read(fields) { return refusal.message }
             return nil
         } catch {
             return "the options are malformed: \(error)"
         }
     }
+}
+
+/// The function that gives an executor the code of a job. Clients send the same one for their own code.
+private enum CodeSetup {
+    static let number: UInt32 = 2
+    static let digest = Array("isthmus:set_up/1".utf8)
+    private static let path = Array("isthmus_bridge.shipping.sessions:set_up".utf8)
+    /// A neutral text with a length of 8 bits.
+    static let definition: [UInt8] = [0xd9, UInt8(path.count)] + path
 }
 
 extension SchedulerLoop {
@@ -117,6 +122,17 @@ extension SchedulerLoop {
         try take(.defineOptions, from: client) {
             $0.uint32(Self.definitionNumber)
             $0.raw(job.options)
+        }
+        if let code = job.code {
+            try take(.defineFunction, from: client) {
+                $0.functionHead(function: CodeSetup.number, kind: .python, digest: CodeSetup.digest)
+                $0.inlinePayload(.neutral, CodeSetup.definition)
+            }
+            try take(.setup, from: client) {
+                $0.uint32(CodeSetup.number)
+                $0.uint32(0)
+                $0.inlinePayload(code.codec, code.bytes)
+            }
         }
         hosting.definedJobs.insert(job.session)
     }

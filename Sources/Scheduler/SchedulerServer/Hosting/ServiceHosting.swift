@@ -16,6 +16,7 @@ import Wire
 final class ServiceHosting {
     let host: ServiceHost
     let actors = ActorService()
+    let executors = ExecutorService()
     var isInUse = false
     var guests: [SessionID: AsyncStream<ServiceReply>.Continuation] = [:]
     /// The jobs whose function and options this leader has defined in their sessions.
@@ -35,7 +36,7 @@ final class ServiceHosting {
     init(_ configuration: SchedulerConfiguration, _ state: StateLog) {
         let writer = state.writer
         host = ServiceHost(
-            configuration.services() + [actors], bytesMax: configuration.serviceBytesMax,
+            configuration.services() + [actors, executors], bytesMax: configuration.serviceBytesMax,
             problem: { $0.problem },
             write: state.isDurable ? { writer.write($0) } : nil)
     }
@@ -167,6 +168,7 @@ extension SchedulerLoop {
         case .message(let message, let session):
             if let worker = core.worker(session).flatMap({ peers.worker($0) }), !worker.isClosed {
                 worker.link.write(message)
+                if message.service == hosting.executors.name { absorb(.executorsOutdated(worker.handle)) }
             }
         case .warn(let text): logger.warning("\(text)")
         }

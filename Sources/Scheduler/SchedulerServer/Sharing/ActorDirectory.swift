@@ -59,6 +59,9 @@ extension SchedulerLoop {
 
     /// Lets the services take a call.
     mutating func take(_ call: ServiceCall, from session: SessionID, caller: () -> Caller) throws(WireError) {
+        if call.service == hosting.executors.name {
+            hosting.executors.workers = peers.allWorkers().namesBySession
+        }
         let service = hosting.actors
         guard call.service == service.name else {
             return try services.take(call, from: session, caller: caller)

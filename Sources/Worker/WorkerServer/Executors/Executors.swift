@@ -112,9 +112,10 @@ extension WorkerLoop {
     func retire(_ executor: ExecutorIndex) {
         guard let process = processes[executor.int] else { return }
         process.isRetired = true
-        process.closeDeadline = now + Self.retireTimeout
+        let isReplaced = core.isOutdated(executor) && !process.isClosed
+        process.closeDeadline = now + (isReplaced ? Limits.replacedExecutorKept : Self.retireTimeout)
         guard !process.isClosed else { return }
-        let body = process.output.tail.beginRecord(.shutdown)
+        let body = process.output.tail.beginRecord(.shutdown, flags: isReplaced ? 1 : 0)
         process.output.tail.endRecord(body)
     }
 

@@ -177,7 +177,7 @@ extension WorkerLoop {
             let (frameNumber, _) = try read(record, of: frame)
             connector?.link.noteRecorded(through: frameNumber)
         case .value: try hold(record, of: frame)
-        case .serviceMessage: try parts.take(record, of: frame)
+        case .serviceMessage: try takeServiceMessage(record, of: frame)
         case .store:
             let (message, attachments) = try frame.storeMessage(record)
             frame.dropAttachments(of: record)
@@ -197,6 +197,16 @@ extension WorkerLoop {
             logger.info("draining on request", metadata: ["attempts": "\(core.attemptCount)"])
             drain(withTimeout: record.flags & Record.drainsWithoutTimeout == 0)
         }
+    }
+
+    private func takeServiceMessage(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
+        let message = try frame.withBytes(of: 0) { (bytes) throws(WireError) in
+            var body = ByteReader(body: record, of: bytes)
+            return try ServiceMessage(decoding: &body)
+        }
+        guard message.service == ExecutorRestarts.service else { return parts.take(message) }
+        let answer = try restarts.take(message, processes, &core, now: now, into: &actions)
+        connector?.link.write(answer)
     }
 
     private func assign(_ record: Record, of frame: ReceivedFrame) throws(WireError) {

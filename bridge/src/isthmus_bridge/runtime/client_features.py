@@ -10,11 +10,15 @@ import importlib
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from contextlib import AbstractContextManager
 
-__all__ = ["CheckpointStore", "ClientFeatures", "load"]
+__all__ = ["CheckpointStore", "ClientFeatures", "load", "when_replaced"]
 
 _PROVIDER: Final = "isthmus._for_bridge"
+
+when_replaced: Final[list[Callable[[], None]]] = []
+"""Added by the client: waits for the tasks that this executor has submitted, which would end with it."""
 
 
 class CheckpointStore(Protocol):

@@ -18,6 +18,7 @@ DEVICES = 6
 NO_MEMORY = 7
 HOST_ENDS = 8
 STOP_GUEST = 9
+REPLACED = 10
 
 # Modes of a call.
 ASYNCIO = 2

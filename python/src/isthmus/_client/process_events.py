@@ -9,6 +9,8 @@ import threading
 import weakref
 from typing import Final
 
+from isthmus_bridge.runtime import client_features
+
 from .._base.interrupts import is_interactive
 from .._base.locks import reentrant_lock
 from .._engine.engine import Engine
@@ -64,4 +66,5 @@ def _forked() -> None:
 
 # Run this before the program's threads are joined, like concurrent.futures.
 threading._register_atexit(_finish_at_exit)  # type: ignore[attr-defined]
+client_features.when_replaced.append(_finish_at_exit)
 os.register_at_fork(after_in_child=_forked)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import copy
+import logging
 import os
 import pickle
 import threading
+import weakref
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -41,6 +43,8 @@ class Shipment:
         #: The restarts of other sessions that count for this one too, by session.
         self._inherited: dict[int, int] = {}
         self._is_of_task = False
+        #: Whether it has defined a job since its last restart.
+        self._has_jobs = False
         self._session = self._restarts = self._sent_bytes = 0
         self._lock = threading.Lock()
 
@@ -69,12 +73,25 @@ class Shipment:
     def begin(self, engine: Engine) -> None:
         """Send the first setup of a session, if it needs one. It must come before the initializer."""
         self._session, self._sent_bytes = engine.session_id, _size(self.files)
+        of_engine[engine] = self
         if self.has_code or self.env or self.max_tasks or self._inherited:
             _send(
                 engine, self.files, _IS_INHERITED if self._is_of_task else 0, env=self.env,
                 has_working_dir=self.has_working_dir, max_tasks=self.max_tasks,
                 inherited=list(self._inherited.items()),
             )  # fmt: skip
+
+    def for_job(self, *, with_files: bool) -> bytes:
+        """The arguments of the one setup of a job, which has the present state; empty if it needs none."""
+        with self._lock:
+            now, self._has_jobs = self.for_new_session(), True
+        with_files = with_files and now.has_code
+        if not (with_files or now.env or now.max_tasks or now._inherited):
+            return b""
+        return _arguments(
+            now.files if with_files else {}, env=now.env, has_working_dir=with_files and now.has_working_dir,
+            max_tasks=now.max_tasks, inherited=list(now._inherited.items()),
+        )  # fmt: skip
 
     def restart(self, engine: Engine) -> None:
         """Read the files again, and ask for new executors. If this raises, everything stays as it was."""
@@ -92,6 +109,12 @@ class Shipment:
             self._restarts, self._sent_bytes = self._restarts + 1, sent
             _send(engine, changed, 0, removed=sorted(self.files.keys() - now), restart=self._restarts)
             self.files = now
+            had_jobs, self._has_jobs = self._has_jobs, False
+        if had_jobs:
+            logging.getLogger("isthmus").warning(
+                "restart_executors() does not change served queues and schedules: define them again%s",
+                "" if self.has_code else ", or call restart_all_executors()",
+            )
 
     def content_of(self, path: str) -> bytes | None:
         """What was shipped of a local file; None if it was not."""
@@ -101,6 +124,10 @@ class Shipment:
                 if file is not None:
                     return file[0]
         return None
+
+
+#: The shipment of each session.
+of_engine: Final[weakref.WeakKeyDictionary[Engine, Shipment]] = weakref.WeakKeyDictionary()
 
 
 def shipment_of(
@@ -119,10 +146,14 @@ def shipment_of(
     return shipment
 
 
-def _send(engine: Engine, new: Mapping[str, File], flags: int, **more: Any) -> None:
+def _arguments(new: Mapping[str, File], **more: Any) -> bytes:
     more["files"] = {name: content for name, (content, _) in new.items()}
     more["executable"] = [name for name, (_, is_executable) in new.items() if is_executable]
-    payload, attachments = wire.payload(wire.PICKLE, pickle.dumps(((sessions.FORMAT,), more), 5), ())
+    return pickle.dumps(((sessions.FORMAT,), more), 5)
+
+
+def _send(engine: Engine, new: Mapping[str, File], flags: int, **more: Any) -> None:
+    payload, attachments = wire.payload(wire.PICKLE, _arguments(new, **more), ())
     outbox = engine.outbox
     with outbox.lock:
         # Each setup has a function of its own, by which a durable session tells them apart.

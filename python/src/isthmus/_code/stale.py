@@ -46,6 +46,11 @@ class StaleWatch(FolderWatch):
         self._told: set[str] = set()
         self._engine.outbox.folder = self._usual
 
+    def all_restarted(self) -> None:
+        """All executors of the cluster are new. That does not renew files that were shipped."""
+        if not self._shipment.has_code:
+            self.restarted()
+
     def reloading(self, name: str, path: str) -> None:
         """A module is being reloaded from this file."""
         if name not in self._told and self._is_old(path):

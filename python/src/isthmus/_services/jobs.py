@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import logging
 from collections.abc import Callable
 from dataclasses import replace
 from hashlib import blake2b
@@ -14,6 +15,7 @@ from .. import _command
 from .._base import limits
 from .._base.function_names import function_name
 from .._base.interrupts import raise_if_from_handler
+from .._code import shipment
 from .._engine.engine import Engine
 from .._pickling.diagnosis import not_serializable, wrapped
 from .._pickling.packing import Packed, definition_by_name, neutral_arguments, pack
@@ -21,7 +23,8 @@ from .._protocol import service_records as records
 from .._protocol import wire
 from .._task import TaskFunction
 from ..errors import LimitExceeded
-from ..options import SwiftFunction, TaskOptions
+from ..options import CONCURRENCY_MAX, SwiftFunction, TaskOptions
+from . import executors
 
 
 def describe(
@@ -30,6 +33,8 @@ def describe(
     function: Callable[..., Any],
     task_options: dict[str, Any],
     call: tuple[tuple[Any, ...], dict[str, Any]] | None = None,
+    *,
+    unfinished_max: int | None = None,
 ) -> tuple[dict[str, object], bytes]:
     """The arguments and the payloads of a call that defines a job. `asked` is the user's method."""
     if not callable(function):
@@ -57,6 +62,7 @@ def describe(
         parts = _for_python(engine, function, call)
     if options.cache:
         raise TypeError(f"{asked}() drops the values of its tasks, so it cannot cache them: pass cache=False")
+    options = _sharing(function, options, unfinished_max)
     size = sum(map(len, parts))
     if size > limits.MESSAGE_BYTES_MAX:
         raise LimitExceeded(
@@ -71,7 +77,40 @@ def describe(
         "options": len(fields).to_bytes(4, "little") + wire.encode_fields(fields, fields),
         "function": name,
     }
+    if kind == wire.KIND_PYTHON:
+        code, loss = _kept_code(engine, options, limits.MESSAGE_BYTES_MAX - size)
+        if loss:
+            logging.getLogger("isthmus").warning("%s(): %s will run without %s", asked, name, loss)
+        if code:
+            arguments["code"] = True
+            parts.append(code)
     return arguments, b"".join(records.payload(codec, part) for part in parts)
+
+
+def _kept_code(engine: Engine, options: TaskOptions, room: int) -> tuple[bytes, str]:
+    """The client's code for a job, and what it cannot keep. That is no error: workers may have the code."""
+    shipped = shipment.of_engine[engine]
+    code, loss = shipped.for_job(with_files=True), ""
+    # The release that has this service is the first whose jobs keep code.
+    if code and executors.SERVICE not in engine.ledger.services:
+        return b"", "this client's files and env, which the scheduler cannot keep: upgrade it"
+    too_large = f"a definition keeps at most {limits.MESSAGE_BYTES_MAX >> 20} MiB"
+    if shipped.has_code and (options.has_engine or len(code) > room):
+        why = "other engines get no files" if options.has_engine else too_large
+        loss = f"this client's py_modules and working_dir, because {why}: install the code where it runs"
+        code = shipped.for_job(with_files=False)
+    return (code, loss) if len(code) <= room else (b"", f"this client's files and env, because {too_large}")
+
+
+def _sharing(function: Callable[..., Any], options: TaskOptions, unfinished_max: int | None) -> TaskOptions:
+    """Let served threads and coroutines share an executor. They would otherwise take a slot each."""
+    if not unfinished_max or options.concurrency or options.has_engine or options.mode in {None, "process"}:
+        return options
+    forms = function, inspect.unwrap(function), type(function).__call__
+    if options.mode == "thread" and any(map(inspect.iscoroutinefunction, forms)):
+        # Threads run no coroutines, but an executor of their own does.
+        return options
+    return replace(options, concurrency=min(unfinished_max, CONCURRENCY_MAX))
 
 
 def _is_generator(function: Callable[..., Any]) -> bool:

@@ -196,11 +196,14 @@ class Queue(Sender, Generic[T]):
 
         `fn` may be `swift(name)`, and replaces the function of an earlier `serve`. At most `concurrency` of
         its tasks are unfinished, and their values are dropped. The options are those of `Client.options`. If
-        a task fails for good, its message becomes a dead letter.
+        a task fails for good, its message becomes a dead letter. With the mode "thread" or "asyncio", those
+        `concurrency` tasks share an executor. The definition keeps the client's shipped code and `env`.
         """
         if concurrency is not None:
             check_integer("concurrency", concurrency, 1)
-        job, payloads = jobs.describe(self._calls().engine, "serve", fn, {**task_options})
+        job, payloads = jobs.describe(
+            self._calls().engine, "serve", fn, {**task_options}, unfinished_max=concurrency
+        )
         self._ask("serve", payloads, concurrency=concurrency, **job)
 
     def unserve(self) -> bool:

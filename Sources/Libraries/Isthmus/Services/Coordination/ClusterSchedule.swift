@@ -29,12 +29,12 @@ extension Client {
                 path: "",
                 problem: "a schedule outlives the tasks of this client: await the value and pass that")
         }
-        let job = try ServiceJob(function, options)
+        let job = try ServiceJob(
+            function, options, call: EncodedValue(.neutral, call.encoding.joined()), of: lease.session)
         var settings = job.arguments.merging(timing.arguments) { $1 }
         settings["missed"] = .string(missed.rawValue)
         settings["overlap"] = .string(overlap.rawValue)
-        let reply = try await ServiceEndpoint(self, "schedules", name).call(
-            "put", settings, [job.definition, EncodedValue(.neutral, call.encoding.joined())])
+        let reply = try await ServiceEndpoint(self, "schedules", name).call("put", settings, job.values)
         return ClusterSchedule(name: name, next: Date(microseconds: try reply.decoded()), client: self)
     }
 

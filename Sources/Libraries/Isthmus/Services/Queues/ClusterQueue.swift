@@ -78,7 +78,7 @@ struct ClusterQueue: QueueTransport {
     func serve(_ job: ServiceJob, concurrency: Int?) async throws {
         var arguments = job.arguments
         arguments["concurrency"] = concurrency.map { NeutralValue($0) }
-        try await endpoint.call("serve", arguments, [job.definition])
+        try await endpoint.call("serve", arguments, job.values)
     }
 }
 

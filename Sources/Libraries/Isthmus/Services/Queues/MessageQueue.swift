@@ -143,11 +143,14 @@ public struct MessageQueue<Value: Codable & Sendable>: AsyncSequence, Sendable {
     /// Makes the cluster run a task for each message, with the message as its argument. That goes on without
     /// this client, until `unserve`. If the task fails after its retries, the message becomes a dead letter.
     ///
-    /// - Parameter concurrency: how many of these tasks may be unfinished; nil: the cluster chooses.
+    /// - Parameter concurrency: how many of these tasks may be unfinished; nil: the cluster chooses. With the
+    ///   mode `asyncio`, they share an executor, unless the options have a concurrency of their own.
     public func serve(
         _ function: TaskFunction, concurrency: Int? = nil, options: TaskOptions = TaskOptions()
     ) async throws {
-        try await handle.checkedTransport.serve(ServiceJob(function, options), concurrency: concurrency)
+        let job = try ServiceJob(
+            function, options.serving(function, limit: concurrency), of: handle.lease.session)
+        try await handle.checkedTransport.serve(job, concurrency: concurrency)
     }
 
     /// Ends `serve`. Returns whether the queue was served.

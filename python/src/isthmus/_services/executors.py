@@ -1,0 +1,21 @@
+"""The scheduler's service `executors`."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from .._code.report import RestartReport
+from .._protocol.service_records import call_body
+from .call import Call
+from .handle import Owner, calls_of
+from .steps import Steps, ask
+
+SERVICE: Final = "executors"
+
+
+def restart(client: Owner) -> Steps[RestartReport]:
+    """See `Client.restart_all_executors`."""
+    calls = calls_of(client, SERVICE)
+    call: Call[Any] = Call(calls, call_body(SERVICE, "restart", "all", b""))
+    yield from ask(calls, call)
+    return RestartReport(*(call.result()[name] for name in RestartReport._fields))
