@@ -1,5 +1,6 @@
 import Synchronization
 import TaskModel
+import Wire
 
 // The same as those of the Python client.
 extension Limits {

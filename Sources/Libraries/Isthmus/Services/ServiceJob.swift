@@ -1,4 +1,5 @@
 import Logging
+import Synchronization
 import TaskModel
 import Wire
 
