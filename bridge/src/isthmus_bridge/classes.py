@@ -29,7 +29,7 @@ from isthmus_bridge.pickles import script_classes
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-__all__ = ["reduced"]
+__all__ = ["identify", "reduced"]
 
 _TYPED_DICT = "_TypedDictMeta"
 
@@ -58,17 +58,20 @@ _MEMBER_ATTRIBUTES = frozenset({"_value_", "_name_", "__objclass__", "_sort_orde
 """Attributes of a member that `EnumType` sets itself."""
 
 
+def identify(kind: type) -> None:
+    """Give a class of the script its identity, before cloudpickle gives it one that is only random."""
+    if script_classes.is_of_script(kind) and kind not in base._DYNAMIC_CLASS_TRACKER_BY_CLASS:
+        new = script_classes.new_identity(kind)
+        with base._DYNAMIC_CLASS_TRACKER_LOCK:
+            identity = base._DYNAMIC_CLASS_TRACKER_BY_CLASS.setdefault(kind, new)
+            base._DYNAMIC_CLASS_TRACKER_BY_ID[identity] = kind
+
+
 def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
     """How a class is pickled by value. `is_owner`: its attributes replace those in the other process."""
     setter = _fill if is_owner else _fill_new
     # The type of a dict marks a class that is not its owner's: older releases take no further argument.
     marked = dict if is_owner else OrderedDict
-    if kind not in base._DYNAMIC_CLASS_TRACKER_BY_CLASS and script_classes.is_of_script(kind):
-        new = script_classes.new_identity(kind)
-        with base._DYNAMIC_CLASS_TRACKER_LOCK:
-            base._DYNAMIC_CLASS_TRACKER_BY_ID[base._DYNAMIC_CLASS_TRACKER_BY_CLASS.setdefault(kind, new)] = (
-                kind
-            )
     identity = base._get_or_create_tracker_id(kind)
     if issubclass(kind, Enum):
         members = kind.__members__

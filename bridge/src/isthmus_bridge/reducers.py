@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING, Any
 
 import cloudpickle.cloudpickle as base
 
-from isthmus_bridge import arrays, lazy_annotations, typing_forms
+from isthmus_bridge import arrays, classes, lazy_annotations, typing_forms
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -52,7 +52,7 @@ class Pickler(base.Pickler):  # type: ignore[misc]
     def _reducer_of(self) -> Callable[[type], Callable[[Any], Any] | None]:
         return arrays.reducer_of()
 
-    def reducer_override(self, value: Any) -> Any:
+    def reducer_override(self, value: Any) -> Any:  # noqa: PLR0912 - one branch per kind
         """Return how `value` is pickled, if this differs from the default."""
         kind = type(value)
         reduce = _REDUCERS.get(kind)
@@ -75,6 +75,8 @@ class Pickler(base.Pickler):  # type: ignore[misc]
             return kind, ()
         elif hasattr(kind, "reduce_by_value"):
             return value.reduce_by_value()
+        if issubclass(kind, type):
+            classes.identify(value)
         reduced = super().reducer_override(value)
         if type(reduced) is tuple and reduced[0] in _CLASS_MAKERS:
             return self._reduced_class(value, reduced)

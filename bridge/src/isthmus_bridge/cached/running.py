@@ -54,13 +54,13 @@ class Runner:
 
     def run(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """The result of the call, as the executor or a chunk of `map` expects it."""
+        if self._needs_coroutine and (guests.running() is not None or not self._is_whole_task):
+            return self._run_beside_others(args, kwargs)
         classes: Sequence[type] = self._classes
         if not kwargs and LEAVES.issuperset(map(type, args)):
             key = hashlib.sha256(self._prefix + encoded(args)).hexdigest()
         else:
             key, classes = self._key(*_normalised(self._function, args, kwargs))
-        if self._needs_coroutine and guests.running() is not None:
-            return self._run_beside_others(key, classes, args, kwargs)
         result = self._stored(key, classes)
         if result is None:
             with turn(key), self._store.locked(key):
@@ -68,12 +68,11 @@ class Runner:
         value = result if self._is_whole_task and result.detail else result.value
         return _returning(value) if self._needs_coroutine else value
 
-    async def _run_beside_others(
-        self, key: str, classes: Sequence[type], args: tuple[Any, ...], kwargs: dict[str, Any]
-    ) -> Any:
-        """The same in an event loop that other tasks share, one of which may be computing this result."""
+    async def _run_beside_others(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        """The same in an event loop that other calls share, one of which may be computing this result."""
         from asyncio import to_thread
 
+        key, classes = self._key(*_normalised(self._function, args, kwargs))
         result = await to_thread(self._stored, key, classes)
         if result is None:
             async with turn_async(key), self._store.locked_async(key):
@@ -81,7 +80,7 @@ class Runner:
                 if result is None:
                     value = await self._call(args, kwargs)
                     result = await to_thread(self._kept, key, classes, value)
-        return result if result.detail else result.value
+        return result if self._is_whole_task and result.detail else result.value
 
     def _key(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[str, Sequence[type]]:
         if not kwargs and LEAVES.issuperset(map(type, args)):

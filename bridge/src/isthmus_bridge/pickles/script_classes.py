@@ -26,7 +26,7 @@ _sent: Final[dict[int, weakref.WeakValueDictionary[str, type]]] = {}
 
 def is_of_script(kind: type) -> bool:
     """Whether another run of the script has a class of this name."""
-    return kind.__module__ in {"__main__", "__mp_main__"} and "<" not in kind.__qualname__
+    return getattr(kind, "__module__", None) in ("__main__", "__mp_main__") and "<" not in kind.__qualname__
 
 
 def new_identity(kind: type) -> str:

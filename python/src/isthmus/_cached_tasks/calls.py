@@ -126,7 +126,7 @@ class CachedCalls:
             tuple(kind for kind in hasher.classes if not by_value.is_importable(kind)),
             options.cache if isinstance(options.cache, str) else self._handle or self._open(),
             is_whole_task,
-            options.mode == "asyncio" and is_whole_task,
+            options.mode == "asyncio",
         )
         return CachedFunction(function, plan)
 

@@ -14,7 +14,7 @@ from dataclasses import replace
 from importlib import import_module
 from typing import Any, Final
 
-from isthmus_bridge.graphs import Call, evaluate, identity, value_of
+from isthmus_bridge.graphs import Call, container, evaluate, identity, value_of
 
 from .._base import limits
 from .._base.function_names import node_name
@@ -104,6 +104,7 @@ class Run:
         self._gathered = submitter.options(options)
         self._inner = submitter.options(replace(options, quiet=True))
         self._options = options
+        self._constrains_functions = options.mode == "asyncio" or options.result == "raw"
         #: Whether requested values are fetched even if they are large.
         self.fetches = True
         #: The sequence numbers of submitted tasks, oldest first. Finished ones are removed from time to time.
@@ -169,6 +170,8 @@ class Run:
         options = self._gathered if gathered else self._inner
         submitter = self._submitter
         function, args, kwargs = node
+        if self._constrains_functions and (function is identity or function is container):
+            options = self._for_data(gathered)
         if name := node_name(key, function):
             options = self._engine.outbox.named(options, name)
         future: Future[Any]
@@ -195,6 +198,13 @@ class Run:
             return future
         self._tasks.append(future.sequence)
         return future
+
+    def _for_data(self, gathered: bool) -> int:
+        """The options of a node that only passes values on: it is no coroutine, and may give no bytes."""
+        options = replace(
+            self._options, mode=None, concurrency=None, quiet=self._options.quiet or not gathered
+        )
+        return self._submitter.options(replace(options, result=None) if options.result == "raw" else options)
 
     def _wait_for_room(self) -> None:
         tasks, table, ledger = self._tasks, self._ledger.table, self._ledger
