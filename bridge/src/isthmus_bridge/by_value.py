@@ -53,6 +53,9 @@ class Pickler(reducers.Pickler):
         stamp = _stamps[wrapper] = _new_stamp(wrapper)
         return stamp
 
+    def _identify(self, kind: type) -> None:
+        classes.identify(kind)
+
     def _reduced_class(self, kind: type, usual: tuple[Any, ...]) -> tuple[Any, ...]:  # noqa: ARG002
         return classes.reduced(kind, is_owner=self.is_owner)
 

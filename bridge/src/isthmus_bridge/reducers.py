@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING, Any
 
 import cloudpickle.cloudpickle as base
 
-from isthmus_bridge import arrays, classes, lazy_annotations, typing_forms
+from isthmus_bridge import arrays, lazy_annotations, typing_forms
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -76,7 +76,7 @@ class Pickler(base.Pickler):  # type: ignore[misc]
         elif hasattr(kind, "reduce_by_value"):
             return value.reduce_by_value()
         if issubclass(kind, type):
-            classes.identify(value)
+            self._identify(value)
         reduced = super().reducer_override(value)
         if type(reduced) is tuple and reduced[0] in _CLASS_MAKERS:
             return self._reduced_class(value, reduced)
@@ -84,6 +84,9 @@ class Pickler(base.Pickler):  # type: ignore[misc]
             new = copyreg.__newobj__  # type: ignore[attr-defined]
             return new, (kind,), _state(value), None, None, _set_state
         return reduced
+
+    def _identify(self, kind: type) -> None:
+        """Called before cloudpickle sees a class."""
 
     def _reduced_class(self, kind: type, usual: tuple[Any, ...]) -> tuple[Any, ...]:  # noqa: ARG002
         """How a class is pickled by value. `usual` is cloudpickle's way."""

@@ -20,7 +20,7 @@ extension Client {
     /// Tasks that start afterwards run the code that is installed now, whoever has submitted them. Running
     /// tasks finish, and this does not wait for them. Actors keep their processes, and shipped code stays.
     ///
-    /// - Throws: `ServiceError` if the scheduler is of an older release, `IsthmusError.closed` or `sessionLost`.
+    /// - Throws: `ServiceError` if the scheduler is too old, `IsthmusError.closed` or `sessionLost`.
     @discardableResult
     public func restartAllExecutors() async throws -> RestartReport {
         try await ServiceEndpoint(self, "executors", "all").call("restart").decoded()
