@@ -52,7 +52,7 @@ class Pickler(base.Pickler):  # type: ignore[misc]
     def _reducer_of(self) -> Callable[[type], Callable[[Any], Any] | None]:
         return arrays.reducer_of()
 
-    def reducer_override(self, value: Any) -> Any:
+    def reducer_override(self, value: Any) -> Any:  # noqa: PLR0912 - one branch per kind
         """Return how `value` is pickled, if this differs from the default."""
         kind = type(value)
         reduce = _REDUCERS.get(kind)
@@ -75,6 +75,8 @@ class Pickler(base.Pickler):  # type: ignore[misc]
             return kind, ()
         elif hasattr(kind, "reduce_by_value"):
             return value.reduce_by_value()
+        if issubclass(kind, type):
+            self._identify(value)
         reduced = super().reducer_override(value)
         if type(reduced) is tuple and reduced[0] in _CLASS_MAKERS:
             return self._reduced_class(value, reduced)
@@ -82,6 +84,9 @@ class Pickler(base.Pickler):  # type: ignore[misc]
             new = copyreg.__newobj__  # type: ignore[attr-defined]
             return new, (kind,), _state(value), None, None, _set_state
         return reduced
+
+    def _identify(self, kind: type) -> None:
+        """Called before cloudpickle sees a class."""
 
     def _reduced_class(self, kind: type, usual: tuple[Any, ...]) -> tuple[Any, ...]:  # noqa: ARG002
         """How a class is pickled by value. `usual` is cloudpickle's way."""

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 
 from ._base import backend_check as _backend_check  # noqa: F401 - it has to run before the other modules
 from ._batches import Batch
+from ._code.report import RestartReport
 from ._current_client import current, dask_get, get_client
 from ._link.output import show_output
 from ._memory import StoreMemory
@@ -133,6 +134,7 @@ __all__ = [
     "QueueFull",
     "QueueStatus",
     "RemoteError",
+    "RestartReport",
     "ResultNotLoadable",
     "RunningTask",
     "Schedule",
