@@ -19,6 +19,8 @@ package enum Event: Sendable, BitwiseCopyable {
     case taskBlocked(TaskHandle, attempt: UInt32, on: TaskHandle?, canRunInside: Bool)
     /// The task's function continues.
     case taskResumed(TaskHandle, attempt: UInt32)
+    /// See `Gates.swift`.
+    case gate(GateEvent)
     /// A client or an operator cancels the task. Without `alsoRunning`, a running task is not affected. With
     /// it, the task ends as cancelled, whatever its attempt still reports.
     case cancelRequested(TaskHandle, alsoRunning: Bool)

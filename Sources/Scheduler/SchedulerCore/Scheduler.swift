@@ -57,6 +57,7 @@ package struct Scheduler: ~Copyable {
     var blockedEarly: [BlockedAttempt] = []
     /// The number of workers where tasks run inside others; see `InnerTasks.swift`.
     var crowded = 0
+    var gates = Gates()
 
     // Queues
     var queues = ReadyQueues()
@@ -161,6 +162,8 @@ package struct Scheduler: ~Copyable {
         case .pause(let worker, let event):
             absorb(event, of: worker, into: &actions)
         case .value(let event):
+            absorb(event, now: now, into: &actions)
+        case .gate(let event):
             absorb(event, now: now, into: &actions)
         case .upload(let event):
             absorb(event, now: now, into: &actions)

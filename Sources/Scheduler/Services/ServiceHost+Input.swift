@@ -94,6 +94,11 @@ extension ServiceHost {
         }
     }
 
+    /// The service and the name in the newest call of a session that has not ended.
+    package func newestOpenCall(of session: SessionID) -> (service: String, name: String)? {
+        callers[session]?.open.values.max { $0.id < $1.id }.map { ($0.service.name, $0.name) }
+    }
+
     // MARK: Workers
 
     /// - Parameter parts: the services of which the worker has a part.

@@ -34,7 +34,7 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .backend(.substituteDefined): self = .substituteDefined
         case .backend(.expected): self = .backendExpected
         case .backend(.preferred): self = .backendPreferred
-        case .value, .upload, .taskAttached, .sessionKnown, .pause: return nil
+        case .value, .upload, .taskAttached, .sessionKnown, .pause, .gate: return nil
         }
     }
 }

@@ -17,6 +17,8 @@ enum Pause: BitwiseCopyable {
     case forWorker
     /// It is attached to a task of another session; see `AttachedTasks.swift`.
     case forOriginal
+    /// See `Gates.swift`.
+    case atGate
 }
 
 /// An attempt that a returning worker has.

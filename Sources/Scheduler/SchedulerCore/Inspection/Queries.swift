@@ -126,6 +126,7 @@ extension Scheduler {
             if let value = stored.awaited[handle.row] { return .waitsForLostValue(tasks.handle(value)) }
             if stored.uploading.contains(handle.row) { return .waitsForUpload }
             if let pause = pause(of: handle.row) {
+                if pause == .atGate { return .waitsAtGate }
                 return pause == .forWorker ? .waitsForItsWorker : .waitsForOriginal
             }
             return .waitsForDependencies(missing: missing, first: firstMissing(handle.row))

@@ -139,6 +139,8 @@ package enum Explanation: Equatable, Sendable, BitwiseCopyable {
     case waitsForLostValue(TaskHandle)
     /// The store of this worker had no room for its values or its result. It is tried again after a delay.
     case waitsForRoom(WorkerHandle)
+    /// See `Gates.swift`.
+    case waitsAtGate
     /// Its client is still sending its arguments, or the value that it puts.
     case waitsForUpload
     /// It is from a previous scheduler, and a worker that has not returned yet may have it.

@@ -75,6 +75,7 @@ extension Scheduler {
         guard worker != .none else { return false }
         if stored.missing > 0, waitIfValueIsMissing(task) { return true }
         if !loadFailures.isEmpty, waitIfTried(task, on: worker, now: now) { return true }
+        if !gates.closed.isEmpty, waitIfGateIsClosed(task) { return true }
         var charge = isConversion ? Estimates.ofUnknown : estimates.expected(row.function)
         if backends.isInUse, !isHost {
             charge = expected(row, on: worker) ?? charge

@@ -74,7 +74,7 @@ package enum Lifecycle {
             case .recording: "placed on a worker, not idempotent"
             case .inside: "run by the task that waits for it"
             case .ended: "cancelled, expired, or refused because no worker can run it"
-            case .waiting: "a large value that it needs is missing"
+            case .waiting: "a large value that it needs is missing, or it waits in line"
             case .delayed: "a store had no room for it"
             case .vacant: "session closed"
             case .following, .ready, .settled: nil

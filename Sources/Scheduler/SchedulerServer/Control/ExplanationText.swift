@@ -68,6 +68,7 @@ extension SchedulerLoop {
         case .waitsForItsWorker:
             return "waits for the workers of the previous scheduler to return, because one of them may run it"
         case .waitsForOriginal: return "waits for the task of a batch to which it is attached"
+        case .waitsAtGate: return "waits in line: others of its function wait for a lock, a queue or an event"
         case .waitsForActor(let host): return describe(waitForActor: host)
         case .waitsForSeat(let executors, let concurrency):
             return "waits for a seat: \(executors) executors run up to \(concurrency) such tasks each"

@@ -16,6 +16,7 @@ import Wire
 final class ServiceHosting {
     let host: ServiceHost
     let actors = ActorService()
+    let lines = WaitingLines()
     var isInUse = false
     var guests: [SessionID: AsyncStream<ServiceReply>.Continuation] = [:]
     /// The jobs whose function and options this leader has defined in their sessions.
@@ -118,6 +119,7 @@ extension SchedulerLoop {
             hosting.leases.removeLast()
             if client(lease.session)?.hasReturned == false { host.left(lease.session) }
         }
+        if !hosting.lines.isEmpty || core.hasArrivalsAtGates { tendLines() }
         host.decide()
         settle()
         guard !isRetired else { return }
@@ -128,12 +130,37 @@ extension SchedulerLoop {
 
     var servicesDue: Instant {
         let host = hosting.host
-        if host.hasEffects || hosting.isBehind(state) { return .origin }
+        if host.hasEffects || hosting.isBehind(state) || core.hasArrivalsAtGates { return .origin }
         let wakeUp = host.wakeUp
-        let due = min(hosting.attemptsDue, hosting.leases.last?.end ?? .distantFuture)
+        let due = min(hosting.attemptsDue, hosting.lines.due, hosting.leases.last?.end ?? .distantFuture)
         guard wakeUp < .max, let toldAt = hosting.toldAt else { return due }
         // The time of day may jump, so it is read again every second.
         return min(due, toldAt + .microseconds(min(max(wakeUp - host.now, 0), 1_000_000)))
+    }
+
+    /// A task begins or ends a wait. `client` is the one inside the task.
+    func noteInLine(_ task: TaskHandle, _ attempt: AttemptID, waits: Bool, through client: ClientPeer) {
+        guard core.stopsAtGates(task), core.snapshot(of: task)?.phase == .assigned else { return }
+        guard waits else { return hosting.lines.taskGoesOn(task, of: line(of: task), now: now) }
+        let place = hosting.host.newestOpenCall(of: client.about.session).flatMap { service, name in
+            Limits.linePausePowers[service] == nil ? nil : WaitingLines.Place(service: service, name: name)
+        }
+        hosting.lines.taskWaits(task, attempt: attempt.number, of: line(of: task), at: place, now: now)
+    }
+
+    private func line(of task: TaskHandle) -> WaitingLines.Key {
+        WaitingLines.Key(session: tasks[task].id.session, name: displayName(of: tasks[task]))
+    }
+
+    private mutating func tendLines() {
+        let lines = hosting.lines
+        for (task, priority) in core.takeArrivalsAtGates() where core.isAtGate(task) {
+            if !lines.keeps(task, of: line(of: task), priority: priority) {
+                absorb(.gate(.taskAdmitted(task)))
+            }
+        }
+        if lines.isEmpty { return }
+        for event in lines.review(core, now: now) { absorb(.gate(event)) }
     }
 
     /// An attempt only ends in a turn, so an idle scheduler need not look.

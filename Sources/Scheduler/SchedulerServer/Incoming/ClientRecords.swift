@@ -94,6 +94,7 @@ extension SchedulerLoop {
         _ attempt: AttemptID, for awaited: UInt64?, flags: UInt8, of client: ClientPeer
     ) {
         guard let task = core.task(attempt.task) else { return }
+        if hosting.isInUse { noteInLine(task, attempt, waits: flags & Record.goesOn == 0, through: client) }
         guard flags & Record.goesOn == 0 else {
             return absorb(.taskResumed(task, attempt: attempt.number))
         }

@@ -84,6 +84,7 @@ extension ScenarioWorld {
         case .waitsForDependencies(let missing, let first):
             return "waits for \(missing) dependencies, first \(name(first))"
         case .waitsForLostValue(let task): return "waits for the lost value of \(name(task))"
+        case .waitsAtGate: return "waits at a gate"
         case .waitsForRoom(let worker): return "waits because \(name(worker)) had no room"
         case .waitsForItsWorker: return "waits for its worker"
         case .waitsForActor: return "waits for its actor"
