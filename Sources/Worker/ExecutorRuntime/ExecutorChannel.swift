@@ -32,6 +32,8 @@ package final class ExecutorChannel: Sendable {
         let attempt: AttemptID
         let started: Instant
         var stop: StopReason?
+        /// Unlike `stop`, this stays when the runner has taken the request.
+        var wasStopped = false
         /// See `Assignment.concurrency`.
         var concurrency: UInt32 = 1
     }
@@ -55,6 +57,8 @@ package final class ExecutorChannel: Sendable {
     let tookOver = Atomic<Bool>(false)
     /// The session id of the worker, which outcomes contain.
     let worker = Atomic<UInt64>(0)
+    /// See `StartedPrograms.end`.
+    let olderProcess = Atomic<Int32>(0)
     private let takesMetrics = Atomic<Bool>(false)
     private let detached = Atomic<Bool>(false)
     let whenAbandoned: @Sendable () -> Void

@@ -17,6 +17,10 @@ extension ExecutorChannel {
     package func nextWaiting() -> Work? {
         exitIfDetached()
         let now = MonotonicClock.now
+        let since = busySince.load(ordering: .relaxed)
+        if since != 0, now - Instant(nanoseconds: since) >= ExecutorLimits.programStartMin {
+            olderProcess.store(StartedPrograms.newest(), ordering: .relaxed)
+        }
         let work = state.withLock { state -> Work? in
             while let work = state.queue.popFirst() {
                 state.mapped.prepare(work)
@@ -249,6 +253,9 @@ extension ExecutorChannel {
             // Only a fault ends a host before its guests. The worker then ends this process.
             if state.hosting?.host.attempt == running.attempt { state.hosting = nil }
             return (running, state.cpu.end(ran: now - running.started, now: now))
+        }
+        if running.wasStopped {
+            StartedPrograms.end(since: running.started, after: olderProcess.load(ordering: .relaxed))
         }
         var head = OutcomeHead(
             attempt: running.attempt, status: status, reason: reason, parts: 0,

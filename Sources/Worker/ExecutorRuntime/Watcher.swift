@@ -148,7 +148,7 @@ extension ExecutorChannel {
             } else if state.hosting?.stop(attempt, reason) == true {
                 continue
             } else if var running = state.running, running.attempt == attempt, running.stop == nil {
-                running.stop = reason
+                (running.stop, running.wasStopped) = (reason, true)
                 state.running = running
                 state.onStop?(attempt, reason)
             }

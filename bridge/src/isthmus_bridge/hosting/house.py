@@ -11,7 +11,7 @@ import _isthmus
 from isthmus_bridge import calls, endings
 from isthmus_bridge._limits import OUTPUT_BYTES_PER_TASK_MAX
 from isthmus_bridge.cancellation import TaskCancelled
-from isthmus_bridge.runtime import guests, work
+from isthmus_bridge.runtime import guests, programs, work
 from isthmus_bridge.runtime.guests import Guest
 
 if TYPE_CHECKING:
@@ -57,6 +57,7 @@ class House:
     @contextlib.contextmanager
     def opened(self) -> Iterator[None]:
         """Take guests."""
+        programs.watch()
         self.descriptor = _isthmus.begin_hosting(False)
         with _divided(sys.stdout, guests.STDOUT), _divided(sys.stderr, guests.STDERR):
             yield
@@ -97,6 +98,7 @@ class House:
                 return
             guest.has_ended = True
         del self.guests[guest.ticket]
+        programs.end(guest.attempt, was_stopped=bool(guest.reason))
         status, reason, detail, parts = ending
         if guest.warning and reason == endings.NO_REASON:
             detail = detail or guest.warning

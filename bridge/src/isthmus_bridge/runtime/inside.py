@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import _isthmus
 from isthmus_bridge import calls, cancellation, results
 from isthmus_bridge.executor import CALL, Executor, current
-from isthmus_bridge.runtime import output
+from isthmus_bridge.runtime import output, programs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -64,6 +64,7 @@ class _InnerExecutor(Executor):
     def __init__(self, outer: Executor) -> None:
         # Output, logging and the state of the process are the same.
         vars(self).update(vars(outer))
+        programs.watch()
         self._functions = calls.Functions()
         self._outcome: tuple[int, int, str, tuple[results.Part, ...]] | None = None
 
@@ -88,10 +89,12 @@ class _InnerExecutor(Executor):
                 except BaseException as error:
                     if isinstance(error, cancellation.TaskCancelled) and error.attempt != inner.attempt:
                         stopped = error
+                    programs.end(inner.attempt, was_stopped=isinstance(error, cancellation.TaskCancelled))
                     self._fail(error)
                 self._flush()
         finally:
             _isthmus.end_section()
+            programs.end(inner.attempt, was_stopped=False)
             self._log.lines[:] = outer_lines
         assert self._outcome is not None, "every way out of a call has an outcome"
         status, reason, detail, parts = self._outcome
