@@ -23,3 +23,7 @@ LEND_AFTER_SECONDS: Final = 0.005
 STOP_LOOK_SECONDS: Final = 0.1
 #: How long a task that is stopped lets its last items get ahead of its outcome. Its reader may have gone.
 LAST_ITEMS_SECONDS: Final = 0.025
+#: A stream that nobody has read for so long may be garbage. The time doubles whenever it turns out not to be.
+UNREAD_SECONDS: Final = 1.0
+#: The share of its time that a process spends on finding that out, because its other threads have to wait.
+COLLECTING_SHARE_MAX: Final = 0.02

@@ -13,6 +13,7 @@ from .._services.call import Reply, Stream
 from .._services.calls import Calls
 from ..future import Future
 from . import limits
+from .hanging_up import Neglect
 from .protocol import SERVICE
 
 
@@ -23,11 +24,16 @@ class Reader(Stream):
     """
 
     task: Future[Any]
+    #: See `hanging_up`.
+    looper = 0
+    #: Whether the program has asked for an item that has not come.
+    is_awaited = False
 
     def __init__(self, calls: Calls, name: str) -> None:
         super().__init__(calls, limits.READ_ITEMS_AHEAD)
         self.calls = calls
         self.body = records.call_body(SERVICE, "read", name)
+        self._neglect = Neglect()
         self.parent = current_attempt()
         #: Why this client has stopped the task.
         self.why_stopped: BaseException | None = None
@@ -52,6 +58,8 @@ class Reader(Stream):
         """Report what has arrived, because the task cannot end before."""
         if self.received > self.reported:
             self.calls.demand(self, self.limit)
+        if not self.has_ended:
+            self._neglect.look(self.limit, self.is_awaited)
 
     def took(self, count: int) -> None:
         """Report the number of all items that were taken."""

@@ -21,6 +21,7 @@ from .._task import TaskFunction
 from ..errors import ResultNotLoadable, TaskLost, ValueLost
 from ..future import Future, set_limits
 from ..options import SwiftFunction, TaskOptions
+from .hanging_up import loop_begins
 from .producer import produce
 from .protocol import SERVICE, Ticket
 from .reader import News, Reader
@@ -75,13 +76,17 @@ class Stream(Generic[T_co]):
         reader = self._reader
         try:
             while not self._batch and not self._refill(StopIteration):
+                reader.is_awaited = True
                 wait_blocking(reader.calls.engine, News(reader), reader.task.sequence)
         except KeyboardInterrupt:
             reader.calls.engine.cancel_interrupted([reader.task.sequence])
             raise
+        finally:
+            reader.is_awaited = False
         return self._take(StopIteration)
 
     def __aiter__(self) -> Self:
+        loop_begins(self._reader)
         return self
 
     async def __anext__(self) -> T_co:
@@ -90,7 +95,11 @@ class Stream(Generic[T_co]):
             # Items may always be there, and other coroutines must run too.
             await asyncio.sleep(0)
         while not self._batch and not self._refill(StopAsyncIteration):
-            await wait_in_loop(reader.calls.engine, News(reader), reader.task.sequence)
+            reader.is_awaited = True
+            try:
+                await wait_in_loop(reader.calls.engine, News(reader), reader.task.sequence)
+            finally:
+                reader.is_awaited = False
         for codec, data in self._batch[-1:]:
             if codec == wire.RAW:
                 # Unlike a plain `await`, this leaves the future as it is if the coroutine is cancelled.
