@@ -18,7 +18,7 @@ LAYERS = {
     "basics": "errors _base _hyperlink _current",
     "protocol": "_protocol _wire_fields",
     "values": "_pickling _command_outcomes _outcomes _requirements options _command",
-    "connection": "_transport _ledger future _link _engine",
+    "connection": "_transport _ledger _awaiting future _link _engine",
     "tasks": "_running_task _completion _signatures _progress _task _submitter _requests _memory _batches",
     "many calls": "_map _graph",
     "features": "_services metrics _streams _actors _cache _redis_broker _netcdf",

@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from isthmus_bridge.dependencies import dependency
 
 from . import _outcomes as outcomes
+from ._awaiting import ASYNCIO, blocked_on, goes_on
 from ._base.limits import INLINE_BYTES_MAX
 from ._hyperlink import as_html
 from ._ledger import (
@@ -156,12 +157,11 @@ class Future(Entry[T], pickling.Dependency):
         This does not wait for the cluster, so a task that starts at this moment may still run.
 
         With `running`, a running task is stopped too: by an exception inside it, then by killing its
-        executor. This also happens when an asyncio future that wraps this one is cancelled; see
-        `asyncio.wrap_future`.
+        executor. This also happens when an asyncio future that wraps this one is cancelled, unless the task
+        is detached or attached, or somebody else still waits for it.
         """
-        if not running and sys._getframe(1).f_globals.get("__name__") == "asyncio.futures":
-            # asyncio cannot pass `running`. Cancelling an `await` of this future also stops a running task.
-            running = True
+        if not running and sys._getframe(1).f_globals.get("__name__") == ASYNCIO:
+            return not goes_on(self, self._watch(), self._owner.ledger) and self._owner.cancel(self, True)
         return self._owner.cancel(self, running)
 
     def cancelled(self) -> bool:
@@ -283,9 +283,8 @@ class Future(Entry[T], pickling.Dependency):
         try:
             return (yield from wrapped.__await__())
         except asyncio.CancelledError:
-            # The waiting coroutine was cancelled, so cancel the task, even if it is running. `asyncio.shield`
-            # prevents this.
-            if not self.done():
+            wrapped.cancel()
+            if not self.done() and not goes_on(self, self._watch(), self._owner.ledger):
                 self.cancel(running=True)
             raise
         finally:
@@ -367,11 +366,14 @@ class Future(Entry[T], pickling.Dependency):
             )
 
     def _waited_for(self, awaited: Awaited, timeout: float | None) -> bool:
+        blocked_on.append(id(self))
         try:
             return self._owner.wait_for(awaited, timeout)
         except KeyboardInterrupt:
             self._owner.cancel_interrupted([self.sequence])
             raise
+        finally:
+            blocked_on.remove(id(self))
 
     def _wait(self, timeout: float | None) -> None:
         if not self._waited_for(self, timeout):

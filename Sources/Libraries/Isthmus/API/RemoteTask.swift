@@ -14,13 +14,16 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     /// Whether the task has ended, successfully or not.
     public var isDone: Bool { handle.entry.end != nil }
 
+    /// Whether a Swift task waits for it.
+    package var isAwaited: Bool { handle.entry.isAwaited }
+
     /// The value. Suspends until the task has ended.
     ///
     /// A value of more than 1 MiB stays in the cluster until it is awaited here or another task needs it.
     ///
     /// - Throws: `IsthmusError` if the task has no value. `CancellationError`, at once, if the awaiting
     ///   Swift task is cancelled; this task is cancelled then too, even if it is running, unless it is
-    ///   detached or attached.
+    ///   detached or attached, or another Swift task still awaits it.
     public var value: Value {
         get async throws {
             // Nobody reads it, so it needs no neutral form, and may stay in the cluster.

@@ -52,6 +52,11 @@ final class TaskEntry: Sendable {
         state.withLock { state in state.valueWaiters.contains { !$0.isGiven } }
     }
 
+    /// Whether a caller is waiting for the value or for the end.
+    var isAwaited: Bool {
+        state.withLock { state in (state.waiters + state.valueWaiters).contains { !$0.isGiven } }
+    }
+
     /// Records that the task has ended. Its value may arrive later.
     func finish(_ end: TaskEnd) {
         let waiters = state.withLock { state -> [Waiter<TaskEnd>] in
@@ -90,6 +95,7 @@ final class TaskEntry: Sendable {
 
     func wait(_ waiter: Waiter<TaskEnd>) {
         let end = state.withLock { state -> TaskEnd? in
+            state.waiters.removeAll { $0.isGiven }
             if state.end == nil { state.waiters.append(waiter) }
             return state.end
         }
@@ -161,11 +167,12 @@ final class TaskHandle: Sendable {
         }
     }
 
-    /// The awaiting Swift task was cancelled, so the task is cancelled too. A task of a batch goes on,
-    /// because it is meant to outlive those who wait for it.
+    /// The awaiting Swift task was cancelled, so the task is cancelled too, unless another one waits. A task
+    /// of a batch goes on, because it is meant to outlive those who wait for it.
     private func interrupt(_ waiter: Waiter<TaskEnd>) {
         // Before the cancel request is sent, so that the cluster's answer cannot arrive first.
         waiter.give(.interrupted)
-        if !entry.isAttached, !session.isDetached { session.cancel(entry.id, running: true) }
+        if entry.isAttached || session.isDetached || entry.isAwaited { return }
+        session.cancel(entry.id, running: true)
     }
 }

@@ -126,6 +126,19 @@ import Testing
         #expect(try await first.value == 42)
     }
 
+    @Test func `A task goes on while another Swift task waits`() async throws {
+        let client = try await SharedCluster.client
+        let queue = "waiters-\(UUID())"
+        let task = try await client.submit(.swift("relay"), queue, queue + "-out", as: Int.self)
+        let staying = Task { try await task.value }
+        try await eventually("one waits") { task.isAwaited }
+        let leaving = Task { try await task.value }
+        leaving.cancel()
+        #expect(await leaving.result.failure is CancellationError)
+        try await client.queue(queue).put(7)
+        #expect(try await staying.value == 7)
+    }
+
     @Test func `A task that runs for too long times out`() async throws {
         let client = try await SharedCluster.client
         let options = TaskOptions(timeout: .milliseconds(200), grace: .milliseconds(200))
