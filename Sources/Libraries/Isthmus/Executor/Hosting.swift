@@ -22,6 +22,7 @@ extension SwiftExecutor {
     }
 
     func endHost(_ known: inout Known) {
+        known.actorAttempt = nil
         if let actor = known.actor.take(), case .failure(let error) = perform(nil, { try await actor.end() })
         {
             StandardStream.error.write("\(error)\n")
@@ -43,12 +44,13 @@ extension SwiftExecutor {
                 "ActorNotFound", .functionNotLoadable,
                 "\(call.name) is a function, not an actor: see `registerActor`. The actors are: \(offered)")
         }
-        let context = TaskContext(devices: known.devices, attemptID: attempt.attempt)
+        let context = TaskContext(devices: known.devices, attemptID: attempt.attempt, actor: attempt.attempt)
         let result = perform(context) { try await registered.construct(call.arguments, context) }
         BufferedOutput.flush()
         switch result {
         case .success(let actor):
             known.actor = actor
+            known.actorAttempt = attempt.attempt
             return nil
         case .failure(let error):
             return Self.ending(.failure(error), stopped: channel.takeStop(), isChunked: false)
@@ -65,7 +67,9 @@ extension SwiftExecutor {
                 switch prepare(attempt, known) {
                 case .failed(let ending): guests.finish(ticket, ending)
                 case .ready(let call):
-                    let context = TaskContext(devices: known.devices, attemptID: attempt.attempt, host: host)
+                    let context = TaskContext(
+                        devices: known.devices, attemptID: attempt.attempt, host: host,
+                        actor: known.actorAttempt)
                     turn = guests.start(ticket, call, context, after: turn)
                 }
             case .stop(let ticket, let reason): guests.stop(ticket, reason)

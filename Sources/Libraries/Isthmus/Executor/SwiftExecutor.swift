@@ -41,6 +41,7 @@ final class SwiftExecutor: Sendable {
         var devices: [String] = []
         /// While it lives, every attempt is a call of it.
         var actor: (any HostedActor)?
+        var actorAttempt: AttemptID?
     }
 
     /// An attempt whose function was found, and whose arguments were read.
@@ -145,7 +146,8 @@ final class SwiftExecutor: Sendable {
         switch prepare(attempt, known) {
         case .failed(let ending): return ending
         case .ready(let call):
-            let context = TaskContext(devices: known.devices, attemptID: attempt.attempt)
+            let context = TaskContext(
+                devices: known.devices, attemptID: attempt.attempt, actor: known.actorAttempt)
             let result = perform(context) { try await call.run() }
             BufferedOutput.flush()
             return Self.ending(result, stopped: channel.takeStop(), isChunked: call.isChunked)

@@ -21,4 +21,6 @@ public struct TaskContext: Sendable {
     let attemptID: AttemptID
     /// The attempt that has the slot, if this one runs side by side with others in its executor.
     var host: AttemptID?
+    /// The attempt of the actor, in its constructor and its calls. It owns what they acquire.
+    var actor: AttemptID?
 }

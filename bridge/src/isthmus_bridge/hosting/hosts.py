@@ -42,6 +42,7 @@ class Host:
 
     def serve_actor(self, item: work.Work) -> bool:
         """Make the actor, and run its calls. Returns true at once if they are left to the executor's loop."""
+        guests.host.actor = guests.host.attempt
         constructor = [Loaded(*self._loader.load(item))]
         kind = actors.class_of(constructor[0].call)
         if kind is None or not actors.is_asynchronous(kind):
@@ -119,7 +120,7 @@ class Host:
             traceback.print_exc()
         finally:
             guests.host.actions.clear()
-            guests.host.attempt, guests.host.is_serial = None, False
+            guests.host.attempt, guests.host.actor, guests.host.is_serial = None, None, False
             resident.instance = resident.around = resident.bind = self._checkpoints = None
 
 

@@ -67,6 +67,8 @@ class _Host:
     def __init__(self) -> None:
         self.attempt: Attempt | None = None
         """None if there is no host."""
+        self.actor: Attempt | None = None
+        """The same if it is an actor, which owns what its calls acquire."""
         self.is_serial = False
         """Whether its guests run one after the other on the main thread, like ordinary tasks."""
         self.actions: list[Callable[[Any], None]] = []

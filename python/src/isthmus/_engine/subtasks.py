@@ -160,5 +160,10 @@ def current_attempt() -> Attempt | None:
     return _innermost(running) if guests.host.attempt is None else guests.attempt(running)
 
 
+def owning_attempt() -> Attempt | None:
+    """The attempt that owns what the calling code acquires: that of its actor, or else the current one."""
+    return guests.host.actor or current_attempt()
+
+
 def _innermost(running: Callable[[], Attempt | None]) -> Attempt | None:
     return cancellation.inner[-1] if cancellation.inner else running()

@@ -22,7 +22,7 @@ from isthmus_bridge.runtime import task_end
 from .._base import limits
 from .._base.locks import plain_lock
 from .._engine.engine import Engine
-from .._engine.subtasks import Attempt, current_attempt
+from .._engine.subtasks import Attempt, current_attempt, owning_attempt
 from .._services.calls import warn_of_waiting
 from ..errors import ClusterError, ForkedClientError, ServiceError
 from .address import Address
@@ -73,8 +73,14 @@ class Lane:
 
     def scope(self) -> Scope | None:
         """That of the running attempt; None outside a task."""
-        attempt = current_attempt() if self._blocked is not None else None
-        if attempt is None:
+        return self._scope_of(current_attempt())
+
+    def owner(self) -> Scope | None:
+        """The scope of what is acquired now. It differs from `scope` in a call of an actor."""
+        return self._scope_of(owning_attempt())
+
+    def _scope_of(self, attempt: Attempt | None) -> Scope | None:
+        if attempt is None or self._blocked is None:
             return None
         if attempt not in self._scopes:
             self._scopes[attempt] = Scope()

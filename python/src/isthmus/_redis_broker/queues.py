@@ -56,6 +56,8 @@ class _Settler:
         self.lane.submit(Settle(self.hold, "nack", 0, "its consumer dropped it without ack or nack"))
 
     def _settle(self, how: str, delay_ms: int, reason: str) -> Confirmation[None]:
+        # The running call of an actor waits for it, also if an earlier one has taken the message.
+        self.lane.scope()
         future = self.lane.answer()
         self.lane.submit(Settle(self.hold, how, delay_ms, reason[: limits.REASON_CHARACTERS_MAX], future))
         return future

@@ -89,7 +89,7 @@ class Reader:
         if take is None or take.is_counted:
             lane = self.lane
             take = Take(
-                self.count(), deadline, lane.scope(), self.subscription, lane.answer(), self.is_adaptive
+                self.count(), deadline, lane.owner(), self.subscription, lane.answer(), self.is_adaptive
             )
             self._take = take
             lane.submit(take)

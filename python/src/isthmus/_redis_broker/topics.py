@@ -103,7 +103,7 @@ class RedisTopic(Topic[T]):
         # If this is interrupted, the reader is dropped, and ends the subscription.
         reader = _Values(self._port, timeout)
         lane = reader.lane
-        request = Subscribe(reader.subscription, when_slow, lane.scope(), lane.answer())
+        request = Subscribe(reader.subscription, when_slow, lane.owner(), lane.answer())
         lane.submit(request)
         lane.wait(request.future)
         return RedisSubscription(reader)

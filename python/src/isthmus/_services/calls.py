@@ -21,7 +21,7 @@ from isthmus_bridge.runtime import task_end
 
 from .._base import limits
 from .._engine.engine import Engine
-from .._engine.subtasks import current_attempt
+from .._engine.subtasks import current_attempt, owning_attempt
 from .._engine.waiting import Condition
 from .._ledger import outcome_lock
 from .._protocol import service_records as records
@@ -237,9 +237,9 @@ class Calls:
 
     # Tasks.
 
-    def scope(self) -> Scope | None:
-        """That of the running attempt, if this is its own client."""
-        attempt = current_attempt() if self.is_of_task else None
+    def scope(self, *, acquires: bool = False) -> Scope | None:
+        """That of the running attempt, if this is its own client; of its actor, for what it `acquires`."""
+        attempt = (owning_attempt() if acquires else current_attempt()) if self.is_of_task else None
         if attempt is None:
             return None
         scope = self._scopes.get(attempt)

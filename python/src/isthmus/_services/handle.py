@@ -132,9 +132,9 @@ class Handle:
         run(ask(calls, call))
         return call
 
-    def _own(self, calls: Calls, call: C, verb: str, arguments: bytes) -> C:
-        """Complete a call that acquires something, or waits. In a task, it belongs to the attempt."""
-        scope = call.scope = calls.scope()
+    def _own(self, calls: Calls, call: C, verb: str, arguments: bytes, *, acquires: bool = True) -> C:
+        """Complete a call that acquires something, or waits. It belongs to the running task or actor."""
+        scope = call.scope = calls.scope(acquires=acquires)
         call.flags, attempt = (0, None) if scope is None else (records.NAMES_ATTEMPT, scope.attempt)
         call.body = usual_body(self._service, verb, self.name, arguments, attempt)
         return call
@@ -142,7 +142,7 @@ class Handle:
     def _wait(self, verb: str, timeout: float | None, **arguments: object) -> Steps[Call[Any] | None]:
         """Make a call that waits, and acquires nothing. None means that the time was up."""
         calls = self._calls()
-        call: Call[Any] = self._own(calls, Call(calls, b""), verb, packed(arguments))
+        call: Call[Any] = self._own(calls, Call(calls, b""), verb, packed(arguments), acquires=False)
         try:
             return call if (yield from ask(calls, call, timeout, lends=True)) else None
         except BaseException:

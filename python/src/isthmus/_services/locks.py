@@ -37,7 +37,7 @@ class _Acquisition(Call[int]):
 
 
 class Held:
-    """A lock, or a place of a semaphore, that is held until `release` or the end of its client or task."""
+    """A lock, or a place of a semaphore, held until `release` or the end of its client, task or actor."""
 
     def __init__(self, client: Owner, calls: Calls, name: str, token: int) -> None:
         # Keep a reference to the client, since it is in use.

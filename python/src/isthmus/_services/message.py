@@ -30,8 +30,8 @@ class Settler(Protocol):
 class Message(Generic[T]):
     """A message that a consumer holds until it calls `ack` or `nack`.
 
-    Without either, it is delivered again when this object is garbage collected, or when its client or its
-    task ends.
+    Without either, it is delivered again when this object is garbage collected, or when its client, task
+    or actor ends.
     """
 
     __slots__ = ("deliveries", "id", "priority", "reason", "settler", "time", "value")

@@ -13,7 +13,7 @@ struct ServiceEndpoint: Sendable {
     let name: String?
     /// Whether this is the client of the tasks in this process, so that their attempts own what it acquires.
     private let isOfTasks: Bool
-    private var boundCaller: AttemptID?
+    private var boundContext: TaskContext?
 
     init(_ client: Client, _ service: String, _ name: String?) {
         self.init(client.lease.session, service, name, isOfTasks: client.settings.purpose == .tasks)
@@ -32,11 +32,12 @@ struct ServiceEndpoint: Sendable {
     /// A copy whose calls belong to the current task on any thread.
     var bound: ServiceEndpoint {
         var copy = self
-        copy.boundCaller = caller
+        copy.boundContext = context
         return copy
     }
 
-    private var caller: AttemptID? { boundCaller ?? TaskContext.current?.attemptID }
+    private var context: TaskContext? { boundContext ?? TaskContext.current }
+    private var caller: AttemptID? { context?.attemptID }
 
     /// Sends a call and returns its number.
     ///
@@ -53,7 +54,7 @@ struct ServiceEndpoint: Sendable {
             arguments: pairs.isEmpty ? .null : .map(pairs), values: values)
         let caller = caller
         call.limit = UInt64(credit)
-        if acquires, isOfTasks { call.attempt = caller }
+        if acquires, isOfTasks { call.attempt = context?.actor ?? caller }
         return try session.post(OpenCall(call: call, kind: kind, caller: caller, receive: receive))
     }
 

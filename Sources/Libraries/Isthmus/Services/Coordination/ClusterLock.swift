@@ -14,7 +14,7 @@ extension Client {
 ///
 ///     try await client.lock("ledger").withLock { held in try await write(entry, token: held.token) }
 ///
-/// It is free again when the session of its holder ends, or the attempt if the holder is a task.
+/// It is free again when the session of its holder ends, or the task or actor that has acquired it.
 public struct ClusterLock: Sendable {
     /// The name of the lock.
     public let name: String

@@ -26,9 +26,11 @@ struct StreamPort: Sendable {
 
     var key: String { "\(kind) \(name.utf8.count) \(name) \(broker.identity)" }
 
-    /// The running attempt, whose end gives back what it holds here.
+    /// The running attempt, whose end gives back what it holds here. What an actor holds is given back
+    /// with its process, which ends with it.
     func owner() -> AttemptID? {
-        guard let attempt = TaskContext.current?.attemptID else { return nil }
+        guard let context = TaskContext.current, context.actor == nil else { return nil }
+        let attempt = context.attemptID
         AttemptWork.whenEnded(attempt, key: key) { submit(.ended(attempt)) }
         return attempt
     }
