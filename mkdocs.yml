@@ -87,6 +87,7 @@ nav:
   - Concepts:
       - concepts/overview.md
       - concepts/task-lifecycle.md
+      - concepts/ownership.md
       - concepts/scheduling.md
       - concepts/durability.md
       - concepts/executors.md

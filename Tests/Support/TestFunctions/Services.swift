@@ -1,4 +1,22 @@
+import Foundation
 import Isthmus
+
+/// Holds a lock, a message and a subscription from one call to another.
+private actor Keeper {
+    var finish: (@Sendable () async throws -> [Int])?
+
+    func begin(_ name: String, _ client: Client) async throws {
+        let held = try await client.lock(name).acquire()
+        let message = try await client.queue(name, of: Int.self).get()
+        let news = try await client.topic(name, of: Int.self).subscribe()
+        finish = {
+            try await message.ack().value
+            try await held.release().value
+            for try await value in news { return [message.value, value] }
+            return []
+        }
+    }
+}
 
 /// Functions that use queues, locks and counters from inside their tasks.
 func registerServiceFunctions(in registry: inout TaskRegistry) {
@@ -19,6 +37,25 @@ func registerServiceFunctions(in registry: inout TaskRegistry) {
     }
     registry.register("keepLock") { (name: String) async throws -> Int in
         try await client().lock(name).acquire().token
+    }
+    registry.register("takeTurn") { (name: String) async throws -> Int in
+        try await client().semaphore(name, limit: 1).withLock { _ in
+            try await Task.sleep(for: .milliseconds(5))
+        }
+        return Int(getpid())
+    }
+    registry.registerActor("Keeper") {
+        Keeper()
+    } methods: { actor in
+        actor.method("begin") { (keeper: isolated Keeper, name: String) in
+            try await keeper.begin(name, client())
+        }
+        actor.method("commit") { (keeper: isolated Keeper) in try await keeper.finish?() ?? [] }
+    }
+    registry.register("runScript") { (script: String) async throws -> Int in
+        _ = try Process.run(URL(filePath: "/bin/sh"), arguments: ["-c", script])
+        try await Task.sleep(for: .seconds(600))
+        return 0
     }
     registry.register("doubleInCache") { (cache: ClusterCache<[Double]>, key: String) async throws -> Int in
         try await cache.put(key, cache.get(key)?.map { 2 * $0 } ?? [])

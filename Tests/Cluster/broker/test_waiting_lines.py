@@ -1,0 +1,84 @@
+"""More tasks wait for one lock, queue or event than a worker may have processes."""
+
+from __future__ import annotations
+
+import os
+import time
+
+import pytest
+from kit.cluster import DEADLINE_SECONDS, RELEASE
+
+import isthmus
+
+MANY = 300
+#: On a quiet machine they are about six. A line takes more when it stands still, as it does under load.
+FEW = 30
+
+
+@pytest.fixture(scope="module")
+def client():
+    with isthmus.Client(slots=2, swift=RELEASE / "TestFunctions") as client:
+        yield client
+        client.cancel_all(running=True)
+
+
+def values_of(futures):
+    values, processes = zip(*(future.result(DEADLINE_SECONDS) for future in futures), strict=True)
+    assert len(set(processes)) <= FEW
+    return list(values)
+
+
+@pytest.mark.parametrize("has_subtask", [False, True])
+def test_tasks_take_one_semaphore(client, has_subtask):
+    def take_turn(number):
+        with isthmus.current().semaphore("turns", 1):
+            if has_subtask:
+                return isthmus.current().submit(abs, -number).result(), os.getpid()
+            time.sleep(0.005)
+            return number, os.getpid()
+
+    assert values_of([client.submit(take_turn, number) for number in range(MANY)]) == list(range(MANY))
+
+
+def test_swift_tasks_take_one_semaphore(client):
+    futures = [client.submit(isthmus.swift("takeTurn"), "swift") for _ in range(MANY)]
+    assert len({future.result(DEADLINE_SECONDS) for future in futures}) <= FEW
+
+
+def test_the_producer_is_submitted_after_its_consumers(client):
+    queue = client.queue("late")
+
+    def consumer(number):
+        def consume():
+            message = queue.get()
+            message.ack()
+            return message.value - number, os.getpid()
+
+        return consume
+
+    futures = [client.submit(consumer(number)) for number in range(MANY)]
+    client.submit(lambda: queue.put_many(range(MANY)).result())
+    assert sum(values_of(futures)) == 0
+
+
+def test_the_last_task_of_the_same_function_ends_the_wait(client):
+    def play(number):
+        event = isthmus.current().event("last")
+        (event.set if number == MANY - 1 else event.wait)()
+        return number, os.getpid()
+
+    assert values_of([client.submit(play, number) for number in range(MANY)]) == list(range(MANY))
+
+
+def test_a_line_that_stands_still_grows_and_its_tasks_can_be_cancelled(client):
+    def gather(number):
+        isthmus.current().counter("gathered").add()
+        isthmus.current().event("go").wait()
+        return number, os.getpid()
+
+    futures = [client.submit(gather, number) for number in range(MANY)]
+    client.counter("gathered").wait(8, DEADLINE_SECONDS)
+    assert all(future.cancel() for future in futures[100:200])
+    del futures[100:200]
+    client.event("go").set()
+    assert values_of(futures) == [*range(100), *range(200, MANY)]
