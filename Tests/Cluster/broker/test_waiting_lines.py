@@ -37,11 +37,16 @@ def test_tasks_take_one_semaphore(client, has_subtask):
             time.sleep(0.005)
             return number, os.getpid()
 
-    assert values_of([client.submit(take_turn, number) for number in range(MANY)]) == list(range(MANY))
+    with client.semaphore("turns", 1):
+        futures = [client.submit(take_turn, number) for number in range(MANY)]
+        assert client.submit(abs, -1).result(DEADLINE_SECONDS) == 1
+    assert values_of(futures) == list(range(MANY))
 
 
 def test_swift_tasks_take_one_semaphore(client):
-    futures = [client.submit(isthmus.swift("takeTurn"), "swift") for _ in range(MANY)]
+    with client.semaphore("swift", 1):
+        futures = [client.submit(isthmus.swift("takeTurn"), "swift") for _ in range(MANY)]
+        assert client.submit(isthmus.swift("add1"), 1).result(DEADLINE_SECONDS) == 2
     assert len({future.result(DEADLINE_SECONDS) for future in futures}) <= FEW
 
 

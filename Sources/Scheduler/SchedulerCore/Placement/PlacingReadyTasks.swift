@@ -62,6 +62,8 @@ extension Scheduler {
     /// Places the first task of a lane. Returns false if no worker has room for it.
     mutating func placeOne(_ lane: LaneRow, now: Instant, into actions: inout [Action]) -> Bool {
         let task = tasks.front(queues.lanes[lane])
+        let hasGates = !gates.closed.isEmpty
+        if hasGates, waitIfGateIsClosed(task) { return true }
         let row = tasks[task]
         let isConversion = row.flags.contains(.conversion)
         var weight = isConversion ? Estimates.weightOfUnknown : estimates.weight(row.function)
@@ -75,7 +77,7 @@ extension Scheduler {
         guard worker != .none else { return false }
         if stored.missing > 0, waitIfValueIsMissing(task) { return true }
         if !loadFailures.isEmpty, waitIfTried(task, on: worker, now: now) { return true }
-        if !gates.closed.isEmpty, waitIfGateIsClosed(task) { return true }
+        if hasGates { gates.admitted.remove(tasks.handle(task)) }
         var charge = isConversion ? Estimates.ofUnknown : estimates.expected(row.function)
         if backends.isInUse, !isHost {
             charge = expected(row, on: worker) ?? charge

@@ -55,7 +55,7 @@ extension Scheduler {
 
     @inline(never) mutating func waitIfGateIsClosed(_ task: TaskRow) -> Bool {
         let handle = tasks.handle(task)
-        guard gates.admitted.remove(handle) == nil, gates.closed.contains(tasks[task].function),
+        guard !gates.admitted.contains(handle), gates.closed.contains(tasks[task].function),
             stopsAtGates(handle)
         else { return false }
         queues.remove(task, &tasks)

@@ -154,11 +154,11 @@ extension SchedulerLoop {
 
     private mutating func tendLines() {
         let lines = hosting.lines
+        var others: [TaskHandle] = []
         for (task, priority) in core.takeArrivalsAtGates() where core.isAtGate(task) {
-            if !lines.keeps(task, of: line(of: task), priority: priority) {
-                absorb(.gate(.taskAdmitted(task)))
-            }
+            if !lines.keeps(task, of: line(of: task), priority: priority) { others.append(task) }
         }
+        for task in others.reversed() { absorb(.gate(.taskAdmitted(task))) }
         if lines.isEmpty { return }
         for event in lines.review(core, now: now) { absorb(.gate(event)) }
     }

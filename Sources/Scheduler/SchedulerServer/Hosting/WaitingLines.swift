@@ -126,7 +126,8 @@ final class WaitingLines {
         closed = Set(lines.values.flatMap(\.functions))
         let changed = before.symmetricDifference(closed).sorted { $0.rawValue < $1.rawValue }
         let changes: [GateEvent] = changed.map { before.contains($0) ? .opened($0) : .closed($0) }
-        return changes + admitted.map(GateEvent.taskAdmitted)
+        // Each goes to the front of its queue.
+        return changes + admitted.reversed().map(GateEvent.taskAdmitted)
     }
 
     private func update(_ line: Line, _ core: borrowing Scheduler, slots: Int, now: Instant) {
@@ -142,6 +143,8 @@ final class WaitingLines {
                 continue
             }
             if line.waits[member]?.attempt != task.attempt { line.waits[member] = nil }
+            // More tasks are of no use while one still waits for its process.
+            if !task.started, task.phase != .ready { line.movedAt = now }
             if isLong { line.functions.insert(task.function) }
         }
     }
