@@ -113,8 +113,7 @@ extension SchedulerLoop {
                 + "\(what ?? "tasks that it submitted")\(isLent ? "; others use its slot meanwhile" : "")"
         case .inside(let parent, let attempt, let since):
             let what = core.isCurrent(parent) ? "task \(core.id(of: parent))" : "another task"
-            return
-                "runs inside \(what), which waits for it, as attempt \(attempt) for \(seconds(since))"
+            return "runs inside \(what), which waits for it, as attempt \(attempt) for \(seconds(since))"
         case .stopping(let worker, let attempt, let since):
             return
                 "is being stopped on worker \(name(worker)) (attempt \(attempt), there for "

@@ -156,7 +156,10 @@ extension SchedulerLoop {
         let lines = hosting.lines
         var others: [TaskHandle] = []
         for (task, priority) in core.takeArrivalsAtGates() where core.isAtGate(task) {
-            if !lines.keeps(task, of: line(of: task), priority: priority) { others.append(task) }
+            let isBack = core.snapshot(of: task)?.attempt != 0
+            if !lines.keeps(task, of: line(of: task), priority: priority, isBack: isBack) {
+                others.append(task)
+            }
         }
         for task in others.reversed() { absorb(.gate(.taskAdmitted(task))) }
         if lines.isEmpty { return }

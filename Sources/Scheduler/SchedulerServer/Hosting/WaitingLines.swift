@@ -95,11 +95,14 @@ final class WaitingLines {
     }
 
     /// Returns false if the task may go on: all closures of a client can have one function, and so one gate.
-    func keeps(_ task: TaskHandle, of key: Key, priority: Int8) -> Bool {
+    /// - Parameter isBack: whether a worker has had it, so that it goes before the others.
+    func keeps(_ task: TaskHandle, of key: Key, priority: Int8, isBack: Bool) -> Bool {
         guard let line = lines[key], !line.functions.isEmpty, !line.members.contains(task) else {
             return false
         }
-        line.atGate[priority, default: []].append(task)
+        var tasks = line.atGate.removeValue(forKey: priority) ?? []
+        tasks.insert(task, at: isBack ? tasks.startIndex : tasks.endIndex)
+        line.atGate[priority] = tasks
         return true
     }
 

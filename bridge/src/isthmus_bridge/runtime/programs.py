@@ -47,7 +47,7 @@ def watch() -> None:
         plain(self, *args, **kwargs)
         own[:] = [*(one for one in own if one.returncode is None), self]
 
-    subprocess.Popen.__init__ = start  # type: ignore[method-assign, assignment]
+    subprocess.Popen.__init__ = start  # type: ignore[method-assign]
 
 
 def end(attempt: guests.Attempt, *, was_stopped: bool) -> None:
