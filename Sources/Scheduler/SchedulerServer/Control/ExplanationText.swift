@@ -69,6 +69,7 @@ extension SchedulerLoop {
         case .waitsForItsWorker:
             return "waits for the workers of the previous scheduler to return, because one of them may run it"
         case .waitsForOriginal: return "waits for the task of a batch to which it is attached"
+        case .waitsAtGate: return "waits in line: others of its function wait for a lock, a queue or an event"
         case .waitsForActor(let host): return describe(waitForActor: host)
         case .waitsForSeat(let executors, let concurrency):
             return "waits for a seat: \(executors) executors run up to \(concurrency) such tasks each"
@@ -113,8 +114,7 @@ extension SchedulerLoop {
                 + "\(what ?? "tasks that it submitted")\(isLent ? "; others use its slot meanwhile" : "")"
         case .inside(let parent, let attempt, let since):
             let what = core.isCurrent(parent) ? "task \(core.id(of: parent))" : "another task"
-            return
-                "runs inside \(what), which waits for it, as attempt \(attempt) for \(seconds(since))"
+            return "runs inside \(what), which waits for it, as attempt \(attempt) for \(seconds(since))"
         case .stopping(let worker, let attempt, let since):
             return
                 "is being stopped on worker \(name(worker)) (attempt \(attempt), there for "
