@@ -31,6 +31,7 @@ nav:
   - Guides:
       - guides/python-client.md
       - guides/notebooks.md
+      - guides/asyncio.md
       - guides/code.md
       - guides/swift-client.md
       - guides/python-objects.md
@@ -74,6 +75,7 @@ nav:
       - guides/own-backend.md
   - Deploy:
       - deploy/cluster.md
+      - deploy/new-code.md
       - deploy/security.md
       - deploy/durable-state.md
       - deploy/engines.md
@@ -87,6 +89,7 @@ nav:
   - Concepts:
       - concepts/overview.md
       - concepts/task-lifecycle.md
+      - concepts/ownership.md
       - concepts/scheduling.md
       - concepts/durability.md
       - concepts/executors.md

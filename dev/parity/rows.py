@@ -57,6 +57,11 @@ ROWS: dict[str, list[Row]] = {
             "Client.restart_executors; Client(max_tasks_per_child)",
             "Client.restartExecutors; Client(maxTasksPerChild); Client.makeEmbedded(maxTasksPerChild)",
         ),
+        Row(
+            "new executors in the whole cluster",
+            "Client.restart_all_executors; Client.restart_all_executors_async; RestartReport*",
+            "Client.restartAllExecutors; RestartReport*",
+        ),
         Row("warning of old code", "StaleCodeWarning", "", "A Swift program reloads no modules"),
         Row("name in listings", "Client.name", "Client.name; Client.makeEmbedded(name)"),
         Row(
@@ -111,9 +116,9 @@ ROWS: dict[str, list[Row]] = {
         Row("a value for many calls", "Client.put; TaskView.put", "Client.put; TaskView.put"),
         Row(
             "without blocking",
-            "Client.submit_async; TaskView.submit_async",
+            "*_async*",
             "",
-            "Swift's `submit` is asynchronous",
+            "Swift's calls are asynchronous",
         ),
         Row(
             "type of the value", "", "Client.submit(as); Client.map(as); TaskNode(as); TaskView*(as)", _TYPED
@@ -186,7 +191,7 @@ ROWS: dict[str, list[Row]] = {
         Row("error", "Future.exception", "TaskOutcome.error"),
         Row(
             "forwarding the output of tasks",
-            "Client(forward_output)",
+            "Client(forward_output); show_output",
             "Client(forwardOutput); Client.makeEmbedded(forwardOutput)",
         ),
         Row(

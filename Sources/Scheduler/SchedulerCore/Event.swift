@@ -19,6 +19,8 @@ package enum Event: Sendable, BitwiseCopyable {
     case taskBlocked(TaskHandle, attempt: UInt32, on: TaskHandle?, canRunInside: Bool)
     /// The task's function continues.
     case taskResumed(TaskHandle, attempt: UInt32)
+    /// See `Gates.swift`.
+    case gate(GateEvent)
     /// A client or an operator cancels the task. Without `alsoRunning`, a running task is not affected. With
     /// it, the task ends as cancelled, whatever its attempt still reports.
     case cancelRequested(TaskHandle, alsoRunning: Bool)
@@ -44,6 +46,8 @@ package enum Event: Sendable, BitwiseCopyable {
     case drainRequested(WorkerHandle)
     /// The worker accepts no further attempts, and returns those that have not started.
     case workerDraining(WorkerHandle)
+    /// The worker replaces its executors when they are idle, so the pools there take no further guests.
+    case executorsOutdated(WorkerHandle)
     /// A worker that was closed as `gone` has rejoined from the same process. It was only disconnected, so
     /// none of its tasks has killed it.
     case workerRejoined(WorkerHandle)

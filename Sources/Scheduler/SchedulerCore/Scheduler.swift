@@ -57,6 +57,7 @@ package struct Scheduler: ~Copyable {
     var blockedEarly: [BlockedAttempt] = []
     /// The number of workers where tasks run inside others; see `InnerTasks.swift`.
     var crowded = 0
+    var gates = Gates()
 
     // Queues
     var queues = ReadyQueues()
@@ -138,6 +139,7 @@ package struct Scheduler: ~Copyable {
             recorded(upTo: number, now: now, into: &actions)
         case .workerDraining(let worker):
             startDraining(worker)
+        case .executorsOutdated(let worker): outdateHosts(on: worker)
         case .workerRejoined(let worker):
             acquit(worker)
         case .leadTaken(let awaitsWorkers):
@@ -161,6 +163,8 @@ package struct Scheduler: ~Copyable {
         case .pause(let worker, let event):
             absorb(event, of: worker, into: &actions)
         case .value(let event):
+            absorb(event, now: now, into: &actions)
+        case .gate(let event):
             absorb(event, now: now, into: &actions)
         case .upload(let event):
             absorb(event, now: now, into: &actions)

@@ -19,7 +19,9 @@ from typing import TYPE_CHECKING
 
 from ._base import backend_check as _backend_check  # noqa: F401 - it has to run before the other modules
 from ._batches import Batch
+from ._code.report import RestartReport
 from ._current_client import current, dask_get, get_client
+from ._link.output import show_output
 from ._memory import StoreMemory
 from ._outcomes import Outcome, Output
 from ._progress import progress
@@ -73,6 +75,7 @@ if TYPE_CHECKING:
     from ._cache.cache import Cache
     from ._code.stale import StaleCodeWarning
     from ._command import Command, CommandFailed, CommandResult, command
+    from ._completion_async import as_completed_async, wait_async
     from ._services.confirmation import Confirmation
     from ._services.consumer import Consumer
     from ._services.counters import Counter, Event
@@ -131,6 +134,7 @@ __all__ = [
     "QueueFull",
     "QueueStatus",
     "RemoteError",
+    "RestartReport",
     "ResultNotLoadable",
     "RunningTask",
     "Schedule",
@@ -157,6 +161,7 @@ __all__ = [
     "VersionMismatch",
     "WorkerLost",
     "as_completed",
+    "as_completed_async",
     "command",
     "current",
     "dask_get",
@@ -167,9 +172,11 @@ __all__ = [
     "ml",
     "output",
     "progress",
+    "show_output",
     "swift",
     "task",
     "wait",
+    "wait_async",
 ]
 
 
@@ -207,7 +214,9 @@ _OF_PARTS = {
     "CommandResult": "_command",
     "StaleCodeWarning": "_code.stale",
     "Stream": "_streams.stream",
+    "as_completed_async": "_completion_async",
     "command": "_command",
+    "wait_async": "_completion_async",
 }
 
 if not TYPE_CHECKING:  # type checkers would accept any name

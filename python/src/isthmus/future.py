@@ -24,6 +24,8 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from isthmus_bridge.dependencies import dependency
 
 from . import _outcomes as outcomes
+from ._awaiting import ASYNCIO, blocked_on, goes_on
+from ._base.durations import Duration, in_seconds
 from ._base.limits import INLINE_BYTES_MAX
 from ._hyperlink import as_html
 from ._ledger import (
@@ -156,12 +158,11 @@ class Future(Entry[T], pickling.Dependency):
         This does not wait for the cluster, so a task that starts at this moment may still run.
 
         With `running`, a running task is stopped too: by an exception inside it, then by killing its
-        executor. This also happens when an asyncio future that wraps this one is cancelled; see
-        `asyncio.wrap_future`.
+        executor. This also happens when an asyncio future that wraps this one is cancelled, unless the task
+        is detached or attached, or somebody else still waits for it.
         """
-        if not running and sys._getframe(1).f_globals.get("__name__") == "asyncio.futures":
-            # asyncio cannot pass `running`. Cancelling an `await` of this future also stops a running task.
-            running = True
+        if not running and sys._getframe(1).f_globals.get("__name__") == ASYNCIO:
+            return not goes_on(self, self._watch(), self._owner.ledger) and self._owner.cancel(self, True)
         return self._owner.cancel(self, running)
 
     def cancelled(self) -> bool:
@@ -177,7 +178,7 @@ class Future(Entry[T], pickling.Dependency):
         state = self._state
         return state == FINISHED or state == CANCELLED_AND_NOTIFIED
 
-    def result(self, timeout: float | None = None) -> T:
+    def result(self, timeout: Duration | None = None) -> T:
         """The value of the task. Waits for at most `timeout` seconds.
 
         A large value stays in the cluster until it is requested by this method, by a callback or by an
@@ -192,7 +193,7 @@ class Future(Entry[T], pickling.Dependency):
         """
         stage = self._stage
         if stage == NOTHING or stage == UNFETCHED:
-            self._arrive(timeout)
+            self._arrive(None if timeout is None else in_seconds(timeout))
             stage = self._stage
         if stage == PICKLED or stage == RAW:
             stage = self._load()
@@ -207,14 +208,14 @@ class Future(Entry[T], pickling.Dependency):
             # The traceback refers to this frame. Remove the future from the frame to avoid a reference cycle.
             self = None  # type: ignore[assignment]
 
-    def exception(self, timeout: float | None = None) -> BaseException | None:
+    def exception(self, timeout: Duration | None = None) -> BaseException | None:
         """The exception that `result` would raise, or None. Waits for at most `timeout` seconds.
 
         A large value stays in the cluster (see `result`). In this case None is returned, because the task is
         known to have ended with a value. Only `result` can detect that the value cannot be unpickled here.
         """
         if self._stage == NOTHING:
-            self._wait(timeout)
+            self._wait(in_seconds(timeout))
         stage = self._stage
         if stage == PICKLED or stage == RAW:
             stage = self._load()
@@ -266,10 +267,7 @@ class Future(Entry[T], pickling.Dependency):
 
     @property
     def output(self) -> outcomes.Output:
-        """The output of the task on stdout, on stderr and through `logging`.
-
-        Waits until the task has ended.
-        """
+        """The output of the task on stdout, on stderr and through `logging`. Waits until it has ended."""
         if self._stage == NOTHING:
             self._wait(None)
         head = self._head if self.sequence else None
@@ -283,9 +281,8 @@ class Future(Entry[T], pickling.Dependency):
         try:
             return (yield from wrapped.__await__())
         except asyncio.CancelledError:
-            # The waiting coroutine was cancelled, so cancel the task, even if it is running. `asyncio.shield`
-            # prevents this.
-            if not self.done():
+            wrapped.cancel()
+            if not self.done() and not goes_on(self, self._watch(), self._owner.ledger):
                 self.cancel(running=True)
             raise
         finally:
@@ -367,11 +364,14 @@ class Future(Entry[T], pickling.Dependency):
             )
 
     def _waited_for(self, awaited: Awaited, timeout: float | None) -> bool:
+        blocked_on.append(id(self))
         try:
             return self._owner.wait_for(awaited, timeout)
         except KeyboardInterrupt:
             self._owner.cancel_interrupted([self.sequence])
             raise
+        finally:
+            blocked_on.remove(id(self))
 
     def _wait(self, timeout: float | None) -> None:
         if not self._waited_for(self, timeout):

@@ -27,6 +27,7 @@ extension SchedulerLoop {
         }
         details += backendDetails(of: handle) + recomputationDetails(of: handle) + objectDetails(of: handle)
         details += pools.details(of: handle, core)
+        if let holders = describe(actorsHoldingUp: handle) { details.append(holders) }
         if let trouble = leadership.trouble { details.append("nothing can be recorded for now: \(trouble)") }
         if tasks.holds(handle), let made = tasks.made(handle) { details.append(made.detail) }
         if tasks.holds(handle), !tasks[handle].isMade, let detail = tasks[handle].outcome?.detail(),
@@ -68,6 +69,7 @@ extension SchedulerLoop {
         case .waitsForItsWorker:
             return "waits for the workers of the previous scheduler to return, because one of them may run it"
         case .waitsForOriginal: return "waits for the task of a batch to which it is attached"
+        case .waitsAtGate: return "waits in line: others of its function wait for a lock, a queue or an event"
         case .waitsForActor(let host): return describe(waitForActor: host)
         case .waitsForSeat(let executors, let concurrency):
             return "waits for a seat: \(executors) executors run up to \(concurrency) such tasks each"
@@ -112,8 +114,7 @@ extension SchedulerLoop {
                 + "\(what ?? "tasks that it submitted")\(isLent ? "; others use its slot meanwhile" : "")"
         case .inside(let parent, let attempt, let since):
             let what = core.isCurrent(parent) ? "task \(core.id(of: parent))" : "another task"
-            return
-                "runs inside \(what), which waits for it, as attempt \(attempt) for \(seconds(since))"
+            return "runs inside \(what), which waits for it, as attempt \(attempt) for \(seconds(since))"
         case .stopping(let worker, let attempt, let since):
             return
                 "is being stopped on worker \(name(worker)) (attempt \(attempt), there for "
@@ -233,7 +234,7 @@ extension SchedulerLoop {
 
     /// The dependencies and the parent of a task. They are read from the submit record, which is kept until
     /// the task ends.
-    private func family(of handle: TaskHandle) -> (dependencies: [TaskID], parent: TaskID?) {
+    func family(of handle: TaskHandle) -> (dependencies: [TaskID], parent: TaskID?) {
         if let source = core.conversionSource(of: handle) { return ([core.id(of: source)], nil) }
         guard tasks.holds(handle), let record = tasks[handle].submission else { return ([], nil) }
         let session = tasks[handle].id.session

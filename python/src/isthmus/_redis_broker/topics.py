@@ -79,6 +79,8 @@ class RedisSubscription(Subscription[T]):
 class RedisTopic(Topic[T]):
     """A `Topic` in Redis."""
 
+    _has_window = False
+
     def __init__(self, client: Owner | None, url: str, name: str, codec: Any = None) -> None:
         super().__init__(client, name)
         self._port = Port(client, url, "topic", name, codec)
@@ -103,7 +105,7 @@ class RedisTopic(Topic[T]):
         # If this is interrupted, the reader is dropped, and ends the subscription.
         reader = _Values(self._port, timeout)
         lane = reader.lane
-        request = Subscribe(reader.subscription, when_slow, lane.scope(), lane.answer())
+        request = Subscribe(reader.subscription, when_slow, lane.owner(), lane.answer())
         lane.submit(request)
         lane.wait(request.future)
         return RedisSubscription(reader)

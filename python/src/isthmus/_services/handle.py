@@ -15,7 +15,7 @@ from .._engine.engine import Engine
 from .._protocol import service_records as records
 from .call import Call
 from .calls import Calls
-from .steps import Steps, ask, run
+from .steps import Steps, ask, run, run_async
 
 C = TypeVar("C", bound=Call[Any])
 
@@ -125,6 +125,13 @@ class Handle:
         """Make a call that the scheduler answers at once, and return its value."""
         return self._answer(verb, payloads, arguments).result()
 
+    async def _ask_async(self, verb: str, /, **arguments: object) -> Any:
+        """Like `_ask`, without blocking the event loop."""
+        calls = self._calls()
+        call: Call[Any] = Call(calls, records.call_body(self._service, verb, self.name, packed(arguments)))
+        await run_async(ask(calls, call))
+        return call.result()
+
     def _answer(self, verb: str, payloads: bytes, arguments: Mapping[str, object]) -> Call[Any]:
         calls = self._calls()
         body = records.call_body(self._service, verb, self.name, packed(arguments))
@@ -132,9 +139,9 @@ class Handle:
         run(ask(calls, call))
         return call
 
-    def _own(self, calls: Calls, call: C, verb: str, arguments: bytes) -> C:
-        """Complete a call that acquires something, or waits. In a task, it belongs to the attempt."""
-        scope = call.scope = calls.scope()
+    def _own(self, calls: Calls, call: C, verb: str, arguments: bytes, *, acquires: bool = True) -> C:
+        """Complete a call that acquires something, or waits. It belongs to the running task or actor."""
+        scope = call.scope = calls.scope(acquires=acquires)
         call.flags, attempt = (0, None) if scope is None else (records.NAMES_ATTEMPT, scope.attempt)
         call.body = usual_body(self._service, verb, self.name, arguments, attempt)
         return call
@@ -142,7 +149,7 @@ class Handle:
     def _wait(self, verb: str, timeout: float | None, **arguments: object) -> Steps[Call[Any] | None]:
         """Make a call that waits, and acquires nothing. None means that the time was up."""
         calls = self._calls()
-        call: Call[Any] = self._own(calls, Call(calls, b""), verb, packed(arguments))
+        call: Call[Any] = self._own(calls, Call(calls, b""), verb, packed(arguments), acquires=False)
         try:
             return call if (yield from ask(calls, call, timeout, lends=True)) else None
         except BaseException:

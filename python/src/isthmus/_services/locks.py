@@ -37,7 +37,7 @@ class _Acquisition(Call[int]):
 
 
 class Held:
-    """A lock, or a place of a semaphore, that is held until `release` or the end of its client or task."""
+    """A lock, or a place of a semaphore, held until `release` or the end of its client, task or actor."""
 
     def __init__(self, client: Owner, calls: Calls, name: str, token: int) -> None:
         # Keep a reference to the client, since it is in use.
@@ -54,6 +54,12 @@ class Held:
         if self._is_released:
             raise NotHeld(f"the lock {self._name!r} was already released")
         self._let_go().result()
+
+    async def release_async(self) -> None:
+        """Like `release`, without blocking the event loop. It is released also if this is cancelled."""
+        if self._is_released:
+            raise NotHeld(f"the lock {self._name!r} was already released")
+        await self._let_go()
 
     def _let_go(self) -> Call[None]:
         calls = self._calls
