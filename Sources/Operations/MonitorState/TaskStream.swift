@@ -30,6 +30,10 @@ package struct StreamBar: Hashable, Sendable {
         (busy, longest, failed) = (ran, ran, hasFailed ? 1 : 0)
     }
 
+    fileprivate func span(with next: StreamBar) -> Microseconds {
+        max(end, next.end) - min(start, next.start)
+    }
+
     fileprivate mutating func absorb(_ next: StreamBar) {
         if (min(next.failed, 1), next.longest) > (min(failed, 1), longest) {
             (task, function, longest) = (next.task, next.function, next.longest)
@@ -156,19 +160,36 @@ package struct TaskStream {
         lane.removeFirst(lane.prefix { now - $0.end > Limits.streamSpan }.count)
         var divisor = Int64(laneCapacity / 16)
         while lane.count > laneCapacity / 2, divisor > 0 {
-            lane = merged(lane) { (now - $0.end + .second) / divisor }
+            merge(&lane) { (now - $0.end + .second) / divisor }
             divisor /= 2
         }
         // Only bars that overlap each other can be left in such numbers.
         lane.removeFirst(max(0, lane.count - laneCapacity / 2))
+        // Other lanes have been added since it was so long.
+        if lane.capacity > 2 * laneCapacity { lane = lane.map { $0 } }
     }
+}
+
+/// In place: a lane that grew anew after each merge would leave megabytes in the heap of each thread.
+private func merge(_ lane: inout [StreamBar], upTo length: (StreamBar) -> Microseconds) {
+    var kept = 0
+    for index in lane.indices {
+        let bar = lane[index]
+        if kept > 0, lane[kept - 1].span(with: bar) < length(bar) {
+            lane[kept - 1].absorb(bar)
+        } else {
+            lane[kept] = bar
+            kept += 1
+        }
+    }
+    lane.removeLast(lane.count - kept)
 }
 
 private func merged(_ bars: some Sequence<StreamBar>, upTo length: (StreamBar) -> Microseconds) -> [StreamBar]
 {
     var result: [StreamBar] = []
     for bar in bars {
-        if let last = result.last, max(last.end, bar.end) - min(last.start, bar.start) < length(bar) {
+        if let last = result.last, last.span(with: bar) < length(bar) {
             result[result.count - 1].absorb(bar)
         } else {
             result.append(bar)

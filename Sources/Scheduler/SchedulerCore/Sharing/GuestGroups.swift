@@ -4,14 +4,14 @@
 // in no lane: they wait in the queues of their *group* until a host of this group has room.
 //
 //   - The group of an actor has one host, which a client has submitted, and a queue for each session.
-//   - A *pool* is the tasks of one session with the same options. Its hosts are internal tasks.
+//   - A *pool* is the tasks of one session whose options agree. Its hosts are internal tasks.
 
 package import TaskModel
 
 /// How a task shares an executor with others.
 package enum Sharing: Hashable, Sendable, BitwiseCopyable {
     case none
-    /// A guest of the pool for this set of options.
+    /// A guest of the pool for these options, as far as they concern the process.
     case pooled(options: UInt32, HostKind)
     /// The host of an actor.
     case actor(concurrency: UInt32, restarts: UInt16, keepsSlot: Bool)
