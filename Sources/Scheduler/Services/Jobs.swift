@@ -119,8 +119,7 @@ package struct JobTable {
     }
 
     package func beginRun(_ sequence: UInt64, of job: Job, for subject: Int64) {
-        job.runs[sequence] = subject
-        job.nextSequence = max(job.nextSequence, sequence &+ 1)
+        job.beginRun(sequence, for: subject)
     }
 
     package mutating func endRun(_ sequence: UInt64, of job: Job) {
@@ -146,4 +145,24 @@ package struct JobTable {
         bytes -= job.bytes
         ended.append(job.session)
     }
+}
+
+/// For a service that opens and closes the sessions of its jobs itself, without a `JobTable`.
+extension Job {
+    package func copy(in session: SessionID, nextSequence: UInt64) throws(WireError) -> Job {
+        var change = Change("", "")
+        append(to: &change)
+        change.numbers[0] = session.number
+        var reader = ChangeReader(change)
+        let copy = try Job(reading: &reader)
+        copy.nextSequence = nextSequence
+        return copy
+    }
+
+    package func beginRun(_ sequence: UInt64, for subject: Int64) {
+        runs[sequence] = subject
+        nextSequence = max(nextSequence, sequence &+ 1)
+    }
+
+    package func endRun(_ sequence: UInt64) { runs[sequence] = nil }
 }

@@ -15,6 +15,8 @@ package enum ServiceEffect {
     case run(Job, sequence: UInt64, arguments: EncodedValue)
     /// Drop the outcome of a task of a job.
     case release(TaskID)
+    /// Stop a task of a job, also if it runs.
+    case cancel(TaskID)
     case closeJob(SessionID)
     /// Send this to a worker, unless it has left.
     case message(ServiceMessage, to: SessionID)
@@ -32,6 +34,7 @@ package final class ServiceHost {
     package internal(set) var workerChanges: UInt64 = 0
 
     let services: [any HostedService]
+    lazy var followers = services.compactMap { $0 as? any TaskFollower }
     /// Why the scheduler would refuse every task of a job; nil if it would not.
     let problem: (Job) -> String?
     private let bytesMax: Int

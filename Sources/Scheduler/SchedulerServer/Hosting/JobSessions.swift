@@ -64,7 +64,13 @@ extension SchedulerLoop {
     /// The outcome of a job's task has been recorded.
     func reportEnd(of task: TaskHandle) {
         guard let ended = core.snapshot(of: task) else { return }
-        // Nobody reads the value, so it does not matter whether it could be encoded.
+        if ended.reason != .unservable {
+            services.offerOutcome(of: ended.id) {
+                let problem = ended.status == .value ? "" : firstCause(of: task).message
+                return KeptOutcome(tasks[task], made: tasks.made(task), problem: problem)
+            }
+        }
+        // Other services do not read the value, so it does not matter whether it could be encoded.
         let hasReturned = ended.status == .value || ended.reason == .notSerializable
         if hasReturned { return services.taskEnded(ended.id, .succeeded) }
         let message = firstCause(of: task).message

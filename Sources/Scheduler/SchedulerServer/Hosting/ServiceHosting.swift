@@ -163,6 +163,8 @@ extension SchedulerLoop {
             if let session = core.session(task.session) {
                 absorb(.released(session, first: task.sequence, count: 1))
             }
+        case .cancel(let id):
+            if let task = core.task(id) { absorb(.cancelRequested(task, alsoRunning: true)) }
         case .closeJob(let session): closeJob(session)
         case .message(let message, let session):
             if let worker = core.worker(session).flatMap({ peers.worker($0) }), !worker.isClosed {

@@ -39,6 +39,7 @@ extension SchedulerLoop {
                 guard let task = core.task(attempt.task) else { continue }
                 absorb(.attemptStarted(task, attempt: attempt.number, by: worker.handle))
                 feed?.started(task, attempt, on: worker.about.session, at: now)
+                if hosting.isInUse { services.attemptStarted(attempt) }
             }
         case .returned:
             for attempt in try attempts(record, bytes) {

@@ -14,6 +14,7 @@ final class HostRig {
     private(set) var tasks: [TaskID] = []
     private(set) var unfinished: [TaskID] = []
     private(set) var closedJobs: [SessionID] = []
+    private(set) var cancelled: Set<TaskID> = []
 
     init(now: Microseconds) { host.now = now }
 
@@ -90,6 +91,7 @@ final class HostRig {
             case .run(let job, let sequence, _):
                 asked.append(TaskID(session: job.session, sequence: sequence))
             case .closeJob(let session): closedJobs.append(session)
+            case .cancel(let task): cancelled.insert(task)
             case .release, .warn, .message: break
             }
         }
