@@ -1,0 +1,109 @@
+// Works through the agenda, at the leader. A job passes three lines before it gets a task:
+//
+//     the agenda, until it is due  ─▶  its rate, until it has a turn  ─▶  its definition, until that has room
+
+import Services
+import TaskModel
+import Wire
+
+final class JobStarter {
+    private let state: JobState
+    /// The definitions that wait for a session, and those that have one without a task, by their names.
+    private let withoutSession = WaitingLine()
+    private var idle: Set<String> = []
+
+    init(_ state: JobState) { self.state = state }
+
+    func decide(for service: Jobs, _ host: ServiceHost) {
+        for _ in 0..<Limits.jobStepsPerTurn {
+            if let next = withoutSession.first as? JobDefinition, makeRoomForSession(service, host) {
+                open(next, service, host)
+            }
+            guard let row = state.agenda.first, row.time <= host.now else { return }
+            row.leaveLine()
+            switch row {
+            case let job as EnqueuedJob where job.end != nil: host.record(Change("expire", job.id), of: service)
+            case let job as EnqueuedJob:
+                (job.rate?.waiting ?? job.definition?.ready)?.put(job, at: job.due)
+                if let rate = job.rate { state.review(rate) } else { state.review(job.definition) }
+            case let rate as JobRate: review(rate, service, host)
+            case let definition as JobDefinition: review(definition, service, host)
+            default: preconditionFailure("the agenda has a row of an unknown kind")
+            }
+        }
+    }
+
+    var wakeUp: Microseconds {
+        if withoutSession.first != nil, state.sessions < Limits.jobsMax || !idle.isEmpty { return 0 }
+        return state.agenda.first?.time ?? .max
+    }
+
+    private func review(_ rate: JobRate, _ service: Jobs, _ host: ServiceHost) {
+        if let job = rate.waiting.first as? EnqueuedJob {
+            guard rate.nextTurn <= host.now else { return state.agenda.put(rate, at: rate.nextTurn) }
+            job.definition?.ready.put(job, at: job.due)
+            state.setTurn(of: job, true)
+            state.review(job.definition)
+        } else if rate.users == 0 {
+            let end = rate.starts.last.map { $0 + rate.period } ?? 0
+            guard end <= host.now else { return state.agenda.put(rate, at: end) }
+            host.record(Change("unrate", rate.name), of: service)
+        }
+    }
+
+    private func review(_ definition: JobDefinition, _ service: Jobs, _ host: ServiceHost) {
+        idle.remove(definition.name)
+        guard let job = definition.ready.first as? EnqueuedJob else { return rest(definition, service, host) }
+        definition.idleSince = nil
+        guard definition.pausedUntil <= host.now else {
+            if definition.session?.runs.isEmpty == true { idle.insert(definition.name) }
+            return state.agenda.put(definition, at: definition.pausedUntil)
+        }
+        guard let session = definition.session else {
+            return withoutSession.put(definition, at: max(job.due, definition.pausedUntil))
+        }
+        let usual = min(max(Limits.definitionRunsMax, Limits.servedPerSlot * host.slots), Int(Limits.servedMax))
+        // One task is enough to learn when a worker can run them again.
+        guard session.runs.count < (definition.trouble == nil ? usual : 1),
+            definition.runBytes < Limits.servedBytesMax
+        else { return }
+        let task = TaskID(session: session.session, sequence: session.nextSequence)
+        host.record(Change(running: job, as: task), of: service)
+        host.run(session, sequence: task.sequence, arguments: job.values[0])
+        state.review(definition)
+    }
+
+    /// None of its jobs is ready.
+    private func rest(_ definition: JobDefinition, _ service: Jobs, _ host: ServiceHost) {
+        guard definition.session?.runs.isEmpty != false else { return }
+        let since = min(definition.idleSince ?? .max, host.now)
+        definition.idleSince = since
+        guard since + Limits.definitionIdleTime <= host.now else {
+            if definition.session != nil { idle.insert(definition.name) }
+            return state.agenda.put(definition, at: since + Limits.definitionIdleTime)
+        }
+        close(definition, service, host)
+        if definition.users == 0 { host.record(Change("undefine", definition.name), of: service) }
+    }
+
+    private func makeRoomForSession(_ service: Jobs, _ host: ServiceHost) -> Bool {
+        if state.sessions >= Limits.jobsMax, let name = idle.min(), let definition = state.definitions[name] {
+            close(definition, service, host)
+        }
+        return state.sessions < Limits.jobsMax
+    }
+
+    /// Each session gets a new id, since workers may not have forgotten the last one yet.
+    private func open(_ definition: JobDefinition, _ service: Jobs, _ host: ServiceHost) {
+        let id = definition.template.session.number &+ (host.now &+ Int64(host.written)) &* 0x2545_f491_4f6c_dd1d
+        host.record(Change("open", definition.name, [id, 1]), of: service)
+        state.review(definition)
+    }
+
+    private func close(_ definition: JobDefinition, _ service: Jobs, _ host: ServiceHost) {
+        idle.remove(definition.name)
+        guard let session = definition.session else { return }
+        host.record(Change("close", definition.name), of: service)
+        host.close(job: session)
+    }
+}

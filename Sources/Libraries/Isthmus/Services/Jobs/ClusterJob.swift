@@ -1,0 +1,210 @@
+public import FoundationEssentials
+import Posix
+import TaskModel
+import Wire
+
+extension Client {
+    /// Hands a call to the cluster, which runs it without this client. Returns when the cluster has it.
+    ///
+    ///     let job = try await client.enqueue(.python("shop:remind"), 7, delay: .seconds(600), key: "remind-7")
+    ///
+    /// - Parameters:
+    ///   - arguments: as in `submit`, but without tasks.
+    ///   - delay: it starts no earlier than after this time.
+    ///   - time: likewise, by the clock of the scheduler.
+    ///   - key: while a job with this key is unfinished, that one is returned, and nothing is enqueued.
+    ///   - rate: limits the starts of all jobs that name this rate.
+    ///   - keep: how long its status and result stay after its end; nil: an hour.
+    /// - Throws: `ServiceError`, and what `submit` throws.
+    @discardableResult
+    nonisolated(nonsending) public func enqueue<each Argument: Encodable>(
+        _ function: TaskFunction, _ arguments: repeat each Argument,
+        keywords: [String: any Encodable & Sendable] = [:], delay: Duration? = nil, at time: Date? = nil,
+        key: String? = nil, rate: ClusterJob.Rate? = nil, keep: Duration? = nil,
+        options: TaskOptions = TaskOptions()
+    ) async throws -> ClusterJob {
+        var encoder = CallEncoder(function)
+        for argument in repeat each arguments { try encoder.append(argument) }
+        let call = try encoder.finish(keywords: keywords)
+        guard call.dependencies.isEmpty else {
+            throw IsthmusError.argumentNotEncodable(
+                path: "", problem: "a job outlives the tasks of this client: await the value and pass that")
+        }
+        var rules = rate?.arguments ?? [:]
+        if let delay { rules["delay_us"] = delay.microsecondsArgument }
+        if let keep { rules["keep_us"] = keep.microsecondsArgument }
+        if let key { rules["key"] = .string(key) }
+        if let time {
+            guard let exact = Int64(exactly: (time.timeIntervalSince1970 * 1e6).rounded(.up)) else {
+                throw ServiceError(.invalid, "the time of a job is at most 100 years ahead")
+            }
+            rules["at"] = .int(exact)
+        }
+        let definition = try SharedDefinition(function, options, of: lease.session)
+        rules["definition"] = .string(definition.name)
+        return try await send(definition, rules, EncodedValue(.neutral, call.encoding.joined()))
+    }
+
+    private func send(
+        _ definition: SharedDefinition, _ rules: ServiceArguments, _ call: EncodedValue
+    ) async throws -> ClusterJob {
+        let id = "\(SessionID(randomUInt64()))\(SessionID(randomUInt64()))"
+        let endpoint = ServiceEndpoint(self, "jobs", id)
+        while true {
+            if let found = try await endpoint.call("enqueue", rules, [call]).value.string {
+                return ClusterJob(id: found, isNew: found == id, client: self)
+            }
+            try await endpoint.named(definition.name).call("define", definition.arguments, definition.values)
+        }
+    }
+
+    /// The job with this id, which any client may have enqueued. This does not ask the scheduler.
+    public func job(_ id: String) -> ClusterJob { ClusterJob(id: id, isNew: false, client: self) }
+
+    /// The jobs that were enqueued last, the latest first.
+    ///
+    /// - Parameter limit: at most 1,000.
+    public func jobs(state: JobStatus.State? = nil, limit: Int = 100) async throws -> [JobStatus] {
+        let arguments: ServiceArguments = [
+            "state": state.map { .string($0.rawValue) }, "limit": NeutralValue(limit),
+        ]
+        return try await ServiceEndpoint(self, "jobs", nil).call("list", arguments).decoded()
+    }
+}
+
+extension TaskContext {
+    /// Shows in the status of the running job how far it is. Returns false if this task is not a job.
+    @discardableResult
+    public func reportProgress(_ done: Int, of total: Int? = nil, message: String = "") async throws -> Bool {
+        let arguments: ServiceArguments = [
+            "attempt": NeutralValue(attempt), "done": NeutralValue(done),
+            "total": total.map { NeutralValue($0) }, "message": .string(message),
+        ]
+        return try await ServiceEndpoint(client, "jobs", task).call("progress", arguments).decoded()
+    }
+}
+
+extension ServiceError.Code {
+    /// There is no job with this id, or it has expired.
+    public static let notFound = ServiceError.Code(rawValue: "notFound")
+}
+
+/// A call that belongs to the cluster. Only `cancel` stops it.
+///
+/// Its methods throw `ServiceError` with the code `notFound` if there is no such job, or no longer.
+public struct ClusterJob: Sendable {
+    /// A limit on how many jobs start, in the whole cluster.
+    public struct Rate: Sendable {
+        fileprivate let arguments: ServiceArguments
+
+        /// At most `count` of the jobs with this name start within any `period`. The numbers of the job that
+        /// was enqueued last apply to all.
+        public init(_ name: String, _ count: Int, per period: Duration = .seconds(1)) {
+            arguments = [
+                "rate": .string(name), "rate_count": NeutralValue(count),
+                "rate_period_us": period.microsecondsArgument,
+            ]
+        }
+    }
+
+    /// What `Client.job` takes, in any program.
+    public let id: String
+    /// Whether the call that has returned this has made the job, and not found it by its key or id.
+    public let isNew: Bool
+    fileprivate let client: Client
+
+    private var endpoint: ServiceEndpoint { ServiceEndpoint(client, "jobs", id) }
+
+    /// Its state and progress.
+    public func status() async throws -> JobStatus { try await found(endpoint.call("status")).decoded() }
+
+    /// Stops it, also if it runs. Returns false if it had succeeded or failed.
+    @discardableResult
+    public func cancel() async throws -> Bool { try await found(endpoint.call("cancel")).decoded() }
+
+    /// Suspends until it has ended, and returns its value. The job goes on if the caller stops waiting.
+    ///
+    /// - Parameter timeout: after so long, it throws `ServiceError` with the code `timedOut`; nil: no limit.
+    /// - Throws: what `RemoteTask.value` throws, and `ServiceError` if the outcome could not be kept.
+    public func result<Value: Decodable & Sendable>(
+        as type: Value.Type = Value.self, timeout: Duration? = nil
+    ) async throws -> Value {
+        guard let reply = try await endpoint.wait("result", [:], timeout: timeout) else {
+            throw ServiceError(.timedOut, "the job \(id) did not end within \(timeout ?? .zero)")
+        }
+        let status: JobStatus = try found(reply).decoded()
+        if status.state == .succeeded, Value.self == NoValue.self, let nothing = NoValue() as? Value {
+            return nothing
+        }
+        guard status.state != .cancelled else {
+            throw IsthmusError.cancelled(
+                TaskFailure(
+                    task: status.task ?? "", function: status.function, attempt: status.attempt, worker: "",
+                    detail: "the job \(id) was cancelled", output: ""))
+        }
+        guard !reply.values.isEmpty else {
+            throw ServiceError(
+                .limit, "the job \(id) has \(status.state), but its outcome is not kept: \(status.error ?? "")")
+        }
+        return try await JobOutcome(reply.values, function: status.function).value(as: type, client)
+    }
+
+    private func found(_ reply: ServiceReply) throws -> ServiceReply {
+        guard case .null = reply.value else { return reply }
+        throw ServiceError(
+            .notFound, "there is no job \(id): the id is wrong, or the job has ended longer ago than its `keep`")
+    }
+}
+
+/// The state of a job at one moment.
+public struct JobStatus: Sendable, Hashable, Decodable {
+    /// Where a job is in its life.
+    public enum State: String, Sendable, Decodable {
+        /// Its time has not come.
+        case scheduled
+        /// It waits for its rate, a worker or a slot.
+        case waiting
+        /// It has started. That includes the time between its attempts.
+        case running
+        /// It has ended in this way.
+        case succeeded, failed, cancelled
+    }
+
+    /// The id of the job.
+    public let id: String
+    /// Where it is in its life.
+    public let state: State
+    /// The name of its function.
+    public let function: String
+    /// The key with which it was enqueued.
+    public let key: String?
+    /// The id of its task, as `isthmus explain` takes it; nil while it has none.
+    public let task: String?
+    /// The number of its latest attempt; 0 before the first.
+    public let attempt: Int
+    /// How much that attempt has done, by its last `reportProgress`.
+    public let done: Int?
+    /// How much it has to do in all.
+    public let total: Int?
+    /// The message of that report.
+    public let message: String
+    /// Why it has failed, why no worker can run it, or why its value is not kept.
+    public let error: String?
+    private let enqueuedMicroseconds: Int64
+    private let dueMicroseconds: Int64
+    private let endedMicroseconds: Int64?
+
+    /// When the cluster got it.
+    public var enqueued: Date { Date(microseconds: enqueuedMicroseconds) }
+    /// The earliest time of its start.
+    public var due: Date { Date(microseconds: dueMicroseconds) }
+    /// When it has ended; nil if it has not.
+    public var ended: Date? { endedMicroseconds.map { Date(microseconds: $0) } }
+
+    private enum CodingKeys: String, CodingKey {
+        case id, state, function, key, task, attempt, done, total, message, error
+        case enqueuedMicroseconds = "enqueued"
+        case dueMicroseconds = "due"
+        case endedMicroseconds = "ended"
+    }
+}

@@ -1,0 +1,37 @@
+import TaskModel
+import Wire
+
+/// What enqueued jobs share: the function, its options and the client's code. It is named by its digest, and
+/// sent only if the scheduler does not have it.
+struct SharedDefinition {
+    let name: String
+    let arguments: ServiceArguments
+    let values: [EncodedValue]
+
+    init(_ function: TaskFunction, _ options: TaskOptions, of session: ClientSession) throws(IsthmusError) {
+        guard options.deadline == nil else {
+            throw .invalidOptions("enqueue does not take the option deadline, since a job may wait: use timeout")
+        }
+        let job = try ServiceJob(function, options, of: nil)
+        var (arguments, values) = (job.arguments, job.values)
+        var identity = ByteWriter(capacity: 256)
+        identity.uint8(function.kind.rawValue)
+        identity.raw(job.definition.bytes)
+        identity.fields(options.fields)
+        if function.kind == .python, let code = try session.shipment.forEnqueued() {
+            guard !session.shipment.hasCode || (options.placement.backend ?? "native") == "native" else {
+                throw .invalidOptions("enqueue cannot bring files to the engine of the option backend")
+            }
+            values.append(EncodedValue(.neutral, code.bytes))
+            guard values.byteCount <= Limits.serviceValueBytesMax else {
+                throw .limit(
+                    "the function takes \(values.byteCount) bytes with this client's files, and a job keeps at "
+                        + "most \(Limits.serviceValueBytesMax): install the code on the workers")
+            }
+            arguments["code"] = .bool(true)
+            identity.raw(code.digest)
+        }
+        name = blake2b128(identity.bytes).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        (self.arguments, self.values) = (arguments, values)
+    }
+}
