@@ -64,6 +64,7 @@ nav:
       - guides/batch-inference.md
       - guides/gangs.md
       - guides/pipelines.md
+      - guides/jobs.md
       - guides/background-jobs.md
       - guides/queues.md
       - guides/broker-transports.md

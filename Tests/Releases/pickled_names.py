@@ -15,6 +15,8 @@ PICKLED = {
     "isthmus._redis_broker.topics": "RedisTopic",
     "isthmus._requirements": "_Json",
     "isthmus._services.counters": "Counter Event",
+    "isthmus._services.enqueued": "Job",
+    "isthmus._services.enqueuing": "Rate",
     "isthmus._services.locks": "Lock",
     "isthmus._services.queues": "Queue",
     "isthmus._services.schedules": "Schedule",

@@ -63,6 +63,20 @@ SERVICE_ROWS: dict[str, list[Row]] = {
         ),
         Row("listing schedules", "Client.schedules; ScheduleStatus*", "Client.schedules; ScheduleStatus*"),
     ],
+    "Jobs": [
+        Row(
+            "a job with a delay, a time, a key or a rate",
+            "Client.enqueue*; Rate*",
+            "Client.enqueue*; ClusterJob.Rate*",
+        ),
+        Row(
+            "status, result and cancelling by id",
+            "Client.job; Job; Job.*; UnknownJob",
+            "Client.job; ClusterJob*",
+        ),
+        Row("listing jobs", "Client.jobs*; JobStatus*", "Client.jobs*; JobStatus*"),
+        Row("progress of a job", "report_progress*", "TaskContext.reportProgress*"),
+    ],
     "The cache": [
         Row(
             "a cache",

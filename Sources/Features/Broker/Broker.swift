@@ -5,7 +5,7 @@ import TaskModel
 package func brokerServices() -> [any HostedService] {
     [
         Queues(), Topics(), Locks(), Counters(name: "counters"), Counters(name: "events"), Schedules(),
-        Streams(),
+        Streams(), Jobs(),
     ]
 }
 

@@ -6,6 +6,9 @@ func registerServiceFunctions(in registry: inout TaskRegistry) {
         guard let context = TaskContext.current else { throw Oops(description: "not in a task") }
         return try await context.client
     }
+    registry.register("reportHalf") { () async throws -> Bool in
+        try await TaskContext.current?.reportProgress(1, of: 2, message: "half") ?? false
+    }
     // Neither its put nor its acknowledgement is awaited.
     registry.register("relay") { (from: String, to: String) async throws -> Int in
         let message = try await client().queue(from, of: Int.self).get()

@@ -55,6 +55,7 @@ from .errors import (
     TaskTimeout,
     UnknownActor,
     UnknownBatch,
+    UnknownJob,
     ValueLost,
     VersionMismatch,
     WorkerLost,
@@ -76,6 +77,8 @@ if TYPE_CHECKING:
     from ._services.confirmation import Confirmation
     from ._services.consumer import Consumer
     from ._services.counters import Counter, Event
+    from ._services.enqueued import Job, JobStatus, report_progress, report_progress_async
+    from ._services.enqueuing import Rate
     from ._services.locks import Held, Lock
     from ._services.message import Message
     from ._services.queues import Queue, QueueStatus
@@ -118,6 +121,8 @@ __all__ = [
     "Held",
     "InitializerFailed",
     "IsthmusError",
+    "Job",
+    "JobStatus",
     "LimitExceeded",
     "Lock",
     "Message",
@@ -130,6 +135,7 @@ __all__ = [
     "Queue",
     "QueueFull",
     "QueueStatus",
+    "Rate",
     "RemoteError",
     "ResultNotLoadable",
     "RunningTask",
@@ -153,6 +159,7 @@ __all__ = [
     "Topic",
     "UnknownActor",
     "UnknownBatch",
+    "UnknownJob",
     "ValueLost",
     "VersionMismatch",
     "WorkerLost",
@@ -167,6 +174,8 @@ __all__ = [
     "ml",
     "output",
     "progress",
+    "report_progress",
+    "report_progress_async",
     "swift",
     "task",
     "wait",
@@ -185,14 +194,19 @@ _OF_SERVICES = {
     "Counter": "counters",
     "Event": "counters",
     "Held": "locks",
+    "Job": "enqueued",
+    "JobStatus": "enqueued",
     "Lock": "locks",
     "Message": "message",
     "Queue": "queues",
     "QueueStatus": "queues",
+    "Rate": "enqueuing",
     "Schedule": "schedules",
     "ScheduleStatus": "schedules",
     "Subscription": "topics",
     "Topic": "topics",
+    "report_progress": "enqueued",
+    "report_progress_async": "enqueued",
 }
 
 #: Other names that are imported on first use, with their modules.

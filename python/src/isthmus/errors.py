@@ -61,6 +61,10 @@ class UnknownBatch(IsthmusError, LookupError):
     """The scheduler keeps no batch with this name. The message names some that it keeps."""
 
 
+class UnknownJob(IsthmusError, LookupError):
+    """There is no job with this id, or it has ended longer ago than its `keep`."""
+
+
 class ForkedClientError(ClusterError):
     """A forked child process has used a future or an embedded cluster of its parent."""
 

@@ -52,7 +52,7 @@ final class ServiceWorld: FailoverWorld {
     private func makeWorkloads() -> [any ServiceWorkload] {
         [
             QueueWorkload(self), TopicWorkload(self), LockWorkload(self), CounterWorkload(self),
-            ScheduleWorkload(self),
+            ScheduleWorkload(self), JobWorkload(self),
         ]
     }
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal, cast
 
 from .._engine.engine import Engine
 from .._requirements import parse_size
+from .jobs import JobMethods
 
 if TYPE_CHECKING:
     from datetime import timedelta, tzinfo
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
     from ..options import Options
 
 
-class ServiceMethods:
+class ServiceMethods(JobMethods):
     """The part of a client that names the objects of services. They exist from their first use."""
 
     _engine: Engine
