@@ -21,6 +21,7 @@ final class Shipment: Sendable {
         var session: UInt64 = 0
         var restarts = 0
         var sentBytes = 0
+        var enqueued: (restarts: Int, bytes: [UInt8], digest: [UInt8])?
     }
 
     let maxTasks: Int?
@@ -83,6 +84,16 @@ final class Shipment: Sendable {
     func forJob(withFiles: Bool) throws(IsthmusError) -> [UInt8]? {
         let copy = forNewSession()
         return try firstSetup(copy.state.withLock { $0 }, withFiles: withFiles)?.arguments.encoding.joined()
+    }
+
+    /// The same with its digest. It is made once for each restart, because each `enqueue` asks for it.
+    func forEnqueued() throws(IsthmusError) -> (bytes: [UInt8], digest: [UInt8])? {
+        let (restarts, known) = state.withLock { ($0.restarts, $0.enqueued) }
+        if let known, known.restarts == restarts { return (known.bytes, known.digest) }
+        guard let bytes = try forJob(withFiles: true) else { return nil }
+        let digest = blake2b128(bytes)
+        state.withLock { $0.enqueued = (restarts, bytes, digest) }
+        return (bytes, digest)
     }
 
     private func firstSetup(_ now: State, withFiles: Bool) throws(IsthmusError) -> TaskInitializer? {

@@ -12,9 +12,9 @@ struct ServiceJob {
 
     /// - Parameters:
     ///   - call: the arguments, if they are the same for all tasks.
-    ///   - session: the job keeps the code and the environment that this has now.
+    ///   - session: the job keeps the code and the environment that this has now; nil: none.
     init(
-        _ function: TaskFunction, _ options: TaskOptions, call: EncodedValue? = nil, of session: ClientSession
+        _ function: TaskFunction, _ options: TaskOptions, call: EncodedValue? = nil, of session: ClientSession?
     ) throws(IsthmusError) {
         if let problem = options.problem ?? options.sizeProblem { throw .invalidOptions(problem) }
         let (bytes, fields) = (try function.definition(), options.fields)
@@ -27,7 +27,7 @@ struct ServiceJob {
         ]
         definition = EncodedValue(.neutral, bytes)
         values = [definition, call].compactMap { $0 }
-        guard function.kind == .python, let loss = try keepCode(of: session, options) else { return }
+        guard function.kind == .python, let session, let loss = try keepCode(of: session, options) else { return }
         Logger(label: "isthmus").warning("\(function.description) will run without \(loss)")
     }
 

@@ -9,6 +9,7 @@ import pickle
 import threading
 import weakref
 from collections.abc import Mapping, Sequence
+from hashlib import blake2b
 from typing import Any, Final
 
 from isthmus_bridge.shipping import sessions
@@ -45,6 +46,7 @@ class Shipment:
         self._is_of_task = False
         #: Whether it has defined a job since its last restart.
         self._has_jobs = False
+        self._enqueued: tuple[bytes, bytes] | None = None
         self._session = self._restarts = self._sent_bytes = 0
         self._lock = threading.Lock()
 
@@ -93,6 +95,14 @@ class Shipment:
             max_tasks=now.max_tasks, inherited=list(now._inherited.items()),
         )  # fmt: skip
 
+    def for_enqueued(self) -> tuple[bytes, bytes]:
+        """The same with its digest. It is made once for each restart, because each `enqueue` asks for it."""
+        with self._lock:
+            if self._enqueued is None:
+                code = self.for_new_session().for_job(with_files=True)
+                self._enqueued = code, blake2b(code).digest()
+            return self._enqueued
+
     def restart(self, engine: Engine) -> None:
         """Read the files again, and ask for new executors. If this raises, everything stays as it was."""
         with self._lock:
@@ -108,7 +118,7 @@ class Shipment:
             # Counted first: after an interrupt, a number may be missing, but must not be used twice.
             self._restarts, self._sent_bytes = self._restarts + 1, sent
             _send(engine, changed, 0, removed=sorted(self.files.keys() - now), restart=self._restarts)
-            self.files = now
+            self.files, self._enqueued = now, None
             had_jobs, self._has_jobs = self._has_jobs, False
         if had_jobs:
             logging.getLogger("isthmus").warning(

@@ -35,6 +35,7 @@ def describe(
     call: tuple[tuple[Any, ...], dict[str, Any]] | None = None,
     *,
     unfinished_max: int | None = None,
+    with_code: bool = True,
 ) -> tuple[dict[str, object], bytes]:
     """The arguments and the payloads of a call that defines a job. `asked` is the user's method."""
     if not callable(function):
@@ -77,7 +78,7 @@ def describe(
         "options": len(fields).to_bytes(4, "little") + wire.encode_fields(fields, fields),
         "function": name,
     }
-    if kind == wire.KIND_PYTHON:
+    if kind == wire.KIND_PYTHON and with_code:
         code, loss = _kept_code(engine, options, limits.MESSAGE_BYTES_MAX - size)
         if loss:
             logging.getLogger("isthmus").warning("%s(): %s will run without %s", asked, name, loss)
