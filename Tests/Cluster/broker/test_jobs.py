@@ -61,7 +61,13 @@ def test_another_client_follows_a_job_and_watching_does_not_cancel(shared, clien
 
     asyncio.run(watch())
     status = job.status()
-    assert (status.attempt, status.done, status.total, status.message, status.ended) == (1, 1, 2, "half", None)
+    assert (status.attempt, status.done, status.total, status.message, status.ended) == (
+        1,
+        1,
+        2,
+        "half",
+        None,
+    )
     (tmp_path / "gate").touch()
     assert client.submit(lambda passed: passed.result(), job).result(SECONDS) == "through"
     assert (job.cancel(), job.result(0)) == (False, "through")

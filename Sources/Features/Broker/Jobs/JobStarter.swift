@@ -22,7 +22,8 @@ final class JobStarter {
             guard let row = state.agenda.first, row.time <= host.now else { return }
             row.leaveLine()
             switch row {
-            case let job as EnqueuedJob where job.end != nil: host.record(Change("expire", job.id), of: service)
+            case let job as EnqueuedJob where job.end != nil:
+                host.record(Change("expire", job.id), of: service)
             case let job as EnqueuedJob:
                 (job.rate?.waiting ?? job.definition?.ready)?.put(job, at: job.due)
                 if let rate = job.rate { state.review(rate) } else { state.review(job.definition) }
@@ -62,7 +63,8 @@ final class JobStarter {
         guard let session = definition.session else {
             return withoutSession.put(definition, at: max(job.due, definition.pausedUntil))
         }
-        let usual = min(max(Limits.definitionRunsMax, Limits.servedPerSlot * host.slots), Int(Limits.servedMax))
+        let usual = min(
+            max(Limits.definitionRunsMax, Limits.servedPerSlot * host.slots), Int(Limits.servedMax))
         // One task is enough to learn when a worker can run them again.
         guard session.runs.count < (definition.trouble == nil ? usual : 1),
             definition.runBytes < Limits.servedBytesMax
@@ -95,7 +97,8 @@ final class JobStarter {
 
     /// Each session gets a new id, since workers may not have forgotten the last one yet.
     private func open(_ definition: JobDefinition, _ service: Jobs, _ host: ServiceHost) {
-        let id = definition.template.session.number &+ (host.now &+ Int64(host.written)) &* 0x2545_f491_4f6c_dd1d
+        let id =
+            definition.template.session.number &+ (host.now &+ Int64(host.written)) &* 0x2545_f491_4f6c_dd1d
         host.record(Change("open", definition.name, [id, 1]), of: service)
         state.review(definition)
     }

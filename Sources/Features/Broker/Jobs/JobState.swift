@@ -6,7 +6,7 @@
 //     close, undefine
 //     rate       count, period, the times of its starts. In a snapshot
 //     unrate
-//     job        version, number, enqueued, due, kept for, count and period of its rate; texts: key, function,
+//     job        version, number, enqueued, due, kept for, its rate's count and period; texts: key, function,
 //                definition, rate; value: the arguments. In a snapshot, a finished one has no definition
 //     run        session, sequence number
 //     start      attempt, the time that counts for its rate (0 in a snapshot)
@@ -129,13 +129,16 @@ final class JobState {
         agenda.put(job, at: job.notBefore)
     }
 
-    private func apply(_ change: Change, to job: EnqueuedJob, _ reader: inout ChangeReader) throws(WireError) {
+    private func apply(_ change: Change, to job: EnqueuedJob, _ reader: inout ChangeReader) throws(WireError)
+    {
         switch change.kind {
         case "run":
             let task = TaskID(session: try reader.session(), sequence: try reader.unsigned())
             job.task = task
             guard let definition = job.definition else { return }
-            guard let session = definition.session, session.session == task.session else { throw change.misfit }
+            guard let session = definition.session, session.session == task.session else {
+                throw change.misfit
+            }
             session.beginRun(task.sequence, for: job.number)
             definition.runBytes += job.values[0].bytes.count
             tasks[task] = job
@@ -194,13 +197,15 @@ final class JobState {
             let numbers = [Self.version, job.number, job.enqueued, job.due, job.keptFor]
             let rate: [Int64] = [job.rate?.count ?? 0, job.rate?.period ?? 0]
             let texts: [String] = [job.key, job.function, job.definition?.name ?? "", job.rate?.name ?? ""]
-            write(Change("job", job.id, numbers + rate, texts: texts, values: job.end == nil ? job.values : []))
+            write(
+                Change("job", job.id, numbers + rate, texts: texts, values: job.end == nil ? job.values : []))
             if let task = job.task { write(Change(running: job, as: task)) }
             if job.attempt > 0 { write(Change("start", job.id, [job.attempt, 0])) }
             if job.progress.done >= 0 { write(Change(job.progress, of: job)) }
             if job.isCancelled { write(Change("cancel", job.id)) }
             guard let end = job.end else { continue }
-            write(Change("end", job.id, [end.time], texts: [end.state.rawValue, job.error], values: job.values))
+            write(
+                Change("end", job.id, [end.time], texts: [end.state.rawValue, job.error], values: job.values))
         }
     }
 }

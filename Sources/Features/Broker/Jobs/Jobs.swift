@@ -72,7 +72,8 @@ final class Jobs: TaskFollower {
         let longest = Limits.messageDelayMax
         let (delay, time) = (try arguments.number("delay_us", in: 0...longest), try arguments.number("at"))
         guard delay == nil || time == nil, (time ?? 0) <= host.now + longest else {
-            throw ServiceFailure(.invalid, "a job has a delay or a time, not both, and at most 100 years ahead")
+            throw ServiceFailure(
+                .invalid, "a job has a delay or a time, not both, and at most 100 years ahead")
         }
         let keptFor = try arguments.number("keep_us", in: 0...longest) ?? Limits.jobKeptDefault
         let (key, rate) = (try Self.name("key", arguments), try Self.name("rate", arguments))
@@ -91,7 +92,8 @@ final class Jobs: TaskFollower {
         try checkRoom(for: call.valueBytes, host)
         let due = max(time ?? 0, host.now + (delay ?? 0))
         let change = Change(
-            "job", call.name, [JobState.version, state.lastNumber + 1, host.now, due, keptFor, count, period],
+            "job", call.name,
+            [JobState.version, state.lastNumber + 1, host.now, due, keptFor, count, period],
             texts: [key, definition.template.function, definitionName, rate], values: call.values)
         host.finish(call, .string(call.name), recording: change)
     }
@@ -119,7 +121,8 @@ final class Jobs: TaskFollower {
             host.finish(call, .bool(true), recording: Change("cancel", job.id))
             return host.cancel(task: task)
         }
-        host.finish(call, .bool(true), recording: Change("end", job.id, [host.now], texts: ["cancelled", ""]))
+        host.finish(
+            call, .bool(true), recording: Change("end", job.id, [host.now], texts: ["cancelled", ""]))
         answerWaiting(for: job, host)
     }
 

@@ -15,7 +15,8 @@ struct ServiceJob {
     ///   - call: the arguments, if they are the same for all tasks.
     ///   - session: the job keeps the code and the environment that this has now; nil: none.
     init(
-        _ function: TaskFunction, _ options: TaskOptions, call: EncodedValue? = nil, of session: ClientSession?
+        _ function: TaskFunction, _ options: TaskOptions, call: EncodedValue? = nil,
+        of session: ClientSession?
     ) throws(IsthmusError) {
         if let problem = options.problem ?? options.sizeProblem { throw .invalidOptions(problem) }
         let (bytes, fields) = (try function.definition(), options.fields)
@@ -28,7 +29,9 @@ struct ServiceJob {
         ]
         definition = EncodedValue(.neutral, bytes)
         values = [definition, call].compactMap { $0 }
-        guard function.kind == .python, let session, let loss = try keepCode(of: session, options) else { return }
+        guard function.kind == .python, let session, let loss = try keepCode(of: session, options) else {
+            return
+        }
         Logger(label: "isthmus").warning("\(function.description) will run without \(loss)")
     }
 

@@ -30,7 +30,8 @@ final class JobWorkload: ServiceWorkload {
         user.call("jobs", "cancel", id) { [self] _, reply in
             guard reply.value == .bool(true) else { return }
             world.expect(
-                jobs[id]?.isCancelled == true || jobs[id]?.end == "cancelled", "the job \(id) is not cancelled")
+                jobs[id]?.isCancelled == true || jobs[id]?.end == "cancelled",
+                "the job \(id) is not cancelled")
         }
     }
 
@@ -40,7 +41,8 @@ final class JobWorkload: ServiceWorkload {
         let key: NeutralValue = world.random.happens(400) ? .string("\(world.random.number(1...3))") : .null
         fails[id] = world.isOdd()
         user.call(
-            "jobs", "define", definition, ["kind": .int(1), "digest": EncodedValue.digest], values: [.function])
+            "jobs", "define", definition, ["kind": .int(1), "digest": EncodedValue.digest],
+            values: [.function])
         user.call(
             "jobs", "enqueue", id,
             [
@@ -87,7 +89,8 @@ final class JobWorkload: ServiceWorkload {
             starts.append(change.numbers[1])
         case "cancel": job.isCancelled = true
         case "end":
-            let right = job.isCancelled || job.task == nil ? "cancelled" : hasSucceeded ? "succeeded" : "failed"
+            let right =
+                job.isCancelled || job.task == nil ? "cancelled" : hasSucceeded ? "succeeded" : "failed"
             world.expect(job.end == nil && change.texts[0] == right, "\(id) ends twice, or not as \(right)")
             job.end = right
         case _: break

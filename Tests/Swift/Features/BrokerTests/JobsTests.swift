@@ -10,10 +10,13 @@ extension HostRig {
     @discardableResult fileprivate func enqueue(
         _ id: String, of definition: String = "f", _ rules: [String: NeutralValue] = [:]
     ) throws -> String? {
-        let job: [String: NeutralValue] = ["kind": .int(1), "digest": .bytes([UInt8](repeating: 1, count: 16))]
+        let job: [String: NeutralValue] = [
+            "kind": .int(1), "digest": .bytes([UInt8](repeating: 1, count: 16)),
+        ]
         _ = try call("jobs", "define", definition, job, values: [EncodedValue(.neutral, [0xa1, 0x66])])
         let arguments = rules.merging(["definition": .string(definition)]) { $1 }
-        return try call("jobs", "enqueue", id, arguments, values: [EncodedValue(.neutral, [0x90])]).value.string
+        return try call("jobs", "enqueue", id, arguments, values: [EncodedValue(.neutral, [0x90])]).value
+            .string
     }
 
     fileprivate func status(_ id: String, _ field: String = "state") throws -> String? {
@@ -82,7 +85,8 @@ extension HostRig {
     @Test func moreDefinitionsThanSessionsTakeTurnsAndLeaveNothing() throws {
         let count = Limits.jobsMax + 20
         for name in (0..<count).map(String.init) {
-            try rig.enqueue(name, of: name, threeASecond.merging(["key": .string(name), "rate": .string(name)]) { $1 })
+            try rig.enqueue(
+                name, of: name, threeASecond.merging(["key": .string(name), "rate": .string(name)]) { $1 })
         }
         #expect(rig.tasks.count == Limits.jobsMax)
         while !rig.unfinished.isEmpty { rig.succeed() }

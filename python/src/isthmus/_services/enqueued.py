@@ -116,7 +116,7 @@ class Job(Handle, Generic[T]):
     def _found(self, reply: Any) -> Any:
         if reply is None:
             raise UnknownJob(
-                f"there is no job {self.id!r}: the id is wrong, or the job has ended longer ago than its `keep`"
+                f"there is no job {self.id!r}: the id is wrong, or it has ended longer ago than its `keep`"
             )
         return reply
 

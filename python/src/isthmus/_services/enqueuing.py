@@ -64,7 +64,9 @@ def rules_of(delay: object, at: object, key: object, rate: object, keep: object)
         if not isinstance(at, datetime):
             raise TypeError(f"at is a datetime, not {at!r}; a duration is given as delay")
         if at.utcoffset() is None:
-            raise ValueError(f"at has no time zone: give {at} a tzinfo, or call its astimezone() for local time")
+            raise ValueError(
+                f"at has no time zone: give {at} a tzinfo, or call its astimezone() for local time"
+            )
         rules["at"] = (at - EPOCH) // timedelta(microseconds=1)
     if rate is not None:
         if not isinstance(rate, Rate):
@@ -104,7 +106,9 @@ def _checked_options(function: object, given: dict[str, Any]) -> TaskOptions:
     if isinstance(function, TaskFunction):
         options = function.merged_options(options)
     if options.cache:
-        raise TypeError("enqueue() does not take the option cache: pass cache=False, and use key against repeats")
+        raise TypeError(
+            "enqueue() does not take the option cache: pass cache=False, and use key against repeats"
+        )
     if options.deadline is not None:
         raise TypeError("enqueue() does not take the option deadline, since a job may wait: use timeout")
     return options
@@ -113,12 +117,14 @@ def _checked_options(function: object, given: dict[str, Any]) -> TaskOptions:
 def _code(engine: Engine, options: TaskOptions, taken: int) -> tuple[bytes, bytes]:
     shipped = shipment.of_engine[engine]
     if shipped.has_code and options.has_engine:
-        raise ValueError("enqueue() cannot bring py_modules or working_dir to the engine of the option backend")
+        raise ValueError(
+            "enqueue() cannot bring py_modules or working_dir to the engine of the option backend"
+        )
     code, digest = shipped.for_enqueued()
     if code and taken + len(code) > limits.MESSAGE_BYTES_MAX:
         raise LimitExceeded(
-            f"the function takes {taken + len(code)} bytes with this client's py_modules and working_dir, and "
-            f"a job keeps at most {limits.MESSAGE_BYTES_MAX}. Nothing was sent. Install the code on the workers",
+            f"the function takes {taken + len(code)} bytes with this client's files, and a job keeps at "
+            f"most {limits.MESSAGE_BYTES_MAX}. Nothing was sent. Install the code on the workers",
             taken + len(code),
         )
     return code, digest

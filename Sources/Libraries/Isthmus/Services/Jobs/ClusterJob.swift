@@ -6,7 +6,7 @@ import Wire
 extension Client {
     /// Hands a call to the cluster, which runs it without this client. Returns when the cluster has it.
     ///
-    ///     let job = try await client.enqueue(.python("shop:remind"), 7, delay: .seconds(600), key: "remind-7")
+    ///     let job = try await client.enqueue(.python("shop:remind"), 7, delay: .seconds(600))
     ///
     /// - Parameters:
     ///   - arguments: as in `submit`, but without tasks.
@@ -144,7 +144,8 @@ public struct ClusterJob: Sendable {
         }
         guard !reply.values.isEmpty else {
             throw ServiceError(
-                .limit, "the job \(id) has \(status.state), but its outcome is not kept: \(status.error ?? "")")
+                .limit,
+                "the job \(id) has \(status.state), but its outcome is not kept: \(status.error ?? "")")
         }
         return try await JobOutcome(reply.values, function: status.function).value(as: type, client)
     }
@@ -152,7 +153,8 @@ public struct ClusterJob: Sendable {
     private func found(_ reply: ServiceReply) throws -> ServiceReply {
         guard case .null = reply.value else { return reply }
         throw ServiceError(
-            .notFound, "there is no job \(id): the id is wrong, or the job has ended longer ago than its `keep`")
+            .notFound,
+            "there is no job \(id): the id is wrong, or the job has ended longer ago than its `keep`")
     }
 }
 

@@ -35,7 +35,8 @@ struct JobOutcome {
             rest = rest.dropFirst(own.count)
             let attached = view.payload.form == .attached ? own.popFirst()?.bytes : nil
             let bytes = view.payload.form == .inline ? Array(body[view.payload.inline]) : attached ?? []
-            parts.append(ReceivedOutcome.Part(kind: view.kind, codec: view.payload.codec, bytes: .array(bytes)))
+            parts.append(
+                ReceivedOutcome.Part(kind: view.kind, codec: view.payload.codec, bytes: .array(bytes)))
             if view.kind == .value { buffers = own.map { Data($0.bytes) } }
         }
         outcome = ReceivedOutcome(

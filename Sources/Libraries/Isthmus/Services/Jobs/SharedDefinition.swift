@@ -10,7 +10,8 @@ struct SharedDefinition {
 
     init(_ function: TaskFunction, _ options: TaskOptions, of session: ClientSession) throws(IsthmusError) {
         guard options.deadline == nil else {
-            throw .invalidOptions("enqueue does not take the option deadline, since a job may wait: use timeout")
+            throw .invalidOptions(
+                "enqueue does not take the option deadline, since a job may wait: use timeout")
         }
         let job = try ServiceJob(function, options, of: nil)
         var (arguments, values) = (job.arguments, job.values)
@@ -25,8 +26,8 @@ struct SharedDefinition {
             values.append(EncodedValue(.neutral, code.bytes))
             guard values.byteCount <= Limits.serviceValueBytesMax else {
                 throw .limit(
-                    "the function takes \(values.byteCount) bytes with this client's files, and a job keeps at "
-                        + "most \(Limits.serviceValueBytesMax): install the code on the workers")
+                    "the function takes \(values.byteCount) bytes with this client's files, and a job keeps "
+                        + "at most \(Limits.serviceValueBytesMax): install the code on the workers")
             }
             arguments["code"] = .bool(true)
             identity.raw(code.digest)
