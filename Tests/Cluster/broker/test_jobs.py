@@ -119,7 +119,8 @@ def test_a_job_starts_no_earlier_than_its_time_and_expires(client):
 
 def test_clients_share_a_rate_and_waiting_takes_no_process(shared, client):
     rate = isthmus.Rate("shared", 3, per=0.4)
-    jobs = [one.enqueue(abs, 1, rate=rate) for one in [client, shared.client()] * 5]
+    with shared.client() as other:
+        jobs = [client.job(one.enqueue(abs, 1, rate=rate).id) for one in [client, other] * 5]
     assert [job.result(SECONDS) for job in jobs] == [1] * 10
     began, ends = jobs[0].status().enqueued, sorted(job.status().ended for job in jobs)
     assert all(end - began >= timedelta(seconds=0.4) * (index // 3) for index, end in enumerate(ends))
@@ -188,6 +189,7 @@ def test_jobs_keep_their_state_and_their_code_through_a_crash(cluster, tmp_path)
     assert (finished.result(SECONDS), running.result(SECONDS)) == (4, "through")
     assert [client.job(one).result(SECONDS) for one in shipped] == [19, 21]
     assert (limited.status().task, lines(tmp_path / "gate.log")) == (None, ["run"])
+    client.shutdown()
 
 
 def test_only_living_jobs_take_room(cluster):

@@ -92,3 +92,7 @@ def test_no_job_is_lost_by_a_deploy_or_with_a_worker(cluster, tmp_path):
     assert other("DELETE", f"/jobs/{late['id']}") == {"cancelled": True}
     other("GET", f"/jobs/{late['id']}/result", status=410)
     other("GET", "/jobs/wrong", status=404)
+    cluster.expected_dead.add("other")
+    cluster.processes["other"].terminate()
+    cluster.processes["other"].wait(DEADLINE_SECONDS)
+    assert "Application shutdown complete" in cluster.log("other")

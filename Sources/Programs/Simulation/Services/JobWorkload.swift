@@ -10,7 +10,8 @@ final class JobWorkload: ServiceWorkload {
         let key: String
         let hasRate: Bool
         var task: TaskID?
-        var (hasStarted, isCancelled) = (false, false)
+        var hasStarted = false
+        var isCancelled = false
         var end: String?
     }
 
