@@ -96,3 +96,6 @@ def test_no_job_is_lost_by_a_deploy_or_with_a_worker(cluster, tmp_path):
     cluster.processes["other"].terminate()
     cluster.processes["other"].wait(DEADLINE_SECONDS)
     assert "Application shutdown complete" in cluster.log("other")
+    with cluster.client() as client:
+        assert client.unschedule("report")
+        client.get_actor("sentiment").kill()

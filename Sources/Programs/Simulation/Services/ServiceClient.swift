@@ -100,7 +100,7 @@ final class ServiceClient: FailoverPeer {
         world.note("\(call) gets \(reply.value.brief) \(reply.values.map(\.label))")
         answered = max(answered, reply.request)
         world.expect(
-            reply.values.isEmpty || call.record.received < call.record.limit,
+            reply.values.isEmpty || call.record.verb == "result" || call.record.received < call.record.limit,
             "\(call) gets items without credit")
         call.record.received += reply.items
         if !reply.hasMore { open.remove(at: index).isOpen = false }

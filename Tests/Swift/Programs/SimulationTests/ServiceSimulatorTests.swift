@@ -14,7 +14,10 @@ import Testing
         }
         // The rarer situations need the seeds of `make simulate`.
         let met = Set(campaign.table.filter { $0.count > 0 }.map(\.name))
-        #expect(met.isSuperset(of: ["acknowledged", "served", "messageHeard", "lockOfAttempt", "tickRan", "jobRan"]))
+        #expect(
+            met.isSuperset(of: [
+                "acknowledged", "served", "messageHeard", "lockOfAttempt", "tickRan", "jobRan",
+            ]))
         #expect(faults == .none || met.isSuperset(of: ["callRepeated", "streamRepeated", "holdingLost"]))
     }
 
