@@ -35,6 +35,17 @@ def serve(cluster, name):
     return request
 
 
+def shut_down(cluster, name):
+    """The service ends in order, and leaves the model and the schedule in the cluster."""
+    cluster.expected_dead.add(name)
+    cluster.processes[name].terminate()
+    cluster.processes[name].wait(DEADLINE_SECONDS)
+    assert "Application shutdown complete" in cluster.log(name)
+    with cluster.client() as client:
+        assert client.unschedule("report")
+        client.get_actor("sentiment").kill()
+
+
 def test_no_job_is_lost_by_a_deploy_or_with_a_worker(cluster, tmp_path):
     code = shutil.copytree(ROOT / "examples" / "web-jobs", tmp_path / "code")
     cluster.environment = {
@@ -92,10 +103,4 @@ def test_no_job_is_lost_by_a_deploy_or_with_a_worker(cluster, tmp_path):
     assert other("DELETE", f"/jobs/{late['id']}") == {"cancelled": True}
     other("GET", f"/jobs/{late['id']}/result", status=410)
     other("GET", "/jobs/wrong", status=404)
-    cluster.expected_dead.add("other")
-    cluster.processes["other"].terminate()
-    cluster.processes["other"].wait(DEADLINE_SECONDS)
-    assert "Application shutdown complete" in cluster.log("other")
-    with cluster.client() as client:
-        assert client.unschedule("report")
-        client.get_actor("sentiment").kill()
+    shut_down(cluster, "other")
