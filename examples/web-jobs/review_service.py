@@ -27,11 +27,11 @@ IMPORTS = isthmus.Rate("imports", 20, per=timedelta(seconds=1))
 async def lifespan(_: FastAPI) -> AsyncIterator[dict[str, object]]:
     """One client serves all requests. The model and the schedule have names, so all processes share them."""
     async with isthmus.Client(os.environ["REVIEWS_CLUSTER"], reconnect_timeout=None) as client:
-        model = client.actor(
+        model = await client.actor_async(
             reviews.Sentiment, name="sentiment", get_if_exists=True, detached=True, restarts=math.inf,
             repeat_calls=True,
         )  # fmt: skip
-        client.schedule("report", NIGHTLY, reviews.write_report, FOLDER, overlap="skip")
+        await client.schedule_async("report", NIGHTLY, reviews.write_report, FOLDER, overlap="skip")
         yield {"client": client, "model": model}
 
 
