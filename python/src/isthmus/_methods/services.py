@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, cast
 from .._base.threaded import awaitable
 from .._engine.engine import Engine
 from .._requirements import parse_size
+from .jobs import JobMethods
 
 if TYPE_CHECKING:
     from datetime import timedelta, tzinfo
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
     from ..options import Options
 
 
-class ServiceMethods:
+class ServiceMethods(JobMethods):
     """The part of a client that names the objects of services. They exist from their first use."""
 
     _engine: Engine
