@@ -14,7 +14,7 @@ ABOUT_BYTES_MAX: Final = 32 << 10
 CHECKPOINT_BYTES_MAX: Final = 8 << 20
 #: The actors that the error for an unknown name lists.
 NAMES_SHOWN_MAX: Final = 20
-#: The members of a pool. Each is a process, and takes one of the session's 4,096 sets of options.
+#: The members of a pool. Each is a process.
 POOL_SIZE_MAX: Final = 1_024
 #: A member of a pool is given work for this long in advance. That hides the way there and back, and a slow
 #: member holds back little.

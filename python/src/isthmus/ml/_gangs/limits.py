@@ -2,7 +2,7 @@
 
 from typing import Final
 
-#: Each rank is an actor, and takes up to three of the client's 4,096 sets of options.
+#: Each rank is an actor, with a process of its own.
 RANKS_MAX: Final = 1_024
 #: A gang that has not gathered after this long asks whether it fits at all. Others are spared the question.
 ASK_CAPACITY_SECONDS: Final = 0.5
