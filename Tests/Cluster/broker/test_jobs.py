@@ -6,6 +6,7 @@ import asyncio
 import importlib
 import os
 import shutil
+import sys
 import time
 from concurrent.futures import CancelledError
 from datetime import datetime, timedelta, timezone
@@ -129,6 +130,27 @@ def test_clients_share_a_rate_and_waiting_takes_no_process(shared, client):
     first.result(SECONDS)
     assert {(one.state, one.task) for one in client.jobs(limit=len(rest))} == {("waiting", None)}
     assert len(descendants_of(shared.processes["up"].pid)) <= before + 2
+
+
+def test_jobs_that_no_worker_can_run_let_the_others_of_their_rate_pass(shared, client):
+    rate = isthmus.Rate("passing", 2, per=0.05)
+    homeless = [client.enqueue(abs, -1, rate=rate, affinity={"zone": "late"}) for _ in range(5)]
+    others = [client.enqueue(abs, -2, rate=rate) for _ in range(3)]
+    assert [job.result(SECONDS) for job in others] == [2] * 3
+    assert all("zone" in job.status().error for job in homeless)
+    assert homeless.pop(0).cancel()
+    worker = shared.worker("--label", "zone=late")
+    assert [job.result(SECONDS) for job in homeless] == [1] * 4
+    worker.terminate()
+    worker.wait(SECONDS)
+
+
+def test_the_exit_of_a_job_does_not_end_its_reader(client):
+    async def read():
+        return await asyncio.wait_for(client.enqueue(sys.exit, 2).result_async(), SECONDS)
+
+    with pytest.raises(RuntimeError, match=r"raised SystemExit\(2\)"):
+        asyncio.run(read())
 
 
 def test_a_job_is_cancelled_wherever_it_is(client):

@@ -134,7 +134,11 @@ def test_a_client_outlives_restarts_of_a_cluster_without_state(cluster, redis):
     client = cluster.client(
         renew_session=True, env={"MODE": "test"}, initializer=sys.setrecursionlimit, initargs=(1234,)
     )
-    view, jobs, cache = client.options(timeout=WAIT), client.queue("jobs"), client.cache("pages")
+    view, jobs, cache = (
+        client.options(timeout=WAIT),
+        client.queue("jobs", max_messages=7),
+        client.cache("pages"),
+    )
     outside = client.queue("outside", broker=redis)
     for sign in (signal.SIGKILL, signal.SIGTERM):
         jobs.put("lost").result(WAIT)
@@ -150,6 +154,7 @@ def test_a_client_outlives_restarts_of_a_cluster_without_state(cluster, redis):
         eventually(lambda: client._engine.needs_successor, "the client has noticed")
         assert client.is_open
         jobs.put("new")
+        assert client.queue("jobs").status().max_messages == 7
         assert jobs.get(WAIT).value == "new"
         assert client.submit(sys.getrecursionlimit).result(WAIT) == 1234
         assert list(view.map(os.getenv, ["MODE"], timeout=WAIT)) == ["test"]

@@ -76,6 +76,13 @@ final class EnqueuedJob: Waiting {
         return attempt > 0 ? .running : task == nil && now < notBefore ? .scheduled : .waiting
     }
 
+    /// Empty if only time has to pass.
+    private var whyWaiting: String {
+        if let trouble = definition?.trouble { return trouble }
+        guard let rate, !hasTurn, rate.nextTurn == .max else { return "" }
+        return "all turns of the rate \(rate.name) are taken by jobs that have not started yet"
+    }
+
     func describe(at now: Microseconds) -> NeutralValue {
         func text(_ text: String) -> NeutralValue { text.isEmpty ? .null : .string(text) }
         func count(_ count: Int64) -> NeutralValue { count < 0 ? .null : .int(count) }
@@ -85,7 +92,7 @@ final class EnqueuedJob: Waiting {
             "key": text(key), "enqueued": .int(enqueued), "due": .int(due), "ended": count(end?.time ?? -1),
             "task": text(task?.description ?? ""), "attempt": .int(attempt), "done": count(progress.done),
             "total": count(progress.total), "message": .string(progress.message),
-            "error": text(state == .waiting ? definition?.trouble ?? "" : error),
+            "error": text(state == .waiting ? whyWaiting : error),
         ])
     }
 }
@@ -102,12 +109,14 @@ final class JobDefinition: Waiting {
 
     // The rest exists only at the leader.
 
-    /// The jobs that only wait for room among its tasks.
+    /// The jobs that only wait for room among its tasks, and behind them those that wait out its trouble.
     let ready = WaitingLine()
     var idleSince: Microseconds?
     /// Why its last task could not be run, and when the next one is tried.
     var trouble: String?
     var pausedUntil: Microseconds = 0
+    /// The job that waits for a turn of its rate to make that try.
+    weak var probe: EnqueuedJob?
 
     init(_ name: String, _ template: Job) {
         (self.name, self.template) = (name, template)

@@ -41,6 +41,12 @@ final class JobStarter {
 
     private func review(_ rate: JobRate, _ service: Jobs, _ host: ServiceHost) {
         if let job = rate.waiting.first as? EnqueuedJob {
+            if let definition = job.definition, definition.trouble != nil, definition.probe !== job {
+                // It could not use a turn, and would keep it from the jobs that can.
+                definition.ready.put(job, at: .max)
+                state.review(definition)
+                return state.review(rate)
+            }
             guard rate.nextTurn <= host.now else { return state.agenda.put(rate, at: rate.nextTurn) }
             job.definition?.ready.put(job, at: job.due)
             state.setTurn(of: job, true)
@@ -60,6 +66,7 @@ final class JobStarter {
             if definition.session?.runs.isEmpty == true { idle.insert(definition.name) }
             return state.agenda.put(definition, at: definition.pausedUntil)
         }
+        if let rate = job.rate, !job.hasTurn { return sendBack(job, of: definition, to: rate, now: host.now) }
         guard let session = definition.session else {
             return withoutSession.put(definition, at: max(job.due, definition.pausedUntil))
         }
@@ -70,9 +77,25 @@ final class JobStarter {
             definition.runBytes < Limits.servedBytesMax
         else { return }
         let task = TaskID(session: session.session, sequence: session.nextSequence)
+        if definition.probe === job { definition.probe = nil }
         host.record(Change(running: job, as: task), of: service)
         host.run(session, sequence: task.sequence, arguments: job.values[0])
         state.review(definition)
+    }
+
+    /// The job has left the line of its rate because no worker could run it. While that lasts, only one such
+    /// job at a time returns, behind all others.
+    private func sendBack(
+        _ job: EnqueuedJob, of definition: JobDefinition, to rate: JobRate, now: Microseconds
+    ) {
+        if definition.trouble == nil {
+            rate.waiting.put(job, at: job.due)
+            state.review(definition)
+        } else if definition.session?.runs.isEmpty != false, definition.probe?.definition == nil {
+            definition.probe = job
+            rate.waiting.put(job, at: now)
+        }
+        state.review(rate)
     }
 
     /// None of its jobs is ready.

@@ -37,7 +37,7 @@ import Testing
         let client = try await Client(
             connecting: cluster.address, initializer: TaskInitializer(.python("sys:setrecursionlimit"), 1234),
             durability: durability, renewSession: true)
-        let jobs = client.queue("jobs", of: Int.self)
+        let jobs = client.queue("jobs", of: Int.self, maxMessages: 7)
         for round in 1...2 {
             let marker = Marker()
             let pending = try await client.submit(Marker.pythonSleep, 60, marker.path, as: NoValue.self)
@@ -48,6 +48,7 @@ import Testing
             #expect(error?.mayHaveRun == true)
             #expect(try await client.submit(Self.recursionLimit, as: Int.self).value == 1234)
             try await jobs.put(round)
+            #expect(try await client.queue("jobs", of: Int.self).status().maxMessages == 7)
             let message = try await jobs.get()
             #expect(message.value == round)
             try await message.ack().value

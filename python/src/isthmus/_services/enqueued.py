@@ -136,6 +136,9 @@ class Job(Handle, Generic[T]):
         raw = _outcomes.RawOutcome(record[0], [memoryview(bytearray(data)) for data in record[1:]])
         value: T
         value, error = _outcomes.result_of(*_outcomes.decode(raw), status.task or "", None)
+        if isinstance(error, (SystemExit, KeyboardInterrupt)):
+            # These would end the event loop of every server that asks.
+            raise RuntimeError(f"the job {self.id} raised {error!r}") from error
         if error is not None:
             raise error
         return value

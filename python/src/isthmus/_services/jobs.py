@@ -42,7 +42,7 @@ def describe(
         raise TypeError(f"{asked}() needs a function or swift(name), not {function!r}")
     if _is_generator(function):
         raise TypeError(
-            f"{asked}() cannot use the generator function {_name_of(function)}: its value is dropped, so its "
+            f"{asked}() cannot use the generator function {_name_of(function)}: nobody iterates it, so its "
             "body would never run. Pass a function without yield"
         )
     options = TaskOptions().changed(task_options, asked)

@@ -12,7 +12,8 @@ from .._base.threaded import awaitable
 from .._protocol import service_records as records
 from ..errors import NotHeld
 from . import deliveries, jobs
-from .call import Group
+from .call import Call, Group
+from .calls import Calls
 from .codec import Codec
 from .confirmation import Confirmation
 from .consumer import Consumer
@@ -63,6 +64,8 @@ class Queue(Sender, Generic[T]):
     """
 
     _service = deliveries.SERVICE
+    #: The settings that this handle has given, and the session through which it did.
+    _configured: tuple[Calls, dict[str, int]] | None = None
 
     def __init__(
         self,
@@ -87,6 +90,16 @@ class Queue(Sender, Generic[T]):
 
     def _configure(self, settings: dict[str, int]) -> None:
         self._ask("configure", b"", **settings)
+        self._configured = self._calls(), settings
+
+    def _calls(self) -> Calls:
+        calls, known = super()._calls(), self._configured
+        if known is not None and known[0] is not calls and not known[0].engine.is_inherited:
+            # The session was renewed, and its scheduler may never have heard of the queue.
+            body = records.call_body(self._service, "configure", self.name, packed(known[1]))
+            calls.add(Call(calls, body, f"a change of the settings of the queue {self.name!r}"))
+            self._configured = calls, known[1]
+        return calls
 
     def put(
         self,
@@ -232,6 +245,7 @@ class Queue(Sender, Generic[T]):
 
     def delete(self) -> None:
         """Drop the messages that nobody holds and the settings, and end `serve`."""
+        self._configured = None
         self._ask("delete")
 
     def status(self) -> QueueStatus:

@@ -1,19 +1,39 @@
 import Posix
+import Synchronization
 import TaskModel
 import Wire
 
 /// A queue in the scheduler, which is used over the client's session.
-struct ClusterQueue: QueueTransport {
-    let endpoint: ServiceEndpoint
+final class ClusterQueue: QueueTransport {
+    private let plainEndpoint: ServiceEndpoint
+    /// The settings that this handle has given, and the session through which it did.
+    private let configured = Mutex<(settings: ServiceArguments, session: SessionID)?>(nil)
+
+    init(endpoint: ServiceEndpoint) { plainEndpoint = endpoint }
+
+    private var sessionID: SessionID { plainEndpoint.session.state.withLock { $0.id } }
+
+    /// The scheduler of a renewed session may never have heard of the queue, so the settings go first.
+    private var endpoint: ServiceEndpoint {
+        if let known = configured.withLock({ $0 }), known.session != sessionID {
+            send(settings: known.settings)
+        }
+        return plainEndpoint
+    }
+
+    private func send(settings: ServiceArguments) {
+        let session = sessionID
+        plainEndpoint.change("configure", settings)
+        configured.withLock { $0 = (settings, session) }
+    }
 
     var deadLetters: any QueueTransport {
         ClusterQueue(endpoint: endpoint.named("\(endpoint.name ?? "").dead"))
     }
 
     func configure(_ settings: QueueSettings) {
-        endpoint.change(
-            "configure",
-            [
+        send(
+            settings: [
                 "max_deliveries": settings.maxDeliveries.map { NeutralValue($0) },
                 "max_messages": settings.maxMessages.map { NeutralValue($0) },
                 "max_bytes": settings.maxBytes.map { NeutralValue($0) },
@@ -65,8 +85,12 @@ struct ClusterQueue: QueueTransport {
 
     func purge() async throws -> Int { try await endpoint.call("purge").decoded() }
     func refill() async throws -> Int { try await endpoint.call("refill").decoded() }
-    func delete() async throws { try await endpoint.call("delete") }
     func unserve() async throws -> Bool { try await endpoint.call("unserve").decoded() }
+
+    func delete() async throws {
+        configured.withLock { $0 = nil }
+        try await endpoint.call("delete")
+    }
 
     func status() async throws -> QueueStatus {
         guard let status = try await endpoint.call("list").decoded(as: [QueueStatus].self).first else {
