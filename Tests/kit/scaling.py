@@ -47,6 +47,7 @@ class Scaled:
         usual = {"name": "cpu", "max": 2, "python": sys.executable, "connect": self.cluster.address}
         usual |= {"cooldown": 0.5, "list_every": 0.5, "start_time": 0.5, **self.provider}
         tables = [{"cluster": self.name, **settings}, *(usual | pool for pool in pools)]
+        tables = [{key: value for key, value in table.items() if value is not None} for table in tables]
         texts = ("".join(f"{key} = {toml(value)}\n" for key, value in table.items()) for table in tables)
         (file := self.cluster.directory / "scaling.toml").write_text("[[pool]]\n".join(texts))
         arguments = ("--directory", str(self.cluster.directory), "--autoscale", str(file), *options)

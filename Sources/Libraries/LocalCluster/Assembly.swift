@@ -41,11 +41,13 @@ package struct Assembly {
         let inproc = "inproc://scheduler"
         var workerConfiguration = try worker.configuration(scheduler: inproc, name: scheduler.clusterName)
         let scaledMax = parts.scaledWorkersMax
-        if scaledMax != nil { workerConfiguration.slots = worker.slots ?? 1 }
+        if scaledMax != nil { workerConfiguration.slots = max(worker.slots ?? 1, 1) }
+        // Then others will join, one after the other.
+        let hasNoWorkers = workerConfiguration.slots == 0 && worker.backendNames.isEmpty
         let directory = try scheduler.makeDirectory()
         workerConfiguration.clientAddress = ClusterPlaces.schedulerAddress(in: directory)
         let context = Context()
-        var configuration = scheduler.configuration(directory: directory, inproc: inproc)
+        var configuration = scheduler.configuration(directory: directory, inproc: hasNoWorkers ? nil : inproc)
         configuration.objects = try store.settings(cipher: parts.cipher)
         workerConfiguration.objects = configuration.objects
         if configuration.addresses.contains(where: { $0.hasPrefix("tcp://") }) {
@@ -57,7 +59,7 @@ package struct Assembly {
         let process = try group(
             configuration, in: directory, context, isEmbedded: isEmbedded, worker: workerConfiguration)
         let workerService =
-            scaledMax != nil
+            scaledMax != nil || worker.hasNoSlots
             ? nil
             : WorkerService(
                 configuration: workerConfiguration, context: context, logger: Logger(label: "worker"))

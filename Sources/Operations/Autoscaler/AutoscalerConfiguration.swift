@@ -3,11 +3,11 @@ package import SchedulerServer
 
 package struct AutoscalerConfiguration: Sendable {
     package var settings = ScalingSettings(pools: [])
-    package private(set) var pools: [NodePool] = []
+    package var pools: [NodePool] = []
     /// Tells its nodes from those of other clusters at the same provider.
     package var cluster: String
     /// Whether another scheduler may continue with the nodes.
-    let isDurable: Bool
+    package let isDurable: Bool
 
     package init(cluster: String, isDurable: Bool) { (self.cluster, self.isDurable) = (cluster, isDurable) }
 
@@ -21,18 +21,22 @@ package struct AutoscalerConfiguration: Sendable {
 
 package struct NodePool: Sendable {
     package enum Kind: String, Sendable, CaseIterable {
-        case local, command, slurm
+        case local, command, slurm, ray, dask
+
+        package var isEngine: Bool { self == .ray || self == .dask }
     }
 
     package let name: String
     let kind: Kind
-    let provider: any NodeProvider
+    package let provider: any NodeProvider
     let slots: Int
     package let offer: ExpectedOffer
     /// Of `isthmus worker`, without its name and the label of its pool.
-    let options: [String]
+    package let options: [String]
     /// Seconds between two listings while nothing is amiss.
     package var listInterval: Double
+    /// Whether a durable scheduler that stops leaves the nodes to the next leader.
+    package var outlivesScheduler: Bool
 
     package init(
         name: String, kind: Kind, provider: any NodeProvider, slots: Int, offer: ExpectedOffer,
@@ -43,7 +47,8 @@ package struct NodePool: Sendable {
         offer.labels.append("pool=\(name)")
         (self.name, self.kind, self.provider, self.slots) = (name, kind, provider, slots)
         (self.offer, self.options) = (offer, ["--label", "pool=\(name)"] + options)
-        listInterval = kind == .local ? 2 : 30
+        listInterval = kind == .local || kind.isEngine ? 2 : 30
+        outlivesScheduler = kind != .local
     }
 }
 

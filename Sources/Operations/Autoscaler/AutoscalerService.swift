@@ -198,7 +198,7 @@ package actor AutoscalerService: Service {
     private func releaseNodes() async {
         var nodes: [NodeID] = []
         for (pool, state) in zip(configuration.pools, scaler?.snapshot() ?? []) where !state.nodes.isEmpty {
-            if configuration.isDurable, pool.kind != .local {
+            if configuration.isDurable, pool.outlivesScheduler {
                 logger.warning(
                     "nodes keep running for the next leader",
                     metadata: ["pool": "\(pool.name)", "nodes": "\(state.nodes.count)"])

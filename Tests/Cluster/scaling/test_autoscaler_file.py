@@ -9,6 +9,7 @@ import pytest
 from kit.cluster import BINARY, RELEASE, ROOT
 
 POOL = '[[pool]]\nname = "a"\nmax = 2\n'
+RAY = f'cluster = "c"\n{POOL}provider = "ray"\n'
 COMMAND = f'cluster = "c"\n{POOL}provider = "command"\nlist = ["true"]\nstop = ["true", "{{name}}"]\n'
 
 
@@ -37,6 +38,11 @@ COMMAND = f'cluster = "c"\n{POOL}provider = "command"\nlist = ["true"]\nstop = [
         (COMMAND + 'start = ["true", "x {arguments}"]', 8, "of its own"),
         (COMMAND + 'start = ["true"]', 8, "which node"),
         (COMMAND + 'start = ["true", "{arguments}"]', 2, "`connect` is missing"),
+        (RAY, 2, "address"),
+        (RAY + 'address = "127.0.0.1:1"', 6, "ray://HOST:10001"),
+        (RAY + 'address = "dask://127.0.0.1:1"', 6, "give ray://"),
+        (RAY + 'address = "ray://127.0.0.1:1?gpus=1"', 6, "keys of the pool"),
+        (RAY + 'address = "ray://127.0.0.1:1"\nworker_options = ["--fast"]', 5, "--fast"),
     ],
 )
 def test_a_mistake_is_refused_with_its_line(cluster, text, line, words):

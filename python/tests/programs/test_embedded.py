@@ -59,8 +59,8 @@ def test_the_default_slots_are_the_processors_that_may_be_used() -> None:
 
 
 def test_arguments_are_checked_before_anything_starts() -> None:
-    with pytest.raises(ValueError, match="slots must be greater than 0"):
-        Client(slots=0)
+    with pytest.raises(ValueError, match="slots cannot be negative"):
+        Client(slots=-1)
     with pytest.raises(TypeError, match="initializer"):
         Client(initializer="print")  # type: ignore[arg-type]
     with pytest.raises(TypeError, match="isthmus worker"):

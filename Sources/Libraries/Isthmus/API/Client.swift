@@ -33,7 +33,10 @@ public final class Client: Sendable {
     /// Starts a cluster on this machine that lives as long as the client.
     ///
     /// - Parameters:
-    ///   - slots: how many tasks run at once; nil: one per core of this machine.
+    ///   - on: a cluster of Ray or Dask that hosts the workers, as `ray://head:10001` or `dask://head:8786`.
+    ///     `autoscale` is then `0...8` by default, and `python` needs the engine's client.
+    ///   - slots: how many tasks run at once; nil: one per core of this machine. With 0, only the workers of
+    ///     `backends`, `on` or `autoscale` run tasks, and those that join.
     ///   - autoscale: the least and the most local workers, which come and go with the tasks. `slots` is
     ///     then for each of them, and 1 by default.
     ///   - python: the `python` of the environment in which Python functions run; nil: what `isthmus up`
@@ -64,7 +67,7 @@ public final class Client: Sendable {
     ///   `IsthmusError.invalidOptions` if `slots`, `reconnectTimeout` or `lease` is out of range, or if
     ///   more `durability` is asked for.
     public static func makeEmbedded(
-        slots: Int? = nil, autoscale: ClosedRange<Int>? = nil, python: String? = nil,
+        on: String? = nil, slots: Int? = nil, autoscale: ClosedRange<Int>? = nil, python: String? = nil,
         swiftExecutable: String? = nil, backends: [String] = [], dashboard: Bool = false,
         binary: String? = nil, name: String = "", initializer: TaskInitializer? = nil,
         forwardOutput: Bool? = nil, reconnectTimeout: Duration? = Client.unsetTimeout,
@@ -72,7 +75,7 @@ public final class Client: Sendable {
         durability: Durability? = nil, pythonModules: [String] = [], workingDirectory: String? = nil,
         environment: [String: String] = [:], maxTasksPerChild: Int? = nil
     ) async throws -> Client {
-        if let slots, slots <= 0 { throw IsthmusError.invalidOptions("slots must be greater than 0") }
+        if let slots, slots < 0 { throw IsthmusError.invalidOptions("slots cannot be negative") }
         if let autoscale, autoscale.lowerBound < 0 || !(1...Limits.workersMax).contains(autoscale.upperBound)
         {
             throw IsthmusError.invalidOptions(
@@ -96,7 +99,7 @@ public final class Client: Sendable {
                     Result { () throws(IsthmusError) in
                         try EmbeddedCluster(
                             binary: path, slots: slots, python: python, swiftExecutable: swiftExecutable,
-                            backends: backends, autoscale: autoscale, dashboard: dashboard)
+                            backends: backends, on: on, autoscale: autoscale, dashboard: dashboard)
                     })
             }
         } catch {

@@ -3,6 +3,11 @@ import Posix
 import Synchronization
 import TaskModel
 
+extension Limits {
+    /// Longer than the cluster waits for an engine that hosts its workers, so that it can say what is wrong.
+    static let hostedStartTimeout = Interval.seconds(120)
+}
+
 /// A cluster in a child process, `isthmus up --embedded`. The child exits when its standard input closes,
 /// so it ends with this process, however this process ends.
 final class EmbeddedCluster: Sendable {
@@ -32,12 +37,13 @@ final class EmbeddedCluster: Sendable {
     /// Starts the child and blocks until it is ready. Its log goes to this process's standard error.
     init(
         binary: String, slots: Int?, python: String?, swiftExecutable: String?, backends: [String],
-        autoscale: ClosedRange<Int>?, dashboard: Bool
+        on engine: String?, autoscale: ClosedRange<Int>?, dashboard: Bool
     ) throws(IsthmusError) {
         let directory = Self.newDirectory()
         var arguments = [binary, "up", "--embedded", "--directory", directory]
         if let slots { arguments += ["--slots", String(slots)] }
         if let autoscale { arguments += ["--autoscale", "\(autoscale.lowerBound):\(autoscale.upperBound)"] }
+        if let engine { arguments.append("--on=\(engine)") }
         if dashboard { arguments.append("--dashboard") }
         if let python { arguments += ["--python", python] }
         if let swiftExecutable { arguments += ["--swift", swiftExecutable] }
@@ -51,7 +57,8 @@ final class EmbeddedCluster: Sendable {
         }
         endDescriptor = started.endDescriptor
         do {
-            let ready = try Self.waitUntilReady(&started)
+            let ready = try Self.waitUntilReady(
+                &started, within: engine == nil ? Limits.embeddedStartTimeout : Limits.hostedStartTimeout)
             address = ready.address
             control = ready.control
             dashboardURL = ready.dashboard ?? ""
@@ -80,8 +87,10 @@ final class EmbeddedCluster: Sendable {
     }
 
     /// Waits until the child prints a line to standard output, which means that it accepts sessions.
-    private static func waitUntilReady(_ child: inout Child) throws(PosixError) -> Ready {
-        let deadline = MonotonicClock.now + Limits.embeddedStartTimeout
+    private static func waitUntilReady(_ child: inout Child, within timeout: Interval) throws(PosixError)
+        -> Ready
+    {
+        let deadline = MonotonicClock.now + timeout
         var line = [UInt8](repeating: 0, count: Limits.announcementBytesMax)
         var count = 0
         var poller = try Poller()
@@ -99,11 +108,13 @@ final class EmbeddedCluster: Sendable {
             count += more
             guard let end = line[..<count].firstIndex(of: UInt8(ascii: "\n")) else { continue }
             if let ready = try? JSONDecoder().decode(Ready.self, from: Data(line[..<end])) { return ready }
+            let failure = try? JSONDecoder().decode([String: String].self, from: Data(line[..<end]))
+            if let why = failure?["error"] { throw PosixError(why, code: 0) }
             throw PosixError(
                 "it did not say where it listens, but \(String(decoding: line[..<end], as: UTF8.self))",
                 code: 0)
         }
-        let seconds = Limits.embeddedStartTimeout.nanoseconds / 1_000_000_000
+        let seconds = timeout.nanoseconds / 1_000_000_000
         throw PosixError("it was not ready within \(seconds) seconds", code: 0)
     }
 

@@ -158,12 +158,15 @@ package struct WorkerOptions: ParsableArguments {
         }
     }
 
+    package var hasNoSlots: Bool { slots == 0 }
+
     package init() {}
 
     package func validate() throws {
-        if let slots, !(1...Limits.slotsPerWorkerMax).contains(slots) {
+        if let slots, !(0...Limits.slotsPerWorkerMax).contains(slots) {
             throw ValidationError(
-                "--slots \(slots): it must be at least 1 and at most \(Limits.slotsPerWorkerMax)")
+                "--slots \(slots): it must be at least 1 and at most \(Limits.slotsPerWorkerMax), or 0 for "
+                    + "`up` without a worker")
         }
         if let waitingMax, !(1...Limits.waitingAttemptsConfigurable).contains(waitingMax) {
             throw ValidationError(

@@ -3,7 +3,7 @@ internal import TaskModel
 
 /// Where the nodes of a pool come from. A provider needs no memory and no retries: the autoscaler compares
 /// `list` with the connected workers, and repeats what has failed.
-/// `Tests/Cluster/scaling/test_autoscaler_providers.py` is the suite for all providers.
+/// `Tests/Cluster/support/provider_suite.py` is the suite for all providers.
 package protocol NodeProvider: Sendable {
     /// Asks for a node that runs the worker. It need not wait for it.
     func start(_ node: NodeOrder) async throws

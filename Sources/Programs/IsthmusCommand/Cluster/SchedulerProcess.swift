@@ -31,11 +31,21 @@ struct SchedulerProcess: SchedulerGroup {
     private let gossip: SchedulerGossip?
     private let control: ControlService<SchedulerControl>
     private let dashboard: DashboardPart?
+    private var engines: EngineAccess?
+    /// A person waits for `--on`. The pools of a file may have engines that start later.
+    private let checksEngines: Bool
+    private let isEmbedded: Bool
 
     init(_ plan: SchedulerPlan, endpoint: ControlEndpoint, state: StateOptions, parts: PartOptions) throws {
         let (metrics, isEmbedded) = (plan.metrics, plan.isEmbedded)
         var configuration = plan.configuration
-        let scaling = try parts.scaling.apply(to: &configuration, state: state, worker: plan.worker)
+        var scaling = try parts.scaling.apply(to: &configuration, state: state, worker: plan.worker)
+        if var pools = scaling {
+            engines = try EngineAccess(
+                &pools, &configuration, directory: plan.directory, listen: parts.scaling.on?.listen)
+            scaling = pools
+        }
+        (checksEngines, self.isEmbedded) = (parts.scaling.on != nil, isEmbedded)
 
         let alerts = try parts.monitor.alertsFile()
         configuration.isWatched = !isEmbedded || parts.monitor.alerts != nil || parts.dashboard.isWanted
@@ -50,7 +60,7 @@ struct SchedulerProcess: SchedulerGroup {
         let autoscaler = scaling.map { [scheduler] in
             AutoscalerService($0, control: scheduler.control, logger: Logger(label: "autoscaler"))
         }
-        gossip = try parts.gossip.settings(for: configuration).map { [scheduler] in
+        gossip = try parts.gossip.settings(for: plan.configuration).map { [scheduler] in
             try SchedulerGossip($0, for: scheduler, registry: metrics)
         }
         let views =
@@ -79,6 +89,8 @@ struct SchedulerProcess: SchedulerGroup {
     /// Waits until all parts serve.
     func readyLine(slots: Int?) async throws -> String {
         let addresses = try await scheduler.listening()
+        await engines?.open(at: addresses)
+        if checksEngines { try await engines?.check(isEmbedded: isEmbedded) }
         var line = ReadyLine(addresses: addresses, control: try await control.listening(), slots: slots)
         try await dashboard?.announce(in: &line)
         line.gossip = try await gossip?.listening()

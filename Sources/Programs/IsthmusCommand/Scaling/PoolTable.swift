@@ -22,7 +22,8 @@ struct PoolTable {
     ]
     private static let providerKeys: [NodePool.Kind: [String]] = [
         .local: ["program"], .command: ["start", "stop", "list", "hosts"],
-        .slurm: ["program", "sbatch_options"],
+        .slurm: ["program", "sbatch_options"], .ray: ["address", "engine_python"],
+        .dask: ["address", "engine_python"],
     ]
 
     init(_ table: SettingsTable, _ site: ScalingSite) throws(SettingsError) {
@@ -58,9 +59,14 @@ struct PoolTable {
         for resource in resources { offer.resources[resource.name] = resource.amount }
         var options = ["--slots", "\(slots)"] + resources.map { "--resource=\($0.text)" }
         options += labels.map { "--label=\($0)" }
-        var pool = NodePool(
-            name: name, kind: kind, provider: try provider(cluster, offer), slots: slots, offer: offer,
-            options: try completing(options))
+        var pool =
+            if let provider = try provider(cluster, offer) {
+                NodePool(
+                    name: name, kind: kind, provider: provider, slots: slots, offer: offer,
+                    options: try completing(options))
+            } else {
+                try hosted(slots: slots, offer, options: try completing(options))
+            }
         pool.listInterval = try table.seconds("list_every") ?? pool.listInterval
         return pool
     }
@@ -106,11 +112,12 @@ struct PoolTable {
                 at: "worker_options", "leave \(own) out: a node offers its `slots`, `resources` and `labels`")
         }
         var options = offered + further
-        for key in ["connect", "keys", "python", "swift"] {
+        for key in ["connect", "keys", "python", "swift"] where key != "connect" || !kind.isEngine {
             guard let value = try table.text(key) else { continue }
             if kind == .local, key == "python" || key == "swift" { _ = try find(value, key) }
             options += ["--\(key)", value]
         }
+        if kind.isEngine { return options }
         if try table.text("connect") == nil, given.isDisjoint(with: ["--connect", "--join"]) {
             guard kind == .local else {
                 throw table.error(
@@ -132,11 +139,31 @@ struct PoolTable {
         throw table.error(at: key, "there is no program \"\(program)\": install it, or correct the path")
     }
 
-    private func provider(_ cluster: String, _ offer: ExpectedOffer) throws(SettingsError) -> any NodeProvider
+    private func hosted(slots: Int, _ offer: ExpectedOffer, options: [String]) throws(SettingsError)
+        -> NodePool
     {
+        let text = try table.requiredText("address")
+        let address = try checking("address") { try EngineAddress(text) }
+        guard address.kind == kind, address.text == text else {
+            throw table.error(at: "address", "give \(kind)://HOST:PORT, and all else as keys of the pool")
+        }
+        var python = try table.text("engine_python")
+        if let given = python { python = try find(given, "engine_python") }
+        let connect = try table.text("connect")
+        return try checking("provider") {
+            try address.pool(
+                name: name, slots: slots, offer: offer, options: options, connect: connect, ownPython: python)
+        }
+    }
+
+    /// Nil for an engine, whose address makes the provider.
+    private func provider(_ cluster: String, _ offer: ExpectedOffer) throws(SettingsError) -> (
+        any NodeProvider
+    )? {
         let program = try table.text("program") ?? site.program
         switch kind {
         case .local: return site.localProvider(try find(program, "program"))
+        case .ray, .dask: return nil
         case .slurm:
             for tool in ["sbatch", "squeue", "scancel"] { _ = try find(tool, "provider") }
             return SlurmProvider(

@@ -16,7 +16,18 @@ struct ScalingOptions: ParsableArguments {
             valueName: "file|min:max"))
     var autoscale: String?
 
+    @Option(
+        help: ArgumentHelp(
+            "Run the workers of --autoscale MIN:MAX (default 0:8) on ray://HOST:10001 or dask://HOST:8786.",
+            valueName: "address"), transform: EngineAddress.init)
+    var on: EngineAddress?
+
+    private var sizeOrFile: String? { autoscale ?? (on == nil ? nil : "0:8") }
+
     func validate() throws {
+        if on != nil, size == nil {
+            throw ValidationError("--on takes --autoscale MIN:MAX; in a file, give a pool an `address`")
+        }
         try OptionChecks.text(autoscale, "--autoscale", "a TOML file, or MIN:MAX")
         if let autoscale, size == nil, autoscale.allSatisfy({ $0.isNumber || ":,-. ".contains($0) }) {
             throw ValidationError(
@@ -27,7 +38,7 @@ struct ScalingOptions: ParsableArguments {
 
     /// Nil unless it is given as MIN:MAX.
     var size: ClosedRange<Int>? {
-        guard let parts = autoscale?.split(separator: ":", omittingEmptySubsequences: false),
+        guard let parts = sizeOrFile?.split(separator: ":", omittingEmptySubsequences: false),
             parts.count == 2,
             let least = Int(parts[0]), let most = Int(parts[1]), (1...Limits.workersMax).contains(most),
             (0...most).contains(least)
@@ -40,11 +51,12 @@ struct ScalingOptions: ParsableArguments {
     func apply(
         to scheduler: inout SchedulerConfiguration, state: StateOptions, worker: WorkerConfiguration?
     ) throws -> AutoscalerConfiguration? {
-        guard let autoscale else { return nil }
+        guard let autoscale = sizeOrFile else { return nil }
         let site = ScalingSite(
             program: try executablePath(), address: scheduler.addresses.first { $0.hasPrefix("ipc:") } ?? "",
             state: state.journalFolder ?? state.state)
-        let configuration = try size.map { local($0, site, worker) } ?? Self.read(autoscale, site)
+        let configuration =
+            try size.map { try hosted($0, worker) ?? local($0, site, worker) } ?? Self.read(autoscale, site)
         if !configuration.settings.isDryRun {
             let usable = zip(configuration.pools, configuration.settings.pools).filter {
                 $1.size.upperBound > 0
@@ -81,14 +93,44 @@ struct ScalingOptions: ParsableArguments {
         return configuration
     }
 
+    /// Nil without `--on`.
+    private func hosted(
+        _ size: ClosedRange<Int>, _ worker: WorkerConfiguration?
+    ) throws -> AutoscalerConfiguration? {
+        guard let on else { return nil }
+        guard Self.optionsOfWorker(without: ["--resource", "--gpus"]) == Self.optionsOfWorker() else {
+            throw ValidationError("with --on, the address asks for resources: \(on.text)?gpus=1&memory=8GB")
+        }
+        let slots = worker?.slots ?? 1
+        var offer = ExpectedOffer(
+            resources: ScalingSite.usualResources(slots: slots, on.kind),
+            labels: worker?.labels.map { "\($0)=\($1)" } ?? [])
+        for resource in on.resources { offer.resources[resource.name] = resource.amount }
+        var options = ["--slots", "\(slots)"] + on.resources.map { "--resource=\($0.text)" }
+        options += Self.optionsOfWorker(without: ["--python", "--swift"])
+        if let python = on.python { options += ["--python", python] }
+        if let swift = worker?.swift { options += ["--swift", swift] }
+        var settings = ScalingSite.usualSettings(size, on.kind)
+        settings.cooldown = on.cooldown ?? settings.cooldown
+        // Schedulers of many machines share an engine, and their folders may have the same name.
+        var configuration = AutoscalerConfiguration(
+            cluster: String(randomUInt64() >> 16, radix: 36), isDurable: false)
+        configuration.add(
+            try on.pool(
+                name: on.kind.rawValue, slots: slots, offer: offer, options: options, connect: on.connect,
+                ownPython: worker?.python), settings)
+        return configuration
+    }
+
     /// The options of this process that its workers get too.
-    private static func optionsOfWorker() -> [String] {
-        let withValue: Set<Substring> = [
+    private static func optionsOfWorker(without omitted: [Substring] = []) -> [String] {
+        var withValue: Set<Substring> = [
             "--python", "--swift", "--label", "--resource", "--gpus", "--memory-max", "--initializer-timeout",
             "--drain-timeout", "--waiting-max", "--give-up-after", "--object-memory", "--spill",
             "--spill-max",
             "--log-level", "--log-format", "--memory-pause", "--cache-memory",
         ]
+        withValue.subtract(omitted)
         let words = CommandLine.arguments
         return zip(words, words.dropFirst()).filter { previous, word in
             withValue.contains(previous[...]) || withValue.contains(word.prefix { $0 != "=" })
@@ -119,6 +161,7 @@ struct ScalingSite {
         case .local:
             (settings.startTime, settings.startTimeout, settings.cooldown) = (0.5, 120, 10)
             settings.adoptionTimeout = 15
+        case .ray, .dask: (settings.startTime, settings.cooldown) = (2, 30)
         case .command: settings.listDelay = 30
         // A job that is cancelled loses its place in the queue.
         case .slurm: settings.startTimeout = 86_400

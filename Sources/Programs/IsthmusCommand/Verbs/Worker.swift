@@ -41,6 +41,7 @@ struct Worker: AsyncParsableCommand {
     func validate() throws {
         try OptionChecks.text(keys, "--keys", "the worker.key that `isthmus keys` made")
         try OptionChecks.name(name, "--name")
+        if worker.hasNoSlots { throw ValidationError("--slots 0: it must be at least 1 for a worker") }
         guard let connect else {
             if gossip.join.isEmpty { throw ValidationError("give --connect ADDRESS or --join HOST") }
             if keys != nil { return }

@@ -26,7 +26,7 @@ extension SchedulerLoop {
         if peers.workerCount == 0 {
             return "\(wanted), and none that is expected has it; ask for less, or announce one that has it "
                 + "with --expect"
-                + (pools.entries.isEmpty ? "" : ", or add a pool to the file of --autoscale")
+                + pools.remedy
         }
         let expected = configuration.expected.isEmpty ? "" : ", nor one that is expected,"
         let grace = configuration.unservableGrace ?? .zero

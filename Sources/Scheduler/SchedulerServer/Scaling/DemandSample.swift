@@ -76,6 +76,13 @@ extension SchedulerControl {
 struct PoolNotes {
     var entries: [(worker: ExpectedWorker, note: String)] = []
 
+    /// Continues the advice for a task that no pool fits.
+    var remedy: String {
+        if entries.isEmpty { return "" }
+        return ", or add a pool to the file of --autoscale; nodes on an engine have what the address of `on` "
+            + "asks for, as in ray://HOST:10001?gpus=1"
+    }
+
     /// The notes of the pools that could run a task that waits for a slot.
     func details(of handle: TaskHandle, _ core: borrowing Scheduler) -> [String] {
         guard let task = core.snapshot(of: handle), task.state == .ready || task.state == .assigned else {

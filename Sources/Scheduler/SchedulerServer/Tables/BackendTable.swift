@@ -101,7 +101,7 @@ extension SchedulerLoop {
 
     /// A stored task asked for this backend before the scheduler was restarted.
     mutating func recall(_ placement: PlacementRequest, _ requirement: RequirementID) {
-        guard !placement.backend.isEmpty, placement.backend != BackendTable.native,
+        guard case .backend = requirements.base(requirements[requirement]),
             let number = backends.number(of: placement.backend)
         else { return }
         absorb(.backend(.expected(number, namedBy: requirement, within: Limits.fallbackDelay)))

@@ -54,6 +54,7 @@ extension SchedulerLoop {
         if placement.isPlain { return base }
         let key = RefinementKey(base: base, options: options)
         if let known = client.refinements[key] { return known }
+        let placement = placement.hosted(requirements[base], configuration, backends)
         let asked = try self.base(base, on: placement.backend)
         makeRoomForRequirements(
             resources: Array(placement.resources.keys), labels: placement.affinity + placement.avoids)

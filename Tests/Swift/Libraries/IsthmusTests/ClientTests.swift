@@ -161,8 +161,8 @@ import Testing
     }
 
     @Test func `Slots are checked as in Python`() async throws {
-        await #expect(throws: IsthmusError.invalidOptions("slots must be greater than 0")) {
-            try await Client.makeEmbedded(slots: 0)
+        await #expect(throws: IsthmusError.invalidOptions("slots cannot be negative")) {
+            try await Client.makeEmbedded(slots: -1)
         }
     }
 }

@@ -275,6 +275,8 @@ LEASE_SECONDS_MAX: Final = 2_000_000.0
 #: How often a client that uses TCP asks libzmq for the state of the connection.
 MONITOR_SECONDS: Final = 0.1
 START_SECONDS: Final = 30.0
+#: Longer than the cluster waits for an engine that hosts its workers, so that it can say what is wrong.
+HOSTED_START_SECONDS: Final = 120.0
 #: The same for a cluster whose log contains an error. What it retries succeeds within this time, or never.
 START_WITH_ERROR_SECONDS: Final = 2.0
 #: How often this log is checked.

@@ -48,8 +48,8 @@ def check_arguments(
     _check_dashboard(dashboard, address)
     if slots is not None and (isinstance(slots, bool) or not isinstance(slots, int)):
         raise TypeError(f"slots is a whole number, not {slots!r}")
-    if slots is not None and slots <= 0:
-        raise ValueError("slots must be greater than 0")
+    if slots is not None and slots < 0:
+        raise ValueError("slots cannot be negative")
     if isinstance(backends, str) or not all(isinstance(address, str) for address in backends):
         raise TypeError(f"backends is a list of addresses, as ['dask'], not {backends!r}")
     if initializer is not None and not callable(initializer):

@@ -19,6 +19,7 @@ import site
 import subprocess
 import sys
 import sysconfig
+import threading
 import time
 import weakref
 from collections.abc import Sequence
@@ -29,6 +30,7 @@ from .._base import limits
 from .._base.folder import working_directory
 from .._hyperlink import Hyperlink
 from ..errors import ClusterError
+from .hosted import repeat_warnings
 
 _LOG_TAIL_BYTES: Final = 4_000
 #: Matches a line of the log with level "error".
@@ -161,12 +163,14 @@ class Cluster:
         backends: Sequence[str] = (),
         autoscale: tuple[int, int] | None = None,
         dashboard: bool = False,
+        on: str | None = None,
     ) -> None:
         binary = find_binary()
         self.directory = make_directory()
         self.log = self.directory / "log"
-        #: The working directory of its tasks.
-        self.folder = working_directory()
+        #: The working directory of its tasks, if they run on this machine.
+        self.folder = working_directory() if on is None else None
+        self._is_hosted, self._stopped = on is not None, threading.Event()
         command = [str(binary), "up", "--embedded", "--directory", str(self.directory)]
         #: Unless it is given, the cluster chooses it and says so when it is ready; older releases do not.
         self.slots = slots
@@ -175,6 +179,8 @@ class Cluster:
         command += ["--python", os.fspath(python) if python is not None else sys.executable]
         if autoscale is not None:
             command += ["--autoscale", f"{autoscale[0]}:{autoscale[1]}"]
+        if on is not None:
+            command += ["--on", on]
         if dashboard:
             command += ["--dashboard"]
         if swift is not None:
@@ -205,11 +211,11 @@ class Cluster:
         poller = select.poll()
         poller.register(output, select.POLLIN)
         began = time.monotonic()
-        patience = limits.START_SECONDS
+        patience = usual = limits.HOSTED_START_SECONDS if self._is_hosted else limits.START_SECONDS
         line = b""
         while not line.endswith(b"\n"):
             waited = time.monotonic() - began
-            if patience == limits.START_SECONDS and _ERROR.search(self._log_tail()):
+            if patience == usual and _ERROR.search(self._log_tail()):
                 patience = waited + limits.START_WITH_ERROR_SECONDS
             if waited >= patience:
                 self._give_up(f"did not become ready within {waited:.0f} s")
@@ -222,15 +228,22 @@ class Cluster:
             line += chunk
         try:
             ready = json.loads(line)
+            if "error" in ready:
+                self.stop()
+                raise ClusterError(f"no workers can run on {ready['error']}")
             self.address, self.control = str(ready["address"]), str(ready["control"])
             self.dashboard_url = Hyperlink(ready.get("dashboard", ""))
-            self.slots = ready.get("slots", self.slots)
+            self.slots = ready.get("slots", self.slots) or None
         except (ValueError, KeyError, TypeError):
             self._give_up(f"did not say where it listens: {line[:200]!r}")
         try:
             self.descriptor = _open_process(self.process.pid)
         except OSError as error:
             self._give_up(f"cannot be watched, which needs pidfd_open of Linux 5.3: {error.strerror}")
+        if self._is_hosted:
+            threading.Thread(
+                target=repeat_warnings, args=(self.log, self._stopped), name="isthmus-hosted", daemon=True
+            ).start()
 
     def say_why_it_ended(self) -> str:
         """Wait for the child to end and describe how it ended."""
@@ -239,6 +252,7 @@ class Cluster:
 
     def stop(self) -> None:
         """End the child and remove its folder. May be called again."""
+        self._stopped.set()
         process = self.process
         if process.stdin is not None:
             process.stdin.close()

@@ -1,0 +1,63 @@
+"""What a client does differently if an engine hosts the workers of its embedded cluster."""
+
+from __future__ import annotations
+
+import json
+import logging
+import re
+import threading
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+from .._base import limits
+from ..options import TaskOptions
+
+_WARNING: Final = r'\S+ warning autoscaler: (?:failure|engine) .*?why=(".*")'
+
+
+def check_host(on: object, address: str | None, python: object, max_workers: int | None) -> None:
+    """Raise `TypeError` or `ValueError` unless `on` fits the other arguments. The cluster checks the rest."""
+    if on is None:
+        return
+    if not isinstance(on, str):
+        raise TypeError(f'on is an address, as "ray://head:10001" or "dask://head:8786", not {on!r}')
+    if not on.startswith(("ray://", "dask://")):
+        raise ValueError(f'on={on!r}: name a running cluster as "ray://HOST:10001" or "dask://HOST:8786"')
+    if address is not None:
+        raise TypeError(f"on is for an embedded cluster: at {address} it is an option of `isthmus scheduler`")
+    if python is not None:
+        raise TypeError('the Python of the engine\'s machines is part of the address: on="...?python=PATH"')
+    if max_workers is not None:
+        raise TypeError("with on, say autoscale=(0, N) in place of max_workers")
+
+
+def only_host(on: str | None, backends: Sequence[str]) -> str | None:
+    """The name of the engine, if all tasks run on the workers that it hosts."""
+    return None if on is None or backends else on.partition(":")[0]
+
+
+def on_host(options: Mapping[str, Any], host: str | None) -> dict[str, Any]:
+    """The options without the choice of a backend, where there is none. Actors and gangs would refuse it."""
+    if host is None or options.get("backend") not in (None, host) or options.get("backend_options"):
+        return dict(options)
+    choice = {name: options[name] for name in ("backend", "kind", "fallback") if name in options}
+    # Wrong values are still errors.
+    TaskOptions().changed(choice)
+    return {**options, **dict.fromkeys(choice)}
+
+
+def repeat_warnings(log: Path, stopped: threading.Event) -> None:
+    """Log why nodes do not come, since the user does not see the cluster's own log."""
+    try:
+        file = log.open(errors="replace")
+    except FileNotFoundError:
+        return
+    with file:
+        rest = last = ""
+        while not stopped.wait(limits.START_LOOK_SECONDS):
+            *lines, rest = (rest + file.read()).split("\n")
+            for line in lines:
+                if (found := re.fullmatch(_WARNING, line)) and found[1] != last:
+                    last = found[1]
+                    logging.getLogger("isthmus").warning("workers on the engine: %s", json.loads(last))
