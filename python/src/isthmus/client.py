@@ -30,6 +30,7 @@ from ._client.arguments import (
 )
 from ._client.awaiting import AwaitableMethods
 from ._client.embedded import Cluster
+from ._client.hosted import check_host, on_host, only_host
 from ._client.session import new_session, send_main_by_value, take_over
 from ._client.shipping_view import ShippingView
 from ._code.files import Module
@@ -76,7 +77,7 @@ class TaskView(ShippingView):
 
     def options(self, **changes: Unpack[Options]) -> TaskView:
         """A view with additional options. Options of this view stay in effect unless they are given again."""
-        return TaskView(self._client, self._task_options.changed({**changes}))
+        return TaskView(self._client, self._task_options.changed(on_host(changes, self._client._only_host)))
 
     def _leave_parent(self) -> None:
         if self._engine.needs_successor:
@@ -95,10 +96,11 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         address: `ipc:///path/scheduler.ipc` or `tcp://host:port` of a running scheduler. For a cluster with
             standbys, a list of all addresses, or a string with commas between them.
         slots: number of tasks that the embedded cluster runs at once. Default: the cores of this process, or
-            the cpu quota of its container if that is less.
+            the cpu quota of its container if that is less. With 0, it has no worker of its own.
         max_workers: the same as `slots`, under the name used by the standard library.
         autoscale: the least and the most local workers, as `(0, 8)`; they come and go with the tasks. `slots`
             is then for each of them, and 1 by default.
+        on: a cluster that hosts these workers, 0 to 8 by default: "ray://head:10001" or "dask://head:8786".
         keys: for TCP, the file `client.key` created by `isthmus keys`.
         python: the interpreter for tasks of the embedded cluster. Default: the one that runs this program.
         swift: an executable whose registered functions the embedded cluster runs.
@@ -143,6 +145,7 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         slots: int | None = None,
         max_workers: int | None = None,
         autoscale: tuple[int, int] | None = None,
+        on: str | None = None,
         keys: str | os.PathLike[str] | None = None,
         python: str | os.PathLike[str] | None = None,
         swift: str | os.PathLike[str] | None = None,
@@ -165,6 +168,8 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         address = None if address is None else joined(address)
         check_arguments(address, slots, python, swift, backends, initializer, keys, dashboard)
         check_autoscale(autoscale, address, max_workers)
+        check_host(on, address, python, max_workers)
+        self._only_host = only_host(on, backends)
         reconnect_timeout, lease = cast("Timeout", in_seconds(reconnect_timeout)), in_seconds(lease)
         check_times(reconnect_timeout, lease)
         check_durability(durability, address)
@@ -175,7 +180,7 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         loaded = read_keys(keys) if keys is not None else None
         if address is None:
             _import_guard.check("starts a cluster")
-            cluster = Cluster(slots, python, swift, backends, autoscale, dashboard)
+            cluster = Cluster(slots, python, swift, backends, autoscale, dashboard, on)
             cluster.wait_until_ready()
             address = cluster.address
         #: The scheduler's address, or several with commas between them. Other clients can connect to it.
@@ -213,7 +218,7 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
             engine.watch_process(cluster.descriptor, cluster.say_why_it_ended)
             engine.link.quote_log = cluster.quoted_log
             engine.when_closed(cluster.stop)
-            engine.shares_files = not backends
+            engine.shares_files = not backends and on is None
         self._engine, self._submitter, self._shipment = engine, submitter, shipment
         self._watch(engine, None if cluster is None else cluster.folder)
         self._task_options = TaskOptions()
@@ -289,7 +294,7 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
             {"queue": "slow"} for Celery. Such a task never runs elsewhere.
         cache: an equal call returns the stored result. True: from the cluster's cache; a path: a directory.
         """
-        return TaskView(self, TaskOptions().changed({**options}))
+        return TaskView(self, TaskOptions().changed(on_host(options, self._only_host)))
 
     def gather(self, futures: Any, timeout: Duration | None = None) -> Any:
         """The values of futures: `gather([a, {"b": b}])` is `[a.result(), {"b": b.result()}]`.
