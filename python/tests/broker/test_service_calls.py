@@ -163,7 +163,7 @@ def test_interrupts_neither_lose_nor_repeat_messages(own, way):
         nonlocal got
         got += (take(),)
 
-    for _ in _until_all_points_are_tried(lambda: _sent_quietly(send, next(numbers)) or step()):
+    for _ in _until_all_points_are_tried(lambda: _sent_quietly(send, numbers) or step()):
         pass
     total = next(numbers)
     while len(got) < total:
@@ -175,11 +175,28 @@ def test_interrupts_neither_lose_nor_repeat_messages(own, way):
         assert counts(queue) == (0, 0)
 
 
-def _sent_quietly(send, value):
-    """Send without being interrupted."""
+def test_a_message_that_arrives_while_its_get_is_given_up_goes_back(own):
+    queue = own.queue(fresh())
+    steps = queue._get(None)
+    stream = next(steps)[0].future
+
+    def arrive_first():
+        del stream.done
+        queue.put(7)
+        stream.exception(PATIENCE)
+        return stream.done()
+
+    stream.done = arrive_first
+    steps.close()
+    message = queue.get(PATIENCE)
+    assert (message.value, message.deliveries) == (7, 1)
+
+
+def _sent_quietly(send, values):
+    """Send the next value without being interrupted."""
     traced = sys.gettrace()
     sys.settrace(None)
-    send(value)
+    send(next(values))
     sys.settrace(traced)
 
 

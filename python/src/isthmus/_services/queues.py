@@ -162,7 +162,8 @@ class Queue(Sender, Generic[T]):
                 if message is not None:
                     return message
             except BaseException:
-                if stream.items or not stream.done():
+                # In this order, because another thread may take the reply in between.
+                if not stream.done() or stream.items:
                     stream.calls.give_up(stream)
                 raise
 
