@@ -62,6 +62,11 @@ ROWS: dict[str, list[Row]] = {
             "Client.restart_all_executors; Client.restart_all_executors_async; RestartReport*",
             "Client.restartAllExecutors; RestartReport*",
         ),
+        Row(
+            "the workers",
+            "Client.nodes; Client.nodes_async; Client.expects_nodes; Client.expects_nodes_async; NodeInfo*",
+            "Client.nodes; Client.expectsNodes; NodeInfo*",
+        ),
         Row("warning of old code", "StaleCodeWarning", "", "A Swift program reloads no modules"),
         Row("name in listings", "Client.name", "Client.name; Client.makeEmbedded(name)"),
         Row(

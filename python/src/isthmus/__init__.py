@@ -84,6 +84,7 @@ if TYPE_CHECKING:
     from ._services.enqueuing import Rate
     from ._services.locks import Held, Lock
     from ._services.message import Message
+    from ._services.nodes import NodeInfo
     from ._services.queues import Queue, QueueStatus
     from ._services.schedules import Schedule, ScheduleStatus
     from ._services.topics import Subscription, Topic
@@ -131,6 +132,7 @@ __all__ = [
     "Message",
     "MessageTooLarge",
     "Node",
+    "NodeInfo",
     "NotHeld",
     "NotSerializable",
     "Outcome",
@@ -223,6 +225,7 @@ _OF_PARTS = {
     "ActorPool": "_actors.pool",
     "ActorStatus": "_actors.listing",
     "Cache": "_cache.cache",
+    "NodeInfo": "_services.nodes",
     "Command": "_command",
     "CommandFailed": "_command",
     "CommandResult": "_command",

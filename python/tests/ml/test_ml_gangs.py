@@ -190,8 +190,8 @@ def test_a_gang_that_can_never_fit_is_refused(client, monkeypatch):
     ],
 )
 def test_the_room_on_a_worker(demand, places):
-    offers = [{"name": "cpu", "offered": 8000}, {"name": "gpu", "offered": 2000}]
-    node = {"slots": 8, "labels": "disk=ssd\nzone=a", "resources": offers}
+    offers, labels = {"cpu": 8, "gpu": 2}, {"disk": "ssd", "zone": "a"}
+    node = isthmus.NodeInfo("", "", "", "connected", "native", 8, 0, offers, labels, "3.12", [])
     assert _capacity.places_on(node, _capacity.Demand(*demand)) == places
 
 

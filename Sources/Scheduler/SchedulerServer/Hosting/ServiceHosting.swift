@@ -17,6 +17,7 @@ final class ServiceHosting {
     let host: ServiceHost
     let actors = ActorService()
     let executors = ExecutorService()
+    let nodes: NodeService
     let lines = WaitingLines()
     var isInUse = false
     var guests: [SessionID: AsyncStream<ServiceReply>.Continuation] = [:]
@@ -36,8 +37,9 @@ final class ServiceHosting {
 
     init(_ configuration: SchedulerConfiguration, _ state: StateLog) {
         let writer = state.writer
+        nodes = NodeService(expectsMore: !configuration.expected.isEmpty)
         host = ServiceHost(
-            configuration.services() + [actors, executors], bytesMax: configuration.serviceBytesMax,
+            configuration.services() + [actors, executors, nodes], bytesMax: configuration.serviceBytesMax,
             problem: { $0.problem },
             write: state.isDurable ? { writer.write($0) } : nil)
     }

@@ -61,6 +61,8 @@ extension SchedulerLoop {
     mutating func take(_ call: ServiceCall, from session: SessionID, caller: () -> Caller) throws(WireError) {
         if call.service == hosting.executors.name {
             hosting.executors.workers = peers.allWorkers().namesBySession
+        } else if call.service == hosting.nodes.name {
+            hosting.nodes.workers = Array(zip(peers.allWorkers(), workerNodes()))
         }
         let service = hosting.actors
         guard call.service == service.name else {

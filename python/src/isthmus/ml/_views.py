@@ -11,8 +11,8 @@ import isthmus
 
 from ._capacity import Demand, capacity
 
-#: How long a count of slots is used. Asking starts a process, and joblib asks several times for each call.
-COUNT_SECONDS: Final = 30.0
+#: How long a count of slots is used. joblib asks several times for each call.
+COUNT_SECONDS: Final = 2.0
 
 _counts: Final[weakref.WeakKeyDictionary[isthmus.Client, tuple[float, int]]] = weakref.WeakKeyDictionary()
 
@@ -35,7 +35,7 @@ def known_slots(view: Any) -> int | None:
 
 
 def estimated_slots(view: Any) -> int:
-    """The slots of a cluster on this machine; for another, its workers times the cores of this machine."""
+    """The slots of a cluster. If they are not known, its workers times the cores of this machine."""
     if known := known_slots(view):
         return known
     client = client_of(view)

@@ -1,0 +1,55 @@
+// Tells clients which workers there are. It stores nothing.
+
+import SchedulerCore
+import Services
+import TaskModel
+import Wire
+
+final class NodeService: HostedService {
+    let name = "nodes"
+    let bytes = 0
+    let wakeUp = Microseconds.max
+    /// The loop sets them directly before a call.
+    var workers: [(peer: WorkerPeer, status: NodeStatus)] = []
+    private let expectsMore: Bool
+
+    init(expectsMore: Bool) { self.expectsMore = expectsMore }
+
+    func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        defer { workers = [] }
+        guard call.verb == "list" else { throw call.unknownVerb }
+        _ = try call.arguments()
+        let rows = workers.map { Self.row($0.status, backend: $0.peer.about.backend) }
+        host.answer(call, NeutralValue(pairs: ["nodes": .array(rows), "expects_more": .bool(expectsMore)]))
+    }
+
+    private static func row(_ node: NodeStatus, backend: String) -> NeutralValue {
+        let labels = node.labels.split(separator: "\n").map { line in
+            let key = line.prefix { $0 != "=" }
+            return NeutralPair(.string(String(key)), .string(String(line.dropFirst(key.count + 1))))
+        }
+        return NeutralValue(pairs: [
+            "name": .string(node.name), "session": .string("\(node.session)"), "host": .string(node.host),
+            "state": .string(node.state.rawValue),
+            "backend": .string(backend.isEmpty ? BackendTable.native : backend),
+            "slots": NeutralValue(node.slots), "running": NeutralValue(node.running),
+            "resources": amounts(node.resources), "labels": .map(labels),
+            "python": node.python.map { .string($0) } ?? .null,
+            "swift_functions": .array(node.swiftFunctions.map { .string($0) }),
+        ])
+    }
+
+    /// In the units of the option `resources`.
+    private static func amounts(_ uses: [ResourceUse]) -> NeutralValue {
+        .map(
+            uses.map {
+                let unit = $0.name == "memory" ? 1 : Double(Resources.wholeDevice)
+                return NeutralPair(.string($0.name), .float(Double($0.offered) / unit))
+            })
+    }
+
+    func decide(_ host: ServiceHost) {}
+    func changed(_ call: Call, _ host: ServiceHost) {}
+    func apply(_ change: Change) throws(WireError) { throw change.unknownKind }
+    func snapshot(_ write: (Change) -> Void) {}
+}

@@ -1,0 +1,56 @@
+"""The scheduler's service `nodes`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, fields
+from typing import Any, Final, NamedTuple
+
+from .._protocol.service_records import call_body
+from .call import Call
+from .handle import Owner, calls_of
+from .steps import Steps, ask
+
+SERVICE: Final = "nodes"
+
+
+@dataclass(frozen=True)
+class NodeInfo:
+    """One worker of a cluster, as `Client.nodes` lists it."""
+
+    #: Empty if it has none.
+    name: str
+    #: As in `Outcome.worker`.
+    session: str
+    #: The name of its machine.
+    host: str
+    #: "connected"; "silent" if its heartbeats are late; "draining" if it takes no more tasks.
+    state: str
+    #: "native", or the name of the backend to which it passes its tasks.
+    backend: str
+    #: How many tasks it can run at once, and how many it has reported as running.
+    slots: int
+    running: int
+    #: What it offers. Memory is in bytes.
+    resources: dict[str, float]
+    labels: dict[str, str]
+    #: Its version of Python, such as "3.12"; None if it has none.
+    python: str | None
+    swift_functions: list[str]
+
+
+class Listing(NamedTuple):
+    """The scheduler's answer."""
+
+    nodes: list[NodeInfo]
+    expects_more: bool
+
+
+def listing(client: Owner) -> Steps[Listing]:
+    """See `Client.nodes`."""
+    calls = calls_of(client, SERVICE)
+    call: Call[Any] = Call(calls, call_body(SERVICE, "list", "all", b""))
+    yield from ask(calls, call)
+    answer = call.result()
+    # Keys that a later scheduler has added are ignored.
+    nodes = [NodeInfo(*(row[field.name] for field in fields(NodeInfo))) for row in answer["nodes"]]
+    return Listing(nodes, answer["expects_more"])
