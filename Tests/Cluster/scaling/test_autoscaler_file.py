@@ -65,7 +65,7 @@ def test_the_benchmark_replays_series_and_single_requests(tmp_path, titles, valu
 
 def test_the_examples_of_the_manual_are_valid_also_from_windows(tmp_path):
     # They only have to exist, because checking a file runs nothing.
-    for tool in ("ssh", "kubectl", "sbatch", "squeue", "scancel"):
+    for tool in ("ssh", "kubectl", "sbatch", "squeue", "scancel", "python3"):
         (tmp_path / tool).symlink_to("/bin/false")
     examples = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/deploy/scaling.md").read_text(), re.DOTALL)
     assert len(examples) >= 4

@@ -119,7 +119,7 @@ def output_and_metrics(client, folder):
         (folder / "heard").touch()
     future.result()
     assert "so far" in str(future.output)
-    eventually(lambda: b"words_total" in command("metrics"), "the metric arrives")
+    eventually(lambda: b"words_total" in command("status", "--metrics"), "the metric arrives")
 
 
 @feature

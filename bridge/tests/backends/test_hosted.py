@@ -147,7 +147,7 @@ def test_no_node_is_left_after_a_kill(host, victim):
             assert program.stdout.readline() == "1\n"
             own = descendants_of(program.pid)
             os.kill(program.pid if victim == "client" else children_of(program.pid)[0], signal.SIGKILL)
-            assert program.stdout.read() == ("" if victim == "client" else "SessionLost\n")
+            assert program.stdout.read() == ("" if victim == "client" else "ClusterError\n")
         finally:
             program.kill()
     eventually(lambda: not running(own, b"isthmus") and not host.workers(), "nothing is left")

@@ -38,6 +38,8 @@ class Head:
             own_port, self._port = one.getsockname()[1], other.getsockname()[1]
         self.address = f"127.0.0.1:{self._port}"
         """That of its client server."""
+        self.gcs_address = f"127.0.0.1:{own_port}"
+        """For drivers on this machine."""
         self._folder = folders.for_sockets(len(_LONGEST_SOCKET))
         command = ray_local.head_command(
             f"--port={own_port}",

@@ -57,7 +57,7 @@ class Order:
 
 
 def diagnose(order: Order, version: str) -> str:
-    """Why this machine cannot run the worker, or an empty string. `version` is the client's Python, if any."""
+    """Why this machine cannot run the worker, or an empty string. `version` may name a Python."""
     problem = _missing_route(order.connect) or _missing_program(order, version)
     return problem and f"the machine {socket.gethostname()} {problem}"
 
@@ -175,7 +175,7 @@ def _stop(worker: subprocess.Popen[str]) -> None:
 
 
 class IsthmusNode:
-    """An actor of Ray. It needs no call to start or to end, so the death of its creator cannot leave it idle."""
+    """An actor of Ray. It starts and ends without a call, so its creator's death cannot leave it idle."""
 
     def __init__(self, order: Order) -> None:
         import ray
