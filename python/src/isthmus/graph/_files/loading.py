@@ -58,7 +58,8 @@ class Request:
         try:
             return plan_of(self.patterns, *arguments)
         except FileNotFoundError as error:
-            if client.control or not all(map(os.path.isabs, self.patterns)):
+            # The nodes of an embedded cluster may be on an engine.
+            if (client.control and not client.expects_nodes()) or not all(map(os.path.isabs, self.patterns)):
                 raise
             try:
                 return view_for(client, "read").submit(plan_of, self.patterns, *arguments).result()
