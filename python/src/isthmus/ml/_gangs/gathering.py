@@ -108,8 +108,9 @@ class Gathering:
 
     def _ask_capacity(self) -> None:
         slots = known_slots(self._client)
-        # `isthmus-local` has no control API to ask, and never grows.
-        if slots and not self._client.control and slots < self._size:
+        # `isthmus-local` has no control API, and never grows. An autoscaler does not grow beyond these slots.
+        is_short = slots and slots < self._size
+        if is_short and (not self._client.control or (self._timeout is None and can_grow(self._client))):
             raise isthmus.TaskRefused(
                 f"a gang of {self._size} can never start: the cluster has {slots} slots. Make it smaller or "
                 "add slots"
