@@ -9,6 +9,7 @@ import socket
 import subprocess
 import sys
 import venv
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import backend_engines as engines
@@ -21,6 +22,7 @@ from provider_suite import *  # noqa: F403
 from scaling_tasks import Gate
 
 from isthmus import Client, ClusterError, TaskLost, TaskRefused
+from isthmus._hosting import node
 
 
 class Host(engines.Engine):
@@ -104,6 +106,11 @@ def test_machine_learning_starts_from_no_node(name, tmp_path):
         FEATURES[name](client, tmp_path)
 
 
+def test_a_gang_beyond_the_maximum_is_refused():
+    with Client(autoscale=(0, 1)) as client, pytest.raises(TaskRefused, match="can never start"):
+        client.gang(abs, size=2)
+
+
 def test_a_pool_beside_other_workers_has_gpus_and_survives_a_killed_node(host, scaled, cluster):
     scaled.start({"connect": None, "resources": {"gpu": 1}, "max": 3})
     native = cluster.worker()
@@ -157,6 +164,26 @@ def test_a_missing_wheel_is_named(host, tmp_path):
     venv.create(tmp_path, symlinks=True)
     with pytest.raises(ClusterError, match=r"No module named 'isthmus'.*install the wheel"):
         Client(on=f"{host.address}?python={tmp_path}/bin/python")
+
+
+def test_a_node_that_fits_no_machine_is_reported(host, caplog):
+    with Client(on=f"{host.address}?gpus=3"):
+        eventually(lambda: "has no machine with CPU=1, GPU=3" in caplog.text, "the client warns")
+
+
+def test_a_node_ends_when_its_scheduler_stays_away(cluster):
+    keys, address = cluster.make_keys(), f"tcp://127.0.0.1:{free_port()}"
+    cluster.scheduler("--listen", address, "--keys", str(keys))
+    texts = {role: (keys / f"{role}.key").read_text() for role in ("worker", "client")}
+    order = node.Order(["worker", "--slots", "1"], address, texts, patience=1)
+    with ThreadPoolExecutor() as threads:
+        ended = threads.submit(node.serve, order, 0, {}, lambda: True)
+        try:
+            worker = cluster.client().submit(os.getppid).result(60)
+        finally:
+            cluster.kill("scheduler")
+        assert "no route back" in ended.result()
+    assert not running([worker], b"worker")
 
 
 def test_a_missing_route_is_named(host):

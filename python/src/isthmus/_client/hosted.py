@@ -60,4 +60,5 @@ def repeat_warnings(log: Path, stopped: threading.Event) -> None:
             for line in lines:
                 if (found := re.fullmatch(_WARNING, line)) and found[1] != last:
                     last = found[1]
-                    logging.getLogger("isthmus").warning("workers on the engine: %s", json.loads(last))
+                    why = re.sub("^it ", "a node ", json.loads(last))
+                    logging.getLogger("isthmus").warning("workers on the engine: %s", why)
