@@ -70,7 +70,7 @@ extension SchedulerLoop {
             let missing = missing(demand, of: able)
             let why = missing.isEmpty ? "no single worker has all of it" : missing.joined(separator: ", ")
             return "\(why); ask for less, or start a worker that has it (--resource NAME=AMOUNT, --label "
-                + "KEY=VALUE)"
+                + "KEY=VALUE)" + pools.remedy
         }
     }
 
