@@ -59,6 +59,8 @@ def test_the_python_client_writes_all_options() -> None:
         backend_options={"queue": "slow"},
         quiet=True,
         cache=False,
+        cache_ttl=1,
+        cache_refresh=True,
     )
     # It does not go with an engine.
     shared = TaskOptions(mode="thread", concurrency=2)

@@ -33,6 +33,11 @@ class Plan(NamedTuple):
     is_whole_task: bool
     """False in a chunk of `map`, whose calls share an outcome."""
     needs_coroutine: bool
+    # Journals have plans that end here, so the rest needs defaults.
+    group: str = "unnamed"
+    """Results are cleared by this."""
+    ttl: float | None = None
+    refreshes: bool = False
 
 
 class CachedFunction:
@@ -51,7 +56,7 @@ class CachedFunction:
             engine_calls.require_native("the option cache")
             from isthmus_bridge.cached.running import Runner
 
-            self._run = Runner(self.function, *self.plan).run
+            self._run = Runner(self.function, self.plan).run
         return self._run(args, kwargs)
 
     def __reduce__(self) -> tuple[Any, ...]:

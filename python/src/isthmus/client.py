@@ -288,6 +288,8 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         backend_options: options of the engine that `backend` names: {"runtime_env": {...}} for Ray,
             {"queue": "slow"} for Celery. Such a task never runs elsewhere.
         cache: an equal call returns the stored result. True: from the cluster's cache; a path: a directory.
+        cache_ttl: with `cache`, a result that is older than so many seconds is computed again.
+        cache_refresh: with `cache`, compute the result again, and replace the stored one.
         """
         return TaskView(self, TaskOptions().changed({**options}))
 

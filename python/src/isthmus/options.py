@@ -54,6 +54,8 @@ class ServeOptions(TypedDict, total=False):
     fallback: bool | None
     backend_options: Mapping[str, Any] | None
     cache: bool | str | os.PathLike[str] | None
+    cache_ttl: Duration | None
+    cache_refresh: bool | None
 
 
 class Options(ServeOptions, total=False):
@@ -115,6 +117,8 @@ class TaskOptions:
     cache: Any = None
     concurrency: int | None = None
     role: ActorRole | None = None
+    cache_ttl: float | None = None
+    cache_refresh: bool | None = None
 
     def __post_init__(self) -> None:
         """Refuse invalid values here, and not only at a worker."""
@@ -127,7 +131,7 @@ class TaskOptions:
         _check_choice("result", self.result, ("pickle", "neutral", "raw"))
         _check_choice("mode", self.mode, get_args(Mode))
         _check_choice("kind", self.kind, get_args(Kind))
-        for name in ("idempotent", "spread", "fallback"):
+        for name in ("idempotent", "spread", "fallback", "cache_refresh"):
             flag = getattr(self, name)
             if flag is not None and not isinstance(flag, bool):
                 raise TypeError(f"{name} is True or False, not {flag!r}")
@@ -146,6 +150,7 @@ class TaskOptions:
             set_once(self, name, requirements.labels(name, getattr(self, name)))
         if self.cache is not None:
             set_once(self, "cache", _checked_cache(self.cache, self.backend))
+        set_once(self, "cache_ttl", _checked_ttl(in_seconds(self.cache_ttl)))
         if self.concurrency is not None:
             self._check_concurrency()
 
@@ -280,6 +285,14 @@ def _checked_cache(cache: object, backend: str | None) -> bool | str:
     if not path or "\0" in path or "://" in path:
         raise ValueError(f"cache is True, False or the path of a directory, not {cache!r}")
     return os.path.abspath(os.path.expanduser(path))
+
+
+def _checked_ttl(value: float | None) -> float | None:
+    if isinstance(value, bool) or not isinstance(value, (int, float, type(None))):
+        raise TypeError(f"cache_ttl is a number of seconds or a timedelta, not {value!r}")
+    if value is not None and not value > 0:
+        raise ValueError(f"cache_ttl is above 0, not {value!r}; cache_refresh=True always computes again")
+    return value
 
 
 def _check_seconds(name: str, value: float | None) -> None:

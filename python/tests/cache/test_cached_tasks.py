@@ -9,6 +9,8 @@ import os
 import subprocess
 import sys
 from collections.abc import Callable
+from datetime import timedelta
+from functools import partial
 from operator import add
 from pathlib import Path
 from typing import Any
@@ -180,6 +182,37 @@ def test_repeated_calls_are_answered_in_the_client_until_the_cache_is_cleared(cl
     assert cluster.options(cache=False).submit(decorated, own).result() != first
     cluster.cache("isthmus.tasks").clear()
     assert cluster.submit(decorated, own).result() != first
+
+
+def test_a_refresh_replaces_the_result_also_in_the_client(cached: TaskView) -> None:
+    own = stamp()
+    (first,) = {cached.submit(stamp, own).result() for _ in range(6)}
+    new = [cached.options(cache_refresh=True).submit(stamp, own).result() for _ in range(2)]
+    assert len({first, *new}) == 3
+    assert cached.submit(stamp, own).result() == new[1]
+
+
+def test_a_result_expires(cached: TaskView) -> None:
+    own, lasting = stamp(), cached.options(cache_ttl=timedelta(days=365))
+    (first,) = {view.submit(stamp, own).result() for view in [lasting, cached] * 4}
+    second = cached.options(cache_ttl=1e-6).submit(stamp, own).result()
+    assert first != second == lasting.submit(stamp, own).result() == cached.submit(stamp, own).result()
+    wrong: Any
+    for wrong in (0, -1, float("nan"), "1h", True):
+        with pytest.raises((TypeError, ValueError), match="cache_ttl is"):
+            cached.options(cache_ttl=wrong)
+
+
+def test_the_results_of_one_function_are_cleared(cached: TaskView) -> None:
+    cached.clear_cached(pair)
+    other = cached.submit(stamp, 1).result()
+    (first,) = {cached.submit(pair, 1, 2).result() for _ in range(6)}
+    list(cached.map(partial(pair, 3), [4, 5]))
+    assert cached.clear_cached(pair) == 3
+    assert cached.submit(pair, 1, 2).result() != first
+    assert cached.submit(stamp, 1).result() == other
+    with pytest.raises(TypeError, match="takes the function"):
+        cached.clear_cached("pair")  # type: ignore[arg-type]
 
 
 def test_a_result_that_cannot_be_stored_is_returned(cluster: Client, tmp_path: Path) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import io
+import itertools
+import logging
 import os
 import stat
 import struct
@@ -15,27 +17,32 @@ from typing import Any, Final
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.cached.entries import Entry
 
-__all__ = ["Directory"]
+__all__ = ["Directory", "clear"]
 
 _MAGIC: Final = b"ISTHMUSR"
-_VERSION: Final = 1
+_VERSION: Final = 2
 #: Magic, version, checksum of all that follows.
 _HEAD: Final = struct.Struct("<8sII")
 #: Key, flags, number of parts.
 _FACTS: Final = struct.Struct("<32sII")
 _NAMES_CLASSES: Final = 1
+#: Begins the last part, whose rest is the fingerprint. Version 1 has no such part.
+_TIME: Final = struct.Struct("<d")
+#: So many names tell whether an older release has filled a directory, which may have millions.
+_NAMES_SAMPLED: Final = 1000
 #: How often a coroutine tries a lock again. An event loop cannot wait for one.
 _LOCK_POLL_SECONDS: Final = 0.05
 
 
 class Directory:
-    """The results in a directory of this machine, which is created if it is missing."""
+    """The results of one function in a directory of this machine, which is created if it is missing."""
 
-    def __init__(self, path: str) -> None:
+    def __init__(self, path: str, group: str = "") -> None:
         self._path = path
+        self._start = f"{path}/{group}." if group else f"{path}/"
 
     def _file(self, key: str) -> str:
-        return f"{self._path}/{key}.result"
+        return f"{self._start}{key}.result"
 
     def _mode(self) -> int:
         """The mode for new files. Raises `PermissionError` if anybody could have put code there."""
@@ -58,18 +65,20 @@ class Directory:
         self._mode()
 
     def get(self, key: str) -> Entry | None:
-        """The stored result; None if its file is missing, damaged, or of another version."""
+        """The stored result; None if its file is missing, damaged, or of an unknown version."""
         try:
             descriptor = os.open(self._file(key), os.O_RDONLY | os.O_NONBLOCK)
         except OSError:
             return None
         try:
-            size = os.fstat(descriptor).st_size
+            found = os.fstat(descriptor)
+            size = found.st_size
             with _reader(descriptor, size) as file:
                 magic, version, checksum = _HEAD.unpack(file.read(_HEAD.size))
                 facts = file.read(_FACTS.size)
                 named, flags, count = _FACTS.unpack(facts)
-                if (magic, version, named.hex()) != (_MAGIC, _VERSION, key) or not 0 < 8 * count < size:
+                is_known = (magic, named.hex()) == (_MAGIC, key) and version in {1, _VERSION}
+                if not is_known or not version <= count < size / 8:
                     return None
                 table = file.read(8 * count)
                 sizes = struct.unpack(f"<{count}Q", table)
@@ -84,11 +93,59 @@ class Directory:
             os.close(descriptor)
         if _checksum([facts, table, data, *buffers]) != checksum:
             return None
-        return Entry(data, buffers, not flags & _NAMES_CLASSES)
+        last = bytes(buffers.pop()) if version > 1 else _TIME.pack(found.st_mtime)
+        if len(last) < _TIME.size:
+            return None
+        return Entry(
+            data, buffers, not flags & _NAMES_CLASSES, _TIME.unpack_from(last)[0], last[_TIME.size :]
+        )
+
+    def get_older(self, key: str) -> Entry | None:
+        """A result of version 1. It does not say whose it is, so `clear` could only leave a mark."""
+        return None if os.path.exists(f"{self._start}cleared") else Directory(self._path).get(key)
+
+    def drop_older(self, key: str) -> None:
+        """Remove a result of version 1, which would otherwise be taken for that of edited code too."""
+        _remove(f"{self._path}/{key}.result")
+
+    def has_older(self) -> bool:
+        """Whether results of version 1 are seen at a glance."""
+        with contextlib.suppress(OSError), os.scandir(self._path) as files:
+            names = (file.name for file in itertools.islice(files, _NAMES_SAMPLED))
+            return any(name.partition(".")[2] == "result" for name in names)
+        return False
+
+    def warn_of_older(self) -> None:
+        """Warn, unless any process has done so for this directory."""
+        with contextlib.suppress(OSError):
+            try:
+                os.close(self._create(f"{self._path}/warned", os.O_EXCL))
+            except FileExistsError:
+                return
+        logging.getLogger("isthmus").warning(
+            "%s has results of an older release, which could miss an edit of your code. Each is taken for "
+            "the result of the code that first asks for it. To compute them again, use the option "
+            "cache_refresh=True or clear_cached(function), or delete the directory",
+            self._path,
+        )
+
+    def clear(self) -> int:
+        """Remove the results, and return their number."""
+        if not os.path.lexists(self._path):
+            return 0
+        names, count = os.listdir(self._path), 0
+        if any(name.partition(".")[2] == "result" for name in names):
+            os.close(self._create(f"{self._start}cleared", 0))
+        for path in (f"{self._path}/{name}" for name in names):
+            if path.startswith(self._start) and path.endswith(".result"):
+                with contextlib.suppress(FileNotFoundError):
+                    os.unlink(path)
+                    count += 1
+        return count
 
     def put(self, key: str, entry: Entry) -> None:
         """Store a result. It is not synced: after a loss of power, the checksum makes it a miss."""
-        parts = [entry.data, *entry.buffers]
+        parts = [entry.data, *entry.buffers, _TIME.pack(entry.stored_at) + entry.fingerprint]
         facts = _FACTS.pack(bytes.fromhex(key), 0 if entry.is_plain else _NAMES_CLASSES, len(parts))
         parts = [facts, struct.pack(f"<{len(parts)}Q", *map(len, parts)), *parts]
         draft = f"{self._path}/{key}.{os.urandom(8).hex()}.draft"
@@ -141,6 +198,11 @@ class Directory:
             return False
         stack.callback(_remove, path)
         return True
+
+
+def clear(path: str, group: str) -> int:
+    """The task of `clear_cached`."""
+    return Directory(path, group).clear()
 
 
 def _reader(descriptor: int, size: int) -> io.BufferedIOBase:

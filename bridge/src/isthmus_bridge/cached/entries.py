@@ -26,6 +26,10 @@ class Entry(NamedTuple):
     buffers: Sequence[Any] = ()
     is_plain: bool = True
     """Whether `pickle.loads` reads it in any process."""
+    stored_at: float = 0.0
+    """Seconds since 1970, by the clock of the worker."""
+    fingerprint: bytes = b""
+    """Of the code that has computed it."""
 
 
 def _by_name(classes: Iterable[type]) -> dict[str, type]:

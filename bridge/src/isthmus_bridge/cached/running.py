@@ -9,9 +9,10 @@ import hashlib
 import logging
 import sys
 import threading
+import time
 import types
 from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.cached import entries, outlines
@@ -22,6 +23,9 @@ from isthmus_bridge.cached.values import LEAVES, encoded
 from isthmus_bridge.results import CACHED, Detailed
 from isthmus_bridge.runtime import guests
 
+if TYPE_CHECKING:
+    from isthmus_bridge.cached_calls import Plan
+
 __all__ = ["Runner"]
 
 _logger = logging.getLogger("isthmus")
@@ -31,24 +35,17 @@ _TAKES_KEYWORDS: Final = 8
 
 
 class Runner:
-    """Makes the calls of one function. The arguments are those of `cached_calls.Plan`."""
+    """Makes the calls of one function."""
 
-    def __init__(
-        self,
-        function: Callable[..., Any],
-        digest: bytes,
-        expected: outlines.Outlines,
-        classes: tuple[type, ...],
-        store: str | bytes,
-        is_whole_task: bool,
-        needs_coroutine: bool,
-    ) -> None:
+    def __init__(self, function: Callable[..., Any], plan: Plan) -> None:
         self._function = function
-        self._prefix = encoded((sys.version_info[:2], digest, outlines.differences(expected)))
-        self._classes = classes
-        self._is_whole_task = is_whole_task
-        self._needs_coroutine = needs_coroutine
-        self._store = Directory(store) if isinstance(store, str) else InCluster(store)
+        self._plan = plan
+        self._prefix = encoded((sys.version_info[:2], plan.digest, outlines.differences(plan.outlines)))
+        self._classes = plan.classes
+        self._is_whole_task = plan.is_whole_task
+        self._needs_coroutine = plan.needs_coroutine
+        store = plan.store
+        self._store = Directory(store, plan.group) if isinstance(store, str) else InCluster(store, plan.group)
         if isinstance(self._store, Directory):
             self._store.open()
 
@@ -92,8 +89,12 @@ class Runner:
         return hasher.digest().hex(), [*self._classes, *hasher.classes]
 
     def _stored(self, key: str, classes: Sequence[type]) -> Detailed | None:
-        entry = self._store.get(key)
-        if entry is None:
+        if self._plan.refreshes:
+            return None
+        entry, ttl = self._store.get(key), self._plan.ttl
+        if entry is None and isinstance(self._store, Directory):
+            entry = self._store.get_older(key)
+        if entry is None or (ttl is not None and abs(time.time() - entry.stored_at) > ttl):
             return None
         try:
             # Also if the pickle is passed on, because one that cannot be loaded any more must be a miss.
@@ -127,7 +128,9 @@ class Runner:
 
     def _kept(self, key: str, classes: Sequence[type], value: Any) -> Detailed:
         try:
-            self._store.put(key, entries.dump(value, classes))
+            self._store.put(key, entries.dump(value, classes)._replace(stored_at=time.time()))
+            if isinstance(self._store, InCluster) and (self._plan.refreshes or self._plan.ttl):
+                self._store.revoke_answers()
         except Exception as error:
             detail = f"the result was not stored: {type(error).__name__}: {error}"
             _logger.warning("%s", detail)

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from concurrent.futures._base import FINISHED
 from typing import Any, Final, TypeVar
 
+from isthmus_bridge.cached.in_cluster import TOKEN
 from isthmus_bridge.results import CACHED
 
 from .._base import limits
@@ -22,7 +23,6 @@ from ..future import Future, Owner
 
 T = TypeVar("T")
 
-_TOKEN: Final = "token"
 _OUTCOME: Final = Outcome("value", "none", "", 0, f"{0:016x}", 0.0, 0.0, CACHED)
 
 #: The number of a function, and the encoded arguments.
@@ -82,9 +82,9 @@ class Answers:
     def current(self) -> dict[Call, bytes] | None:
         """The results that are still valid; None if that is not known."""
         try:
-            token = self._cache.get(_TOKEN)
+            token = self._cache.get(TOKEN)
             if token is None:
-                self._cache.put(_TOKEN, token := os.urandom(16))
+                self._cache.put(TOKEN, token := os.urandom(16))
         except ClusterError:
             self.is_in_use = False
             return None

@@ -9,8 +9,8 @@ from functools import partial
 from typing import Any
 
 from isthmus_bridge import by_value, graphs, mapped
-from isthmus_bridge.cached import libraries, outlines
-from isthmus_bridge.cached.in_cluster import NAME
+from isthmus_bridge.cached import directory, libraries, outlines
+from isthmus_bridge.cached.in_cluster import NAME, TOKEN
 from isthmus_bridge.cached.keys import KeyHasher
 from isthmus_bridge.cached.values import LEAVES, UnhashableError, encoded
 from isthmus_bridge.cached_calls import CachedFunction, Plan, cached
@@ -32,6 +32,7 @@ from .._submitter import Submitter
 from ..future import Future, keep
 from ..options import SwiftFunction, TaskOptions
 from .answers import Answered, Answers
+from .groups import group_of
 
 
 class _Session(ServiceMethods):
@@ -70,6 +71,7 @@ class CachedCalls:
         self._known: dict[tuple[int, OptionSet], _Known] = {}
         self._registered = frozenset(registered)
         self._handle = b""
+        self._directories: set[str] = set()
         self._answers: Answers | None = None
 
     def submit(
@@ -125,15 +127,48 @@ class CachedCalls:
             hasher.digest(),
             outlines.of_names(names, hasher.libraries),
             tuple(kind for kind in hasher.classes if not by_value.is_importable(kind)),
-            options.cache if isinstance(options.cache, str) else self._handle or self._open(),
+            self._store(options),
             is_whole_task,
             options.mode == "asyncio",
+            group_of(function),
+            options.cache_ttl,
+            bool(options.cache_refresh),
         )
         return CachedFunction(function, plan)
 
-    def _open(self) -> bytes:
+    def clear(self, function: Any, options: TaskOptions) -> int:
+        """See `Client.clear_cached`."""
+        if not callable(function):
+            raise TypeError(f"clear_cached takes the function whose results are removed, not {function!r}")
+        group, submitter = group_of(function), self._submitter
+        if isinstance(options.cache, str):
+            where = TaskOptions(
+                backend="native", affinity=options.affinity, anti_affinity=options.anti_affinity
+            )
+            return submitter.submit(
+                directory.clear, (options.cache, group), {}, submitter.options(where)
+            ).result()
+        cache = self._client().cache(NAME)
+        count: int = cache.delete_many(cache.keys(f"{group}/"))
+        cache.delete(TOKEN)
+        return count
+
+    def _store(self, options: TaskOptions) -> str | bytes:
+        if not isinstance(options.cache, str):
+            return self._handle or self._open()
+        if options.cache not in self._directories:
+            self._directories.add(options.cache)
+            # The warning of an executor shows only in the output of its task.
+            if (local := directory.Directory(options.cache)).has_older():
+                local.warn_of_older()
+        return options.cache
+
+    def _client(self) -> Any:
         own = (client for client in _current.task_clients if engine_of(client) is self._engine)
-        client: Any = next(own, None) or _Session(self._engine)
+        return next(own, None) or _Session(self._engine)
+
+    def _open(self) -> bytes:
+        client = self._client()
         self._answers = Answers(client.cache(NAME, timeout=limits.ANSWER_CHECK_SECONDS))
         self._handle = pickle.dumps(client.cache(NAME))
         return self._handle
@@ -148,8 +183,8 @@ class CachedCalls:
         # Most functions that are sent by value are called once, or capture other values each time.
         if is_importable or (before is not None and before.wrapped.plan.digest == known.wrapped.plan.digest):
             self._define(known, is_importable)
-        keeps_tasks = self._engine.ledger.detached
-        if known.number and options.cache is True and options.result in {None, "pickle"} and not keeps_tasks:
+        needs_tasks = self._engine.ledger.detached or options.cache_ttl or options.cache_refresh
+        if known.number and options.cache is True and options.result in {None, "pickle"} and not needs_tasks:
             known.make_task = self._ended_task
         while len(self._known) >= limits.VALUES_KEPT_MAX:
             self._drop(next(iter(self._known.copy())))

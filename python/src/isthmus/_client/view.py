@@ -21,6 +21,7 @@ from .._graph.run import compute, start
 from .._link.option_sets import DEFAULTS, OptionSet
 from .._map.feed import map_chunks
 from .._methods.actors import ActorMethods
+from .._methods.clearing import CachedMethods
 from .._methods.collections import CollectionMethods
 from .._methods.gangs import GangMethods
 from .._methods.streams import StreamMethods
@@ -75,7 +76,7 @@ def _cached_calls(engine: Engine, submitter: Submitter) -> Any:
 makes_cached_calls.append(_cached_calls)
 
 
-class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
+class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods, CachedMethods):
     """Submits calls with one set of options."""
 
     _engine: Engine
