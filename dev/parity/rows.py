@@ -266,8 +266,8 @@ ROWS: dict[str, list[Row]] = {
         Row(
             "cached results",
             "options(cache cache_ttl cache_refresh); Client.clear_cached; TaskView.clear_cached",
-            "",
-            "Compiled code cannot be hashed, so a Swift function calls `getOrCompute` of a cache",
+            "TaskFunction.cached*; Client.clearCached*",
+            "A Swift client caches Swift functions only",
         ),
         Row("priority", "options(priority)", "TaskOptions.priority"),
         Row("resources", "options(resources)", "TaskOptions.resources; TaskOptions.Resources*"),

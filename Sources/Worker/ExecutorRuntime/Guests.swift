@@ -125,10 +125,10 @@ extension ExecutorChannel {
     }
 
     /// The same for a value that is in a segment.
-    package func finish(guest: GuestTicket, _ codec: Codec, value segment: Segment) {
+    package func finish(guest: GuestTicket, _ codec: Codec, value segment: Segment, detail: String = "") {
         let part = unsafe BorrowedPart(
             .value, codec, UnsafeRawBufferPointer(segment.mapping.memory), buffers: [])
-        unsafe finish(.value, .none, detail: "", parts: [part], sealed: segment, guest: guest)
+        unsafe finish(.value, .none, detail: detail, parts: [part], sealed: segment, guest: guest)
         withExtendedLifetime(segment) {}
     }
 

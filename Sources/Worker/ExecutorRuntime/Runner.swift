@@ -111,10 +111,10 @@ extension ExecutorChannel {
     }
 
     /// Finishes the attempt with a value that is in a segment.
-    package func finish(_ codec: Codec, value segment: Segment) {
+    package func finish(_ codec: Codec, value segment: Segment, detail: String = "") {
         let part = unsafe BorrowedPart(
             .value, codec, UnsafeRawBufferPointer(segment.mapping.memory), buffers: [])
-        unsafe finish(.value, .none, detail: "", parts: [part], sealed: segment)
+        unsafe finish(.value, .none, detail: detail, parts: [part], sealed: segment)
         withExtendedLifetime(segment) {}
     }
 

@@ -90,6 +90,9 @@ registry.register("prepare") { (text: String) throws in
 registry.register("prepared") { () in prepared.withLock { $0 } }
 registry.register("later") { (date: Date, seconds: Double) in date.addingTimeInterval(seconds) }
 registry.register("echo") { (value: DynamicValue) in value }
+registry.register("draw", parameters: ["weights", "count"]) { (_: [String: Int], count: Int?) in
+    Array(repeating: Int.random(in: 0...Int.max), count: count ?? 1)
+}
 registerServiceFunctions(in: &registry)
 registerStreams(&registry)
 registerActors(in: &registry)

@@ -19,6 +19,7 @@ from ._engine.engine import Engine
 from ._engine.subtasks import running_attempt
 from ._ledger import set_label
 from ._link.option_sets import OptionSet, option_set, with_name
+from ._link.swift_definitions import swift_number
 from ._pickling.diagnosis import is_out_of_stack, not_serializable, too_large_part, wrapped
 from ._pickling.function_cache import FunctionCache
 from ._pickling.packing import (
@@ -349,7 +350,7 @@ class Submitter:
         from isthmus_bridge import neutral
         from isthmus_bridge.values import columns
 
-        number = self._swift_number(function, chunked)
+        number = swift_number(self._outbox, function, chunked, options.given)
         if isinstance(function, _command.Command):
             _command.check_options(function, options.given)
             args, kwargs = _command.call_of(function, args, kwargs)
@@ -363,17 +364,6 @@ class Submitter:
             return self.failed(wrapped(error, message), late)
         payload = wire.Payload(wire.NEUTRAL, packed.data, ())
         return self.add(number, options, _command.kind_of(function), payload, packed.dependencies, late)
-
-    def _swift_number(self, function: SwiftFunction, chunked: bool = False) -> int:
-        from isthmus_bridge import neutral
-
-        kind = _command.kind_of(function)
-        key = (kind, function.name, chunked)
-        number = self._by_name.get(key)
-        if number is None:
-            named = {"name": function.name, "chunks": True} if chunked else function.name
-            number = self._outbox.define_once(key, kind, wire.NEUTRAL, neutral.pack(named))
-        return number
 
     def define_value(self, value: Any) -> int:
         """Define a callable with the values that it captures at this moment, and return its number."""
@@ -469,7 +459,7 @@ class Submitter:
         if isinstance(initializer, SwiftFunction):
             if isinstance(initializer, _command.Command):
                 raise TypeError("a command is no initializer: submit it, or call it from a function")
-            number = self._swift_number(initializer)
+            number = swift_number(self._outbox, initializer)
             given = neutral_arguments(self._engine, initargs, {})
             if given.dependencies:
                 raise TypeError("an initializer runs before all tasks, so a future cannot be its argument")

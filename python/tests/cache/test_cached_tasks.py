@@ -229,10 +229,10 @@ def test_refusals(cluster: Client, tmp_path: Path) -> None:
     cached, rows = cluster.options(cache=tmp_path), (n for n in "ab")
     with pytest.raises(TypeError, match=r"generator .* the variable 'rows'"):
         cached.submit(lambda: rows).result()
-    with pytest.raises(TypeError, match="compiled code"):
-        cached.submit(isthmus.swift("add"), 1, 2)
-    with pytest.raises(TypeError, match="compiled code"):
-        cached.map(isthmus.swift("add"), [1], [2])
+    with pytest.raises(TypeError, match="program cannot be hashed"):
+        cached.submit(isthmus.command("echo"), 1, 2)
+    with pytest.raises(TypeError, match="program cannot be hashed"):
+        cached.map(isthmus.command("echo"), [1], [2])
     with pytest.raises(ValueError, match="own workers"):
         cached.options(backend="ray")
     with pytest.raises(TypeError, match="path of a directory"):

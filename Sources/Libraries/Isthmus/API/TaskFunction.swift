@@ -21,6 +21,7 @@ public struct TaskFunction: Hashable, Sendable {
     var reachesHints: Bool { usesHints || dispatchesWithHints }
     /// Whether later Python tasks get the result as it was returned. Otherwise it has only its neutral form.
     var keepsResult = true
+    var caching: ResultCaching?
 
     /// A Python callable that workers can import, written as `module:qualified.name`: `math:hypot`,
     /// `builtins:sorted`, `pandas:DataFrame.from_dict`.
@@ -80,12 +81,14 @@ extension TaskFunction: CustomStringConvertible {
             .filter(\.1).map { NeutralPair(.string($0.0), .bool(true)) }
     }
 
-    private func named(_ name: String) -> NeutralValue {
+    private func named(_ name: String, _ flags: [NeutralPair]) -> NeutralValue {
         flags.isEmpty ? .string(name) : .map([NeutralPair(.string("name"), .string(name))] + flags)
     }
 
     /// The encoded definition that is sent to the scheduler, in neutral form.
     func definition() throws(IsthmusError) -> [UInt8] {
+        var flags = flags
+        if let caching { flags.append(try caching.field(of: self)) }
         let value: NeutralValue
         switch form {
         case .importPath(let path):
@@ -94,14 +97,14 @@ extension TaskFunction: CustomStringConvertible {
                 throw .invalidFunction(
                     "\"\(path)\" is not an import path: write module:name, such as \"math:hypot\"")
             }
-            value = named(path)
+            value = named(path, flags)
         case .source(let text, let name):
             value = .map(
                 [
                     NeutralPair(.string("source"), .string(text)),
                     NeutralPair(.string("name"), .string(name)),
                 ] + flags)
-        case .swift(let name): value = named(name)
+        case .swift(let name): value = named(name, flags)
         case .command(let command): value = try command.definition()
         }
         do {

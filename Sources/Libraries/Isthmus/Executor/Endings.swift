@@ -9,7 +9,18 @@ extension SwiftExecutor {
     enum Ending {
         case outcome(ExecutorRuntime.TaskOutcome)
         /// A large value.
-        case shared(Segment)
+        case shared(Segment, detail: String = "")
+
+        /// The same with this detail, if it is a value.
+        func noting(_ detail: String?) -> Ending {
+            guard let detail else { return self }
+            switch self {
+            case .shared(let segment, _): return .shared(segment, detail: detail)
+            case .outcome(var outcome):
+                if outcome.status == .value { outcome.detail = detail }
+                return .outcome(outcome)
+            }
+        }
     }
 
     static func ending(

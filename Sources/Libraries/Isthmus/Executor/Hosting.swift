@@ -114,7 +114,9 @@ private final class ConcurrentGuests: Sendable {
                     BufferedOutput.flush()
                     let stop = self.guests.withLock { $0.removeValue(forKey: ticket) }?.stop
                     self.finish(
-                        ticket, SwiftExecutor.ending(result, stopped: stop, isChunked: call.isChunked))
+                        ticket,
+                        SwiftExecutor.ending(result, stopped: stop, isChunked: call.isChunked).noting(
+                            call.cached?.detail))
                 })
         }
         return next
@@ -133,7 +135,8 @@ private final class ConcurrentGuests: Sendable {
     func finish(_ ticket: GuestTicket, _ ending: SwiftExecutor.Ending) {
         switch ending {
         case .outcome(let outcome): channel.finish(guest: ticket, outcome)
-        case .shared(let segment): channel.finish(guest: ticket, .neutral, value: segment)
+        case .shared(let segment, let detail):
+            channel.finish(guest: ticket, .neutral, value: segment, detail: detail)
         }
     }
 }

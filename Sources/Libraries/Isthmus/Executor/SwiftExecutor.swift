@@ -31,6 +31,7 @@ final class SwiftExecutor: Sendable {
         let name: String
         /// Whether the function is called once per row of its argument.
         let isChunked: Bool
+        var caching: ResultCaching?
     }
 
     /// What the worker has told this executor about sessions and devices.
@@ -38,6 +39,8 @@ final class SwiftExecutor: Sendable {
         var definitions: [FunctionKey: Definition] = [:]
         /// Sessions whose initializer threw, with the error text.
         var broken: [SessionID: String] = [:]
+        /// The name and the arguments of each session's initializer, which count for cached results.
+        var initializers: [SessionID: NeutralValue] = [:]
         var devices: [String] = []
         /// While it lives, every attempt is a call of it.
         var actor: (any HostedActor)?
@@ -51,9 +54,11 @@ final class SwiftExecutor: Sendable {
         let isChunked: Bool
         let arguments: CallArguments
         let actor: (any HostedActor)?
+        let cached: CachedCall?
 
         /// - Parameter entered: see `HostedActor.call`.
         func run(entered: @Sendable () -> Void = {}) async throws -> NeutralValue {
+            if let cached { return try await cached.run(arguments, isChunked: isChunked) }
             if let actor { return try await actor.call(arguments, entered: entered) }
             if isChunked { return try await ChunkedCall(function).run(arguments.positional) }
             return try await function.call(arguments)
@@ -112,10 +117,11 @@ final class SwiftExecutor: Sendable {
             let key = FunctionKey(session: setup.session, function: setup.function)
             // Initializers without a definition here are Python functions.
             guard let name = known.definitions[key]?.name else { return }
-            if let problem = problem(of: setup, name) { known.broken[setup.session] = problem }
+            if let problem = problem(of: setup, name, &known) { known.broken[setup.session] = problem }
         case .forgetSession(let session):
             known.definitions = known.definitions.filter { $0.key.session != session }
             known.broken[session] = nil
+            known.initializers[session] = nil
         case .forgetFunction(let session, let function):
             known.definitions[FunctionKey(session: session, function: function)] = nil
         case .devices(let list):
@@ -133,7 +139,7 @@ final class SwiftExecutor: Sendable {
     func finish(_ ending: Ending) {
         switch ending {
         case .outcome(let outcome): channel.finish(outcome)
-        case .shared(let segment): channel.finish(.neutral, value: segment)
+        case .shared(let segment, let detail): channel.finish(.neutral, value: segment, detail: detail)
         }
     }
 
@@ -141,7 +147,11 @@ final class SwiftExecutor: Sendable {
         let bytes = function.record.bytes(of: function.definition)
         guard function.kind == .swift, let value = try? NeutralValue(decoding: bytes) else { return nil }
         if let name = value.string { return Definition(name: name, isChunked: false) }
-        return value["name"]?.string.map { Definition(name: $0, isChunked: value["chunks"] == .bool(true)) }
+        return try? value["name"]?.string.map {
+            Definition(
+                name: $0, isChunked: value["chunks"] == .bool(true),
+                caching: try value["cache"]?.decoded(as: ResultCaching.self))
+        }
     }
 
     private func ending(of attempt: ReceivedAttempt, _ known: Known) -> Ending {
@@ -152,7 +162,8 @@ final class SwiftExecutor: Sendable {
                 devices: known.devices, attemptID: attempt.attempt, actor: known.actorAttempt)
             let result = perform(context) { try await call.run() }
             BufferedOutput.flush()
-            return Self.ending(result, stopped: channel.takeStop(), isChunked: call.isChunked)
+            return Self.ending(result, stopped: channel.takeStop(), isChunked: call.isChunked).noting(
+                call.cached?.detail)
         }
     }
 
@@ -191,11 +202,14 @@ final class SwiftExecutor: Sendable {
             Call(
                 name: definition.name, function: function, isChunked: definition.isChunked,
                 arguments: arguments,
-                actor: known.actor))
+                actor: known.actor,
+                cached: definition.caching.map {
+                    CachedCall(function, $0, initializer: known.initializers[session] ?? .null)
+                }))
     }
 
     /// Runs an initializer. If it fails, returns the error text for the tasks of its session.
-    private func problem(of setup: ReceivedSetup, _ name: String) -> String? {
+    private func problem(of setup: ReceivedSetup, _ name: String, _ known: inout Known) -> String? {
         let opening = "the initializer \(name) of the session failed: "
         guard let function = registry.functions[name] else {
             return opening + "no Swift function of this name is registered in \(executable)"
@@ -207,6 +221,8 @@ final class SwiftExecutor: Sendable {
         } catch {
             return opening + "\(error)"
         }
+        let keywords = arguments.keywords.map { NeutralPair(.string($0.name), $0.value) }
+        known.initializers[setup.session] = .array([.string(name), .map(keywords)] + arguments.positional)
         let result = perform(nil) { try await function.call(arguments) }
         // Output of an initializer belongs to no task, so it is attributed to the next one.
         BufferedOutput.flush()

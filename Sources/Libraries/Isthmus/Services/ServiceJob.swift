@@ -19,6 +19,10 @@ struct ServiceJob {
         of session: ClientSession?
     ) throws(IsthmusError) {
         if let problem = options.problem ?? options.sizeProblem { throw .invalidOptions(problem) }
+        guard function.caching == nil else {
+            throw .invalidFunction(
+                "\(function) is cached, but queues, schedules and jobs run for their effects")
+        }
         let (bytes, fields) = (try function.definition(), options.fields)
         var writer = ByteWriter(capacity: 256)
         writer.uint32(UInt32(fields.count))

@@ -11,6 +11,10 @@ package func blake2b128(_ message: [UInt8]) -> [UInt8] {
     return hash.digest(bytes: 16)
 }
 
+extension Sequence<UInt8> {
+    var hexadecimal: String { map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() }
+}
+
 private struct Blake2b {
     static let blockBytes = 128
     private static let start: [UInt64] = [
@@ -40,11 +44,11 @@ private struct Blake2b {
 
     mutating func compress(_ block: ArraySlice<UInt8>, isLast: Bool) {
         total += UInt64(block.count)
-        var words = [UInt64](repeating: 0, count: 16)
+        var words = InlineArray<16, UInt64>(repeating: 0)
         for (index, byte) in block.enumerated() {
             words[index / 8] |= UInt64(byte) << UInt64(8 * (index % 8))
         }
-        var mixed = state + Self.start
+        var mixed = InlineArray<16, UInt64> { $0 < 8 ? state[$0] : Self.start[$0 - 8] }
         mixed[12] ^= total
         if isLast { mixed[14] = ~mixed[14] }
         for round in 0..<12 {
@@ -68,7 +72,7 @@ private struct Blake2b {
     }
 
     private static func mix(
-        _ v: inout [UInt64], _ a: Int, _ b: Int, _ c: Int, _ d: Int, _ x: UInt64, _ y: UInt64
+        _ v: inout InlineArray<16, UInt64>, _ a: Int, _ b: Int, _ c: Int, _ d: Int, _ x: UInt64, _ y: UInt64
     ) {
         v[a] = v[a] &+ v[b] &+ x
         v[d] = rotated(v[d] ^ v[a], 32)

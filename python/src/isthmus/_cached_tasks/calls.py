@@ -78,6 +78,8 @@ class CachedCalls:
         self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
     ) -> Future[Any]:
         """Like `Submitter.submit`."""
+        if type(function) is SwiftFunction:
+            return self._submitter.submit(function, args, kwargs, options)
         if self._registered != registered:
             self._registered = frozenset(registered)
             for key in list(self._known):
@@ -111,14 +113,14 @@ class CachedCalls:
         self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
     ) -> Future[Any]:
         """Like `Submitter.submit_listing`."""
-        if function is graphs.identity:
+        if function is graphs.identity or type(function) is SwiftFunction:
             return self._submitter.submit_listing(function, args, kwargs, options)
-        _refuse_swift(function)
+        _refuse_command(function)
         return self.submit(self._submitter.listing(function), args, kwargs, options)
 
     def wrapped(self, function: Any, options: TaskOptions, *, is_whole_task: bool = True) -> CachedFunction:
         """The function with its digest. Raises `TypeError` if it cannot be hashed."""
-        _refuse_swift(function)
+        _refuse_command(function)
         hasher = KeyHasher()
         # It may set the globals that the function reads.
         hasher.add([("", function), ("the initializer of the client", self._submitter.initializer)])
@@ -224,14 +226,9 @@ class CachedCalls:
         return future
 
 
-def _refuse_swift(function: object) -> None:
+def _refuse_command(function: object) -> None:
     if isinstance(function, Command):
         raise TypeError(f"{function!r} cannot have the option cache, because a program cannot be hashed")
-    if isinstance(function, SwiftFunction):
-        raise TypeError(
-            f"swift({function.name!r}) cannot have the option cache, because compiled code cannot be hashed. "
-            "Use getOrCompute of a cache inside the function"
-        )
 
 
 def _is_imported(module: object) -> bool:

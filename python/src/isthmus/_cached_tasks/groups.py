@@ -14,7 +14,8 @@ from ..options import SwiftFunction
 
 def group_of(function: Any) -> str:
     """Depends only on the name, so that it survives edits."""
-    return hashlib.sha256(_name(function).encode(errors="replace")).hexdigest()[:16]
+    # A Swift executor makes the same name.
+    return hashlib.blake2b(_name(function).encode(errors="replace"), digest_size=16).hexdigest()[:16]
 
 
 def _name(function: Any) -> str:

@@ -50,7 +50,7 @@ class Sender:
         self._options = submitter.options(options)
         self._number = 0
         name = function_name(function)
-        if options.cache:
+        if options.cache and type(function) is not SwiftFunction:
             function = submitter.cached().wrapped(function, options, is_whole_task=not chunked)
         if not isinstance(function, SwiftFunction):
             self._options = with_name(self._options, f"map({name})" if chunked else name)

@@ -32,7 +32,7 @@ struct SharedDefinition {
             arguments["code"] = .bool(true)
             identity.raw(code.digest)
         }
-        name = blake2b128(identity.bytes).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        name = blake2b128(identity.bytes).hexadecimal
         (self.arguments, self.values) = (arguments, values)
     }
 }

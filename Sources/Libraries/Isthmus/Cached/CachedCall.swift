@@ -1,0 +1,113 @@
+import FoundationEssentials
+import Posix
+import Synchronization
+import Wire
+
+/// One task of a cached Swift function, in its executor. Only that knows which build runs, and has the values
+/// of the tasks among the arguments.
+final class CachedCall: Sendable {
+    /// Of the image that runs, also if a build has replaced its file since. Only accidents matter here, so
+    /// two fast checksums do.
+    private static let executable = Result {
+        let image = try Data(contentsOf: URL(filePath: "/proc/self/exe"))
+        return NeutralBuffer(image).withBytes { "\(checksum($0, seed: 1)) \(checksum($0, seed: 2))" }
+    }
+
+    private let function: TaskRegistry.Function
+    private let caching: ResultCaching
+    private let initializer: NeutralValue
+    private let note = Mutex("")
+
+    /// - Parameter initializer: the call that has prepared this process for the session.
+    init(_ function: TaskRegistry.Function, _ caching: ResultCaching, initializer: NeutralValue) {
+        (self.function, self.caching, self.initializer) = (function, caching, initializer)
+    }
+
+    /// For the outcome: "cached", why a result was not stored, or nothing.
+    var detail: String { note.withLock { $0 } }
+
+    func run(_ arguments: CallArguments, isChunked: Bool) async throws -> NeutralValue {
+        let name = function.signature.name
+        guard function.signature.kind == .function else {
+            throw CallFailure.argumentsNotDecodable("\(name) is a stream or an actor, so it cannot be cached")
+        }
+        let group = blake2b128(Array("swift:\(name)".utf8)).prefix(8).hexadecimal
+        let store: any ResultStore =
+            try caching.directory.map { try DirectoryResults($0, group: group) }
+            ?? ClusterResults(group: group)
+        if arguments.keywords.first?.name == ResultCaching.clearing {
+            return NeutralValue(try await store.clear())
+        }
+        guard isChunked else {
+            let (value, isHit) = try await result(of: function.signature.bind(arguments), in: store)
+            if isHit { note.withLock { $0 = "cached" } }
+            return value
+        }
+        let rowByRow = TaskRegistry.Body.suspending { [self] rows, results in
+            let columns = rows.columns.map(\.values)
+            var values: [NeutralValue] = []
+            defer { results = CallColumn(packing: values) }
+            for row in 0..<rows.count {
+                try Task.checkCancellation()
+                values.append(try await result(of: columns.map { $0[row] }, in: store).value)
+            }
+        }
+        return try await ChunkedCall(.init(signature: function.signature, body: rowByRow))
+            .run(arguments.positional)
+    }
+
+    private func result(of arguments: [NeutralValue], in store: any ResultStore) async throws -> (
+        value: NeutralValue, isHit: Bool
+    ) {
+        let key = try key(of: arguments)
+        if let value = await stored(key, in: store) { return (value, true) }
+        // On a worker whose tasks have no client, equal calls only do the same work.
+        let turn = try? await TaskContext.current?.client.lock("\(ClusterResults.name)/\(key)").acquire()
+        defer { turn?.release() }
+        if let value = await stored(key, in: store) { return (value, true) }
+        let value = try await function.body.call(arguments)
+        // A function may answer a cancellation with a part of its result.
+        try Task.checkCancellation()
+        do {
+            try await store.put(key, StoredResult(value).encoded(key: key))
+        } catch {
+            note.withLock { $0 = "the result was not stored: \(error)" }
+        }
+        return (value, false)
+    }
+
+    private func stored(_ key: String, in store: any ResultStore) async -> NeutralValue? {
+        guard !caching.refresh, let data = try? await store.get(key),
+            let result = StoredResult(data, key: key),
+            result.age <= caching.ttl ?? .infinity
+        else { return nil }
+        return result.value
+    }
+
+    private func key(of arguments: [NeutralValue]) throws -> String {
+        var arguments = arguments
+        for (place, type) in zip(arguments.indices, function.signature.types) where type is any Unordered.Type
+        {
+            arguments[place] = try Self.sorted(arguments[place], isSet: type is any SetAlgebra.Type)
+        }
+        let call: [NeutralValue] = [
+            .string(try Self.executable.get()), .string(function.signature.name), initializer,
+        ]
+        return blake2b128(try NeutralValue.array(call + arguments).encoded()).hexadecimal
+    }
+
+    private static func sorted(_ value: NeutralValue, isSet: Bool) throws -> NeutralValue {
+        func ordered<One>(_ all: [One], by key: (One) -> NeutralValue) throws -> [One] {
+            try all.map { (try key($0).encoded(), $0) }.sorted { $0.0.lexicographicallyPrecedes($1.0) }.map(
+                \.1)
+        }
+        if isSet, case .array(let elements) = value { return .array(try ordered(elements) { $0 }) }
+        if !isSet, case .map(let pairs) = value { return .map(try ordered(pairs, by: \.key)) }
+        return value
+    }
+}
+
+/// A parameter that cannot see the order of its entries, which a Swift client sends in any order.
+private protocol Unordered {}
+extension Dictionary: Unordered {}
+extension Set: Unordered {}

@@ -1,0 +1,91 @@
+"""The option `cache` for Swift functions. `draw` gives another value each time that it runs."""
+
+import shutil
+
+import pytest
+from kit.cluster import RELEASE
+
+import isthmus
+
+FUNCTIONS = RELEASE / "TestFunctions"
+draw = isthmus.swift("draw")
+
+
+@pytest.fixture(scope="module")
+def client():
+    with isthmus.Client(slots=2, swift=FUNCTIONS) as client:
+        yield client
+
+
+@pytest.fixture(params=["cluster", "directory"])
+def cached(request, client, tmp_path):
+    view = client.options(cache=request.param == "cluster" or tmp_path / "results")
+    view.clear_cached(draw)
+    return view
+
+
+@pytest.mark.parametrize("count", [1, 150_000])
+def test_equal_calls_run_once(cached, client, count):
+    futures = [
+        cached.submit(draw, {"a": 1, "b": 2}, count),
+        cached.submit(draw, count=count, weights={"b": 2, "a": 1}),
+        cached.submit(draw, client.submit(dict, a=1, b=2), count),
+    ]
+    [value] = {tuple(future.result()) for future in futures}
+    assert len(value) == count
+    assert sorted(future.outcome.detail for future in futures) == ["", "cached", "cached"]
+    assert cached.submit(draw, {"a": 2, "b": 1}, count).result()[0] != value[0]
+    assert client.submit(draw, {"a": 1, "b": 2}, count).result()[0] != value[0]
+
+
+def test_map_stores_each_element_and_no_error(cached):
+    values = list(cached.map(draw, [{"a": n % 3} for n in range(30)], chunksize=10))
+    assert values == [cached.submit(draw, {"a": n}).result() for n in range(3)] * 10
+    assert cached.clear_cached(draw) == 3
+    odd = cached.map(isthmus.swift("odd"), [1, 3, 4], chunksize=3)
+    assert [next(odd), next(odd)] == [1, 3]
+    with pytest.raises(Exception, match="4 is even"):
+        next(odd)
+    assert cached.clear_cached(isthmus.swift("odd")) == 2
+
+
+def test_expiry_and_refresh(cached):
+    def drawn(**options):
+        return cached.options(**options).submit(draw, {}).result()
+
+    first = drawn()
+    assert drawn(cache_ttl=3600) == drawn(mode="asyncio", concurrency=2) == first
+    assert first != (second := drawn(cache_ttl=1e-9)) == drawn()
+    assert second != drawn(cache_refresh=True) == drawn()
+
+
+def test_a_damaged_file_is_a_miss_and_an_open_directory_is_refused(client, tmp_path):
+    cached = client.options(cache=tmp_path)
+    cached.submit(draw, {}).result()
+    [file] = tmp_path.iterdir()
+    assert file.stat().st_mode & 0o777 == 0o600
+    data = file.read_bytes()
+    for damaged in (b"", data[:-1], data[:-1] + bytes([data[-1] ^ 1])):
+        file.write_bytes(damaged)
+        again = cached.submit(draw, {})
+        assert (len(again.result()), again.outcome.detail) == (1, "")
+    tmp_path.chmod(0o777)
+    with pytest.raises(Exception, match="written by other users"):
+        cached.submit(draw, {}).result()
+
+
+def test_results_belong_to_the_build_that_runs_and_to_the_initializer(client, tmp_path):
+    def drawn(client):
+        return client.options(cache=tmp_path / "results").submit(draw, {}).result()
+
+    first, program = drawn(client), shutil.copy(FUNCTIONS, tmp_path)
+    with isthmus.Client(slots=1, swift=program) as other:
+        other.submit(draw, {}).result()
+        with shutil.copy(FUNCTIONS, tmp_path / "next").open("ab") as build:
+            build.write(b"another build")
+        (tmp_path / "next").replace(program)
+        assert drawn(other) == first
+    with isthmus.Client(slots=1, swift=program) as other:
+        assert first != drawn(other) == drawn(other)
+    with isthmus.Client(client.address, initializer=isthmus.swift("prepare"), initargs=("a",)) as other:
+        assert first != drawn(other) == drawn(other)
