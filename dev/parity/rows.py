@@ -265,7 +265,8 @@ ROWS: dict[str, list[Row]] = {
         Row("copies of a large value", "options(replicas)", "TaskOptions.replicas"),
         Row(
             "cached results",
-            "options(cache cache_ttl cache_refresh); Client.clear_cached; TaskView.clear_cached",
+            "options(cache); options(cache_ttl); options(cache_refresh); "
+            "Client.clear_cached; TaskView.clear_cached",
             "TaskFunction.cached*; Client.clearCached*",
             "A Swift client caches Swift functions only",
         ),
