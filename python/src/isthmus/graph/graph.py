@@ -77,6 +77,11 @@ class Graph:
         """Whether edges have weights."""
         return self.stored.facts.weighted
 
+    @property
+    def weight_name(self) -> Any:
+        """The attribute or column that the weights came from, or else "weight". None without weights."""
+        return self.stored.weight_name if self.weighted else None
+
     def is_directed(self) -> bool:
         """`directed`, as networkx asks for it."""
         return self.directed
@@ -129,12 +134,15 @@ class Graph:
         return Table(pa.Table.from_arrays(list(columns.values()), list(columns)), self.stored.labels)
 
     def to_networkx(self) -> Any:
-        """A `networkx.Graph` or `DiGraph`. Weights become the attribute "weight"."""
+        """A `networkx.Graph` or `DiGraph`. Weights become the attribute `weight_name`, and also "weight"."""
         import networkx as nx
 
         graph = nx.DiGraph() if self.directed else nx.Graph()
         graph.add_nodes_from(self.nodes())
-        (graph.add_weighted_edges_from if self.weighted else graph.add_edges_from)(self.edges().to_list())
+        edges, names = self.edges().to_list(), (self.weight_name, "weight")
+        graph.add_edges_from(
+            ((a, b, dict.fromkeys(names, w)) for a, b, w in edges) if self.weighted else edges
+        )
         return graph
 
     def degrees(self, direction: Direction = "all", *, weighted: bool = False) -> Result:

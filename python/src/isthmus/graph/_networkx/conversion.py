@@ -42,7 +42,10 @@ def from_networkx(
     nodes, ids = _ordered(list(graph))
     edges = Edges(graph, nodes, weight)
     weights = _weights(edges)
-    return Graph(store(resolve(client), edges, weights, repeats, ids, nodes if ids is None else None))
+    stored = store(resolve(client), edges, weights, repeats, ids, nodes if ids is None else None)
+    if weights is not None:
+        stored.weight_name = weight
+    return Graph(stored)
 
 
 def _ordered(nodes: list[Any]) -> tuple[list[Any], pa.Array | None]:

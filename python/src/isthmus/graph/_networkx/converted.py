@@ -112,7 +112,7 @@ class Converted:
 
 
 class Native(Converted):
-    """A `Graph` that was passed to a function of networkx. Its weights are the attribute "weight"."""
+    """A `Graph` that was passed to a function of networkx. Its weights go by their name, and by "weight"."""
 
     def __init__(self, graph: Graph) -> None:
         self.nodes, self.directed, self.has_parallel_edges = graph.nodes(), graph.directed, False
@@ -121,7 +121,7 @@ class Native(Converted):
 
     def has_weights(self, weight: Any) -> bool:
         """See `Converted`."""
-        return self._graph.weighted and weight == "weight"
+        return self._graph.weighted and weight in ("weight", self._graph.weight_name)
 
     def stored(self, weight: Any = None, parallel: Repeats = "min") -> Stored:  # noqa: ARG002
         """The graph itself. Jobs say whether its weights count."""

@@ -44,6 +44,8 @@ class Stored:
 
     def __init__(self, client: Client, data: Future[GraphData], labels: Sequence[Any] | None = None) -> None:
         self.client, self.data, self.labels = client, data, labels
+        #: What the weights were called where they came from. Whoever makes the graph sets it.
+        self.weight_name: Any = "weight"
         self._views: dict[str, TaskView] = {}
         with self._stopping([data]):
             self.facts: work.Facts = self.run(Job("facts", progress=False), work.facts)
@@ -89,7 +91,9 @@ class Stored:
 
     def derived(self, title: str, function: Callable[..., GraphData], *arguments: Any) -> Stored:
         """The graph that a function makes from this one. It stays in the cluster."""
-        return Stored(self.client, self._view(title).submit(function, self.data, *arguments), self.labels)
+        made = Stored(self.client, self._view(title).submit(function, self.data, *arguments), self.labels)
+        made.weight_name = self.weight_name
+        return made
 
     def run(self, job: Job, function: Callable[..., T], /, *arguments: Any, **options: Any) -> T:
         """The result of `function(graph, *arguments, **options)` in one task."""
