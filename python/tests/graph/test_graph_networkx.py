@@ -113,6 +113,7 @@ def test_it_declines_with_a_reason(weight, name, options, reason, caplog):
 
 def test_with_a_priority_it_takes_only_what_pays(monkeypatch):
     monkeypatch.setattr(backend, "NODES_WORTH_A_CLUSTER", 10)
+    monkeypatch.setattr(backend, "REACHED_WORTH_A_TASK", 10)
     monkeypatch.setattr(nx.config.backend_priority, "algos", ["isthmus"])
     graph = nx.path_graph(10)
     assert backend.should_run("pagerank", (nx.path_graph(9),), {}) == "the graph is small"
@@ -123,6 +124,75 @@ def test_with_a_priority_it_takes_only_what_pays(monkeypatch):
     assert backend.should_run("is_connected", (graph,), {}) is True
     graph.add_edge(0, 1, weight=Fraction(1, 3))
     assert nx.pagerank(graph) == nx.pagerank(graph, backend="networkx")
+
+
+def test_a_search_is_taken_only_if_it_reaches_far_and_needs_no_conversion():
+    def taken(name, *arguments, **options):
+        return backend.should_run(name, (graph, *arguments), options) is True
+
+    graph = nx.Graph([("a", "b")])
+    nx.add_path(graph, range(10_000), km=2)
+    nx.pagerank(graph, backend="isthmus")
+    bfs, dijkstra = "single_source_shortest_path_length", "single_source_dijkstra_path_length"
+    for name in bfs, dijkstra, "node_connected_component":
+        assert [taken(name, start) for start in ("a", "unknown", [], 0)] == [False, False, False, True]
+    assert not taken(dijkstra, 0, weight="km")
+    assert not taken("is_connected")
+    assert taken("number_connected_components")
+
+    graph = nx.path_graph(10_000, nx.DiGraph).reverse()
+    nx.pagerank(graph, backend="isthmus")
+    assert [taken(bfs, source=start) for start in (9, 9_000)] == [False, True]
+    assert taken("is_weakly_connected")
+    assert not taken("is_strongly_connected")
+
+
+def roads():
+    graph = nx.Graph()
+    graph.add_weighted_edges_from([(0, 1, 100), (1, 2, 150), (2, 3, 203), (0, 2, 900)], "km")
+    return graph
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda graph, name: nx.single_source_dijkstra_path_length(graph, 0, None, name),
+        lambda graph, name: nx.pagerank(graph, weight=name),
+        lambda graph, name: nx.betweenness_centrality(G=graph, weight=name),
+        lambda graph, name: nx.closeness_centrality(graph, distance=name),
+        lambda graph, name: nx.community.modularity(graph, [{0, 1}, {2, 3}], name),
+        # networkx does the rest itself.
+        lambda graph, name: nx.clustering(graph, weight=name),
+        lambda graph, name: nx.dijkstra_path_length(graph, 0, 3, name),
+        lambda graph, name: nx.shortest_path_length(graph, 0, 3, weight=name),
+        lambda graph, name: nx.minimum_spanning_tree(graph, name).size(name),
+        lambda graph, name: len(nx.ego_graph(graph, 0, 120, distance=name)),
+        lambda graph, name: nx.maximum_flow_value(graph, 0, 3, capacity=name),
+    ],
+)
+def test_weights_go_by_their_name_and_any_other_is_refused(call):
+    ours = from_networkx(roads().to_directed(), weight="km").to_undirected().subgraph(range(4))
+    with nx.config(fallback_to_nx=True):
+        assert call(ours, "km") == call(ours, "weight") == close(call(roads(), "km"))
+        with pytest.raises(ValueError, match=r"='kms' names nothing .* are called 'km'"):
+            call(ours, "kms")
+        with pytest.raises(ValueError, match="it has no weights"):
+            call(from_networkx(roads(), weight=None), "km")
+
+
+def test_a_conversion_keeps_the_name_of_the_weights_or_says_that_it_found_none():
+    ours = from_networkx(roads(), weight="km")
+    assert ours.weight_name == "km"
+    assert ours.to_networkx().edges[2, 3] == {"km": 203, "weight": 203}
+    with nx.config(fallback_to_nx=True):
+        assert nx.dijkstra_path_length(ours, 0, 3, lambda _, __, edge: edge["km"]) == 453
+        assert not nx.is_weighted(ours, weight="minutes")
+    with pytest.raises(ValueError, match="'kms', but there are numbers in 'km'"):
+        from_networkx(roads(), weight="kms")
+    with pytest.warns(UserWarning, match="there are numbers in 'km'"):
+        assert from_networkx(roads()).weight_name is None
+    alone = from_networkx(nx.empty_graph(1), weight="km")
+    assert nx.pagerank(alone, weight="km") == {0: 1}
 
 
 def test_a_graph_with_a_cached_conversion_can_be_pickled():

@@ -11,7 +11,7 @@ import inspect
 import math
 import numbers
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, KeysView
 from typing import Any, Final, TypeVar, cast
 
 import networkx as nx
@@ -26,8 +26,9 @@ from .._kernels.library import EdgeError
 from .._tasks import algorithms, work
 from .._tasks.stored import Job, Stored
 from ..graph import Graph
-from .converted import Converted, Native
-from .edges import postorder
+from . import weights
+from .converted import Converted, Native, cached
+from .edges import postorder, reaches
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -40,6 +41,21 @@ _ALL_SEARCHES: Final = {"betweenness_centrality", "closeness_centrality"}
 _COSTLY: Final = {
     *_ALL_SEARCHES, "average_clustering", "clustering", "core_number", "pagerank", "transitivity", "triangles"
 }  # fmt: skip
+#: These search from one node, so networkx's time depends on what that reaches, and ours on the whole graph.
+_ONE_SEARCH: Final = {
+    "is_connected", "is_weakly_connected", "node_connected_component", "single_source_dijkstra_path_length",
+    "single_source_shortest_path_length",
+}  # fmt: skip
+#: networkx has visited fewer nodes before a task has returned, or its number for each node has been read.
+REACHED_WORTH_A_TASK: Final = 5_000
+_SHARE_WORTH_A_TASK: Final = 1 / 20
+
+
+def __getattr__(name: str) -> Callable[..., Any]:
+    """networkx asks `can_run` only about functions that exist here, and it must see all that take weights."""
+    if not weights.parameters(name):
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return lambda *_, **__: _require(False, f"{name} is not implemented")
 
 
 def convert_from_nx(graph: Any, edge_attrs: Any = None, preserve_edge_attrs: bool = False, **_: Any) -> Any:
@@ -55,19 +71,24 @@ def convert_to_nx(result: Any, **_: Any) -> Any:
 
 
 def _arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any] | None:
-    try:
-        return dict(_signature(name).bind(*args, **kwargs).arguments)
-    except TypeError:
-        return None
+    # Each call of networkx passes here, and `Signature.bind` takes longer than a small search.
+    names, required = _parameters(name)
+    arguments = dict(zip(names, args, strict=False), **kwargs)
+    fits = len(arguments) == len(args) + len(kwargs) and required <= arguments.keys() <= names
+    return arguments if fits else None
 
 
 @functools.cache
-def _signature(name: str) -> inspect.Signature:
-    return inspect.signature(globals()[name])
+def _parameters(name: str) -> tuple[KeysView[str], set[str]]:
+    found = dict(inspect.signature(globals()[name]).parameters)
+    return found.keys(), {one.name for one in found.values() if one.default is one.empty}
 
 
 def can_run(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool | str:
-    """True, or why the graph need not even be converted."""
+    """True, or why the graph need not even be converted. Raises for a weight that a `Graph` lacks."""
+    weights.check_call(name, args, kwargs)
+    if name not in globals():
+        return "it is not implemented"
     arguments = _arguments(name, args, kwargs)
     if arguments is None:
         return "these arguments are unknown"
@@ -84,14 +105,22 @@ def should_run(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool
         return True
     if name == "leiden_communities":
         return "networkx" not in nx.community.leiden_communities.backends or "a seed would give other groups"
-    if any(arguments.get(key) is not None for key in ("nodes", "u", "cutoff")):
+    # networkx answers `is_strongly_connected` with the first component that it finds.
+    if name == "is_strongly_connected" or any(
+        arguments.get(key) is not None for key in ("nodes", "u", "cutoff")
+    ):
         return "only a part of the graph is needed"
-    if len(graph) < (NODES_WORTH_ALL_SEARCHES if name in _ALL_SEARCHES else NODES_WORTH_A_CLUSTER):
-        return "the graph is small"
-    cache = getattr(graph, "__networkx_cache__", None) or {}
-    if name in _COSTLY or cache.get("backends", {}).get("isthmus"):
-        return True
-    return "the conversion would take as long as the function"
+    weight = arguments.get("weight", "weight") if "weight" in _parameters(name)[0] else None
+    converted = cached(graph, weight)
+    if converted is None and name not in _COSTLY:
+        return "the conversion would take as long as the function"
+    if converted is not None and name in _ONE_SEARCH:
+        start = arguments.get("source", arguments.get("n", next(iter(converted.nodes), None)))
+        count = max(len(converted.nodes) * _SHARE_WORTH_A_TASK, REACHED_WORTH_A_TASK)
+        if not reaches(graph, start, count, both_ways=name == "is_weakly_connected"):
+            return "the search reaches few nodes"
+    least = NODES_WORTH_ALL_SEARCHES if name in _ALL_SEARCHES else NODES_WORTH_A_CLUSTER
+    return len(graph) >= least or "the graph is small"
 
 
 def _function(function: F) -> F:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import decimal
+import itertools
 import numbers
+import warnings
 from typing import Any
 
 import numpy as np
@@ -19,6 +21,8 @@ from ..graph import Graph
 from .edges import Edges, store
 
 _NUMBERS = numbers.Real, decimal.Decimal, np.bool_
+#: A message names the attributes of the first so many edges. Looking at all would double the conversion.
+_EDGES_NAMED = 1000
 
 
 def from_networkx(
@@ -29,7 +33,7 @@ def from_networkx(
     Args:
         graph: a `Graph`, `DiGraph`, `MultiGraph` or `MultiDiGraph` of networkx.
         weight: the attribute with the weights, or None. If some edges have it, the others have the weight 1.
-            No other attribute is kept.
+            No other attribute is kept. If none has it, any name but the default raises `ValueError`.
         repeats: what parallel edges with different weights become: "sum", "min", "max", "first" or "last".
         client: the client whose cluster keeps the graph. Default: the current one.
     """
@@ -42,10 +46,26 @@ def from_networkx(
     nodes, ids = _ordered(list(graph))
     edges = Edges(graph, nodes, weight)
     weights = _weights(edges)
+    if weights is None and weight is not None and len(edges.sources):
+        _report_missing(graph, weight)
     stored = store(resolve(client), edges, weights, repeats, ids, nodes if ids is None else None)
     if weights is not None:
         stored.weight_name = weight
     return Graph(stored)
+
+
+def _report_missing(graph: Any, weight: Any) -> None:
+    """No edge has the attribute `weight`. Say which ones could have been meant."""
+    edges = itertools.islice(graph.edges(data=True), _EDGES_NAMED)
+    found = {name for *_, data in edges for name, value in data.items() if isinstance(value, _NUMBERS)}
+    problem = f"no edge has the attribute {weight!r}"
+    if found:
+        problem += f", but there are numbers in {', '.join(sorted(map(repr, found)))}"
+    problem += ": name the weights with weight=, or pass weight=None for a graph without them"
+    if weight != "weight":
+        raise ValueError(problem)
+    if found:
+        warnings.warn(problem, stacklevel=3)
 
 
 def _ordered(nodes: list[Any]) -> tuple[list[Any], pa.Array | None]:

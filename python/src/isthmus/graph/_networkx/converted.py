@@ -77,11 +77,15 @@ class Converted:
         except TypeError:
             return False
 
+    def serves(self, weight: Any) -> bool:
+        """Whether a call with this weight needs no other conversion."""
+        return weight is None or weight == self._attribute
+
     def has_weights(self, weight: Any) -> bool:
         """Whether any edge has this attribute. Declines if its values cannot be used."""
         if weight is None:
             return False
-        if weight != self._attribute:
+        if not self.serves(weight):
             raise NotImplementedError(f"the graph was converted without the attribute {weight!r}")
         if self._problem is not None:
             raise NotImplementedError(self._problem)
@@ -109,6 +113,15 @@ class Converted:
 
     def __getstate__(self) -> dict[str, Any]:
         return {**vars(self), "_copies": {}}
+
+
+def cached(graph: Any, weight: Any) -> Converted | None:
+    """The conversion that networkx has kept of its graph, if it serves a call with this weight."""
+    cache = getattr(graph, "__networkx_cache__", None) or {}
+    for one in list(cache.get("backends", {}).get("isthmus", {}).values()):
+        if isinstance(one, Converted) and one.serves(weight):
+            return one
+    return None
 
 
 class Native(Converted):

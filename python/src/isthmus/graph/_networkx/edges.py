@@ -132,6 +132,23 @@ def postorder(count: int, sources: Nodes, targets: Nodes) -> list[int]:
     return left[:-1]
 
 
+def reaches(graph: Any, start: Any, count: float, *, both_ways: bool) -> bool:
+    """Whether a search of a networkx graph finds so many nodes. It stops when it has."""
+    if start not in graph:
+        return False
+    steps = (graph.successors, graph.predecessors) if both_ways else (graph.neighbors,)
+    seen, queue = {start}, [start]
+    for node in queue:
+        for step in steps:
+            for other in step(node):
+                if other not in seen:
+                    seen.add(other)
+                    queue.append(other)
+        if len(queue) >= count:
+            return True
+    return False
+
+
 def store(
     client: Client,
     edges: Edges,
