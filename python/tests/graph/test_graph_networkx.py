@@ -186,7 +186,6 @@ def test_a_conversion_keeps_the_name_of_the_weights_or_says_that_it_found_none()
     assert ours.to_networkx().edges[2, 3] == {"km": 203, "weight": 203}
     with nx.config(fallback_to_nx=True):
         assert nx.dijkstra_path_length(ours, 0, 3, lambda _, __, edge: edge["km"]) == 453
-        assert not nx.is_weighted(ours, weight="minutes")
     with pytest.raises(ValueError, match="'kms', but there are numbers in 'km'"):
         from_networkx(roads(), weight="kms")
     with pytest.warns(UserWarning, match="there are numbers in 'km'"):

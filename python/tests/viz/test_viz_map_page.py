@@ -16,6 +16,7 @@ from playwright.sync_api import expect
 import isthmus
 from isthmus import viz
 from isthmus.graph import from_networkx
+from isthmus.viz._tiles import limits
 
 MARKUP = "<img src=x onerror=alert(1)>&lt;\"'"
 WIDTH, HEIGHT = 800, 600
@@ -85,6 +86,10 @@ def explore(page, url, axes):
     page.get_by_role("button", name="Show all").click()
     expect(page.locator(".label")).to_have_count(0)
 
+    page.get_by_role("combobox").fill(MARKUP[3:].upper())
+    expect(page.get_by_role("option")).to_have_text([MARKUP])
+    assert page.locator("img[src=x]").count() == 0
+
 
 def test_a_served_map_shows_ids_and_rows_as_text_and_says_when_it_has_ended(page, cluster):
     with cloud(cluster).serve(title=MARKUP) as served:
@@ -133,6 +138,70 @@ def test_a_graph_in_a_notebook_is_a_map_with_the_ids_of_its_nodes(page, cluster,
         frame.locator(".label").first.click()
         expect(frame.locator(".row h2")).to_have_text(name)
         assert page.locator("b").count() == 0
+
+
+@pytest.fixture
+def towns(cluster):
+    """A crowded graph. The hub has the most edges, and Zürich the most people."""
+    graph = nx.star_graph(["hub", "Zürich", *(f"n{at}" for at in range(3000)), "an1"])
+    places = dict(zip(graph, np.random.default_rng(1).random((len(graph), 2)), strict=True))
+    people = {"Zürich": 400, "an1": 90, "n17": 80, "n123": 70}
+    return from_networkx(graph, client=cluster), {**places, "Zürich": (0.5, 0.5)}, people
+
+
+@pytest.mark.parametrize("exported", [False, True])
+def test_the_largest_nodes_are_labelled_first_and_any_is_found(page, towns, tmp_path, exported):
+    graph, places, people = towns
+    scene = viz.graph(graph, places, size=people, edge_opacity=0)
+    with scene.serve() as served:
+        page.goto(scene.export(tmp_path, levels=2).as_uri() if exported else served.url)
+        expect(page.locator(".label:nth-child(-n+5)")).to_have_text([*people, "hub"])
+        expect(page.locator(".discs div")).to_have_text(["400", "100"])
+        field = page.get_by_role("combobox")
+        field.fill("N1")
+        expect(page.locator("#found li:nth-child(-n+3)")).to_have_text(["n1", "n17", "n123"])
+        field.press("ArrowDown")
+        field.press("Enter")
+        expect(page.locator(".row dd")).to_have_text(["n17", "80"])
+        field.fill("n.*")
+        expect(page.get_by_role("status")).to_have_text("No id contains this.")
+        field.fill(" ZÜR")
+        page.get_by_role("option").click()
+        expect(page.locator(".row dd")).to_have_text(["Zürich", "400"])
+        centre = [float(at) for at in page.url.split("/")[-2:]]
+        assert centre == pytest.approx(place(data(served, "scene")["axes"], 0.5, 0.5), abs=0.003)
+
+
+def test_an_export_says_what_it_cannot_search_or_show(page, towns, tmp_path, monkeypatch):
+    monkeypatch.setattr(limits, "EXPORTED_IDS_MAX", 2000)
+    scene = viz.graph(*towns[:2], edge_opacity=0)
+    page.goto(scene.export(tmp_path, levels=1).as_uri())
+    expect(page.locator(".label").first).to_have_text("hub")
+    page.get_by_role("combobox").fill("n500")
+    expect(page.get_by_role("status")).to_have_text("This export can search only 2,000 ids.")
+    page.get_by_role("option").click()
+    expect(page.locator(".row")).to_contain_text("n500Its row needs an export with more levels")
+    page.goto(scene.export(tmp_path, levels=1, rows=False).as_uri())
+    loaded(page, 0)
+    expect(page.get_by_role("search")).to_be_hidden()
+    assert not (tmp_path / "marks").exists()
+
+
+def test_a_double_click_zooms_also_on_a_label_and_on_the_row_that_it_has_opened(page):
+    with cloud().serve() as served:
+        page.goto(served.url + view(data(served, "scene")["axes"], 3, LONE))
+        page.locator(".label").dblclick()
+        expect(page).to_have_url(re.compile("#4/"))
+        expect(page.locator(".row")).to_have_count(0)
+        # The second click is in time, however slow this machine is.
+        page.evaluate("atlas.Marks.doubleClick.longest = 1e6")
+        page.locator(".label").click()
+        row = page.locator(".row").bounding_box()
+        page.mouse.move(row["x"] + 9, row["y"] + 9)
+        page.mouse.down(click_count=2)
+        page.mouse.up(click_count=2)
+        expect(page).to_have_url(re.compile("#5/"))
+        expect(page.locator(".row")).to_have_count(0)
 
 
 def test_the_place_has_dates_in_their_zone_and_durations(page):

@@ -174,6 +174,21 @@ def test_a_click_finds_the_nearest_row_and_its_cells_are_text():
         assert data(served, "marks/0/0/0") is None
 
 
+@pytest.mark.usefixtures("small_tasks")
+@pytest.mark.parametrize("kind", [pa.int64(), pa.float64(), pa.string(), "category"], ids=str)
+def test_ids_of_any_type_are_found_in_all_partitions(kind, tmp_path):
+    ids = pa.array([None, *range(1, 3000)])
+    ids = ids.cast(pa.string()).dictionary_encode() if kind == "category" else ids.cast(kind)
+    scene = viz.points(pieces(cloud(3000).append_column("key", ids), 4), ids="key")
+    with scene.serve() as served:
+        found = [float(mark["id"]) for mark in data(served, f"search/{b'777'.hex()}")]
+        assert (found[0], sorted(found)) == (777, [777, 1777, 2777])
+        assert data(served, f"search/{b'None'.hex()}") == []
+    scene.export(tmp_path, levels=1)
+    listed = parsed((tmp_path / "marks/ids.js").read_bytes())
+    assert sorted(float(entry[0]) for entry in listed) == list(range(1, 3000))
+
+
 def test_partitions_may_disagree_on_the_types_of_their_cells():
     parts = [pa.table({"x": [at], "y": [at], "note": [note]}) for at, note in enumerate([5, "five", None])]
     with viz.points(parts, "x", "y").serve() as served:

@@ -9,7 +9,7 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from . import _limits as limits
-from ._layers import Extent, Layer, Part, Reduction
+from ._layers import Extent, Floats, Layer, Part, Reduction
 from ._styles import Look, style_of
 
 
@@ -26,6 +26,8 @@ def layer_of(
     column: str = "",
     rows: Any = None,
     ids: Any = None,
+    size: Floats | None = None,
+    rank: Floats | None = None,
     look: Look | None = None,
 ) -> Layer:
     """Points, or with `x1` and `y1` lines. They are counted, unless they have a `value` or a `category`.
@@ -37,7 +39,7 @@ def layer_of(
         None if one is None else np.ascontiguousarray(one, np.float64) for one in (x, y, x1, y1, value)
     ]
     codes = None if category is None else np.ascontiguousarray(category, np.int32)
-    columns: list[Any] = [*numbers, codes, rows, ids]
+    columns: list[Any] = [*numbers, codes, rows, ids, size, rank]
     whole = Part(*columns)
     if any(one is not None and len(one) != len(whole) for one in columns):
         raise ValueError("the columns of a layer must have the same length")

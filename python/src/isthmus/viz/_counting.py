@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from . import _limits as limits
-from ._grids import Grid, cell_bytes, count
+from ._grids import Grid, add, cell_bytes, count
 from ._layers import Bounds, Layer
 
 if TYPE_CHECKING:
@@ -77,7 +77,7 @@ def _added(grids: Iterable[Grid], layer: Layer, *, owned: bool) -> Grid:
         total, owned = total.astype(np.int64), True
     with np.errstate(over="ignore", invalid="ignore"):
         for grid in remaining:
-            total, owned = np.add(total, grid, out=total if owned else None), True
+            total, owned = add(total, grid, out=total if owned else None), True
     return total if owned else total.copy()
 
 

@@ -18,7 +18,7 @@ from ..graph.hypergraph import Hypergraph
 from . import _colors
 from ._arrays import layer_of
 from ._edges import layer_of_edges
-from ._layers import Floats, Layer, Part, ScaleName, Style
+from ._layers import Floats, Layer, Part, ScaleName, Sizes, Style
 from ._node_values import Nodes, Of
 from ._styles import Look, style_of
 from ._tables import check_names, names_of
@@ -44,6 +44,15 @@ def _is_categorical(values: pa.Array, name: str | None, categorical: bool | None
     if not categorical and not is_number:
         raise TypeError(f"with categorical=False, color must have numbers, not {values.type}")
     return categorical
+
+
+def _check_colors(look: Look, *, has_values: bool, is_grouped: bool) -> None:
+    if not has_values and (look.cmap is not None or look.colors is not None):
+        raise ValueError("cmap and colors need color=, a value for each node, such as graph.leiden()")
+    if is_grouped and look.cmap is not None:
+        raise ValueError("cmap is for numbers: pass categorical=False, or colors= for the categories")
+    if not is_grouped and look.colors is not None:
+        raise ValueError("colors is for categories: pass categorical=True, or cmap= for the numbers")
 
 
 def _coded(values: pa.Array) -> tuple[NDArray[np.int32], list[Any]]:
@@ -117,12 +126,47 @@ def _single(name: str, table: pa.Table, rename: bool = False) -> pa.Table:
     return table.rename_columns([name]) if rename else table
 
 
+def _titled(nodes: Nodes, name: str, given: Any) -> tuple[str, pa.Array]:
+    table = _single(name, nodes.columns(name, given))
+    # A Series has a name for its values.
+    title = getattr(given, "name", None)
+    title = title if isinstance(title, str) and title != "id" else table.column_names[0]
+    return title, table.column(0).combine_chunks()
+
+
+def _sizes(nodes: Nodes, label: str | None, values: pa.Array) -> tuple[Sizes, Floats]:
+    """Also the radius of each node, as a share of the largest. A node without a value counts as 0."""
+    kinds = pa.types.is_integer, pa.types.is_floating, pa.types.is_decimal, pa.types.is_null
+    if not any(is_kind(values.type) for is_kind in kinds):
+        raise TypeError(f"size must have numbers, such as those of graph.degrees(), not {values.type}")
+    numbers = values.cast(pa.float64(), safe=False).to_numpy(zero_copy_only=False)
+    if len(wrong := np.flatnonzero((numbers < 0) | np.isinf(numbers))):
+        raise ValueError(
+            f"the node {nodes.names[wrong[0]].as_py()!r} has the size {numbers[wrong[0]]}, which is no area: "
+            "pass finite numbers from 0 up, or show these with color="
+        )
+    numbers = np.nan_to_num(numbers)
+    greatest = float(numbers.max(initial=0))
+    areas, least = numbers / (greatest or 1), float(numbers[numbers > 0].min(initial=greatest))
+    return Sizes(label, least, greatest, float(areas.sum())), np.sqrt(areas)
+
+
+def _ranks(graph: Graph, radii: Floats | None) -> Floats:
+    """The place of each node in the order of the sizes, and among equal ones, of the degrees."""
+    degrees = graph.degrees().to_arrow()["degree"].to_numpy()
+    ranks = np.empty(len(degrees))
+    ranks[np.lexsort([degrees] if radii is None else [degrees, radii])] = np.arange(len(degrees))
+    return ranks
+
+
 def graph(
     graph: Graph | Hypergraph,
     positions: Any = None,
     *,
     color: Any = None,
     categorical: bool | None = None,
+    size: Any = None,
+    labels: Any = None,
     details: Any = (),
     of: Of | None = None,
     seed: int = 0,
@@ -148,6 +192,9 @@ def graph(
             from ids, or a list in the order of `graph.nodes()`. Nodes without a value are grey.
         categorical: whether those values are categories, whose edges get their colours too, or numbers on a
             scale. Default: floats are numbers, and so are the integers of results such as `degrees()`.
+        size: a number for each node, given like `color`, to which its area is proportional. On a map, the
+            largest nodes get the first labels; without `size`, those with the most edges.
+        labels: names, given like `color`, which a map shows and searches in place of the ids.
         details: further values that a click on a map shows: results, a dict from names to values, or a
             table with the column `id`. A frame of pandas may have the ids as its index.
         of: for a hypergraph: whether ids in `color` and `details` are those of its "nodes" or its "edges".
@@ -159,7 +206,7 @@ def graph(
         span: the numbers at the two ends of the scale.
         opacity: of the nodes, from 0 to 1.
         edge_opacity: of the edges. With 0, they are left out.
-        radius: of a node, in pixels. By default, sparse nodes are drawn larger.
+        radius: of a node, in pixels. By default, sparse nodes are drawn larger. With `size`, of the largest.
         legend: its title, or False for none.
         background: a colour, or None for a transparent one.
 
@@ -181,33 +228,41 @@ def graph(
     # All that can be refused is read before the layout, which may take minutes.
     given = {"kind": nodes.kinds()} if color is None and nodes.hypergraph is not None else {}
     if color is not None:
-        table = _single("color", nodes.columns("color", color))
-        # A Series has a name for its values.
-        title = getattr(color, "name", None)
-        title = title if isinstance(title, str) and title != "id" else table.column_names[0]
-        given = {title: table.column(0).combine_chunks()}
-    rows = pa.table({"id": nodes.names, **given, **_details(nodes, details)})
+        given = dict([_titled(nodes, "color", color)])
     name, values = next(iter(given.items()), ("", None))
+    sizes = radii = None
+    if size is not None:
+        title, amounts = _titled(nodes, "size", size)
+        sizes, radii = _sizes(nodes, title if legend or legend == "" else None, amounts)
+        given[title if given.get(title, amounts).equals(amounts) else f"{title} (size)"] = amounts
+    names = nodes.names if labels is None else nodes.labelled(_titled(nodes, "labels", labels)[1])
+    rows = pa.table({"id": nodes.names, **given, **_details(nodes, details)})
+    is_grouped = values is not None and _is_categorical(
+        values, name if isinstance(color, Result) else None, categorical
+    )
+    _check_colors(look, has_values=values is not None, is_grouped=is_grouped)
     codes, categories = None, list[Any]()
-    if values is None:
-        if cmap is not None or colors is not None:
-            raise ValueError("cmap and colors need color=, a value for each node, such as graph.leiden()")
-    elif _is_categorical(values, name if isinstance(color, Result) else None, categorical):
-        if cmap is not None:
-            raise ValueError("cmap is for numbers: pass categorical=False, or colors= for the categories")
+    if is_grouped:
         codes, categories = _coded(values)
         style_of("points", "category", look, name, categories)
-    elif colors is not None:
-        raise ValueError("colors is for categories: pass categorical=True, or cmap= for the numbers")
 
     x, y = nodes.positions(nodes.graph.layout(seed=seed) if positions is None else positions)
-    shown = {"rows": rows, "ids": nodes.names}
+    shown = {"rows": rows, "ids": names, "rank": _ranks(nodes.graph, radii)}
+    if radii is not None:
+        shown["size"] = radii
     if codes is not None:
         layers = [layer_of(x, y, category=codes, categories=categories, column=name, look=look, **shown)]
     elif values is not None:
         layers = _by_number(x, y, values, name, look, **shown)
     else:
         layers = [_plain(x, y, _PLAIN, look, **shown)]
+    if sizes is not None:
+        # Only the top layer explains the sizes.
+        each = [sizes._replace(label=None)] * (len(layers) - 1) + [sizes]
+        layers = [
+            replace(one, style=replace(one.style, sizes=own, faintest=1.0))
+            for one, own in zip(layers, each, strict=True)
+        ]
     if edge_opacity:
         style = _edge_style(layers[-1].style, look, edge_opacity, nodes.graph.edge_count)
         layers.insert(0, layer_of_edges(nodes.graph, Part(x, y, category=codes), style, categories))

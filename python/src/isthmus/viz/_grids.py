@@ -1,12 +1,14 @@
 """Counts points and lines into grids, in any process.
 
 A grid has the shape (height, width, channels), and its row 0 is at the bottom. The grids of one style add up
-with `+`. The channels are:
+with `add`. The channels are:
 
 - for a count, the count, as int32;
 - for a sum or a mean, the count and the sum, as float64;
 - for few categories, the count of each, as int32;
 - for many, the count and the sums of red, green and blue, as float64. So their number costs nothing.
+
+Points with sizes have another grid: see `_sizes`.
 """
 
 from __future__ import annotations
@@ -19,6 +21,7 @@ from numpy.typing import NDArray
 
 from ..graph._kernels.library import Out, call, floats
 from . import _limits as limits
+from . import _sizes
 from ._layers import Bounds, Part, Style, Unread, loaded
 
 if TYPE_CHECKING:
@@ -46,6 +49,8 @@ def _layout(style: Style, separate: bool) -> tuple[int, int, np.dtype[Any]]:
 
 def cell_bytes(style: Style, *, separate: bool = False) -> int:
     """The size of one cell of a grid."""
+    if style.sizes and not separate:
+        return np.dtype(np.complex128).itemsize
     _, channels, dtype = _layout(style, separate)
     return channels * dtype.itemsize
 
@@ -62,8 +67,11 @@ def count(
     """The grid of what lies within `bounds`, which must have an area. Parts may reach outside.
 
     A point on an upper bound is in the last cell. A line takes the same cells wherever the bounds cut it,
-    so neighbouring grids fit together. With `separate`, even many categories have a channel each.
+    so neighbouring grids fit together. With `separate`, even many categories have a channel each, and
+    points with sizes are counted like others.
     """
+    if style.sizes and not separate:
+        return _sizes.count(map(loaded, parts), bounds, width, height)
     reduction, channels, dtype = _layout(style, separate)
     # With a width such as 1,024, the cells of a steep line would compete for one set of the cpu's cache.
     row_length = width + _SPARE_CELLS * (style.kind == "lines" and width % 64 == 0)
@@ -77,6 +85,12 @@ def count(
         steps = len(part) * (1 if style.kind == "points" else max(width, height))
         call(f"count_{style.kind}", *map(floats, ends), *canvas, *tally, long=steps > _SHORT_STEPS_MAX)
     return np.ascontiguousarray(grid[:, :width])
+
+
+def add(one: Grid, other: Grid, out: Grid | None = None) -> Grid:
+    """The grid of what is in both."""
+    both: Grid = (np.maximum if one.dtype.kind == "c" else np.add)(one, other, out=out)
+    return both
 
 
 def totals(grid: Grid) -> NDArray[Any]:

@@ -86,6 +86,10 @@ class Part:
     rows: Any = None
     #: An Arrow array with what is written beside single points.
     ids: Any = None
+    #: The radius of a point, as a share of the largest. See `Style.sizes`.
+    size: Floats | None = None
+    #: The points of the highest ranks have labels even where a map is crowded.
+    rank: Floats | None = None
 
     def __len__(self) -> int:
         return len(self.x)
@@ -124,6 +128,17 @@ def loaded(part: Part | Unread | Future[Part], *, rows: bool = False) -> Part:
     return part.read(rows=rows) if hasattr(part, "read") else part.result()
 
 
+class Sizes(NamedTuple):
+    """The values that the areas of points stand for."""
+
+    #: The title of their legend, or None for no legend.
+    label: str | None
+    least: float
+    greatest: float
+    #: The area of all points, as a multiple of the largest.
+    total: float
+
+
 @dataclass(frozen=True)
 class Style:
     """How a layer is counted and coloured. Tasks get this instead of the layer. See `_styles.style_of`."""
@@ -146,6 +161,8 @@ class Style:
     named: tuple[tuple[int, str], ...] = ()
     #: The type of the values, unless they are numbers.
     time: Time | None = None
+    #: With these, the parts have a `size`, and `radius` is that of the largest point.
+    sizes: Sizes | None = None
 
     @property
     def table(self) -> NDArray[np.uint8]:
@@ -155,7 +172,8 @@ class Style:
     @property
     def margin(self) -> int:
         """How many pixels a point may reach beyond its own. A tile counts so many more, and crops them."""
-        return math.ceil(limits.AUTOMATIC_RADIUS_MAX if self.radius is None else self.radius)
+        automatic = limits.SIZED_RADIUS_MAX if self.sizes else limits.AUTOMATIC_RADIUS_MAX
+        return math.ceil(automatic if self.radius is None else self.radius)
 
 
 class Extent(NamedTuple):
@@ -185,6 +203,8 @@ class Layer:
     #: Whether `loaded` works in this process, and drawing needs no cluster.
     is_local: bool = True
     times: Times = None, None
+    #: The columns of x and y, as titles of axes.
+    names: tuple[str, str] = "", ""
 
     @property
     def kind(self) -> Kind:

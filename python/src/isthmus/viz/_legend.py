@@ -1,4 +1,4 @@
-"""Draws legends into the emptiest corner of a picture."""
+"""Draws the legends of a picture."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _RAMP_EMS: Final = 15
 
 
 @functools.cache
-def _font(size: int, plain: bool) -> Font:
+def font(size: int, plain: bool) -> Font:
     """Pillow's own font is the same everywhere, but has little more than ASCII."""
     if not plain:
         for name in ("DejaVuSans.ttf", "NotoSans-Regular.ttf", "LiberationSans-Regular.ttf"):
@@ -33,6 +33,16 @@ def _font(size: int, plain: bool) -> Font:
             except OSError:
                 continue
     return ImageFont.load_default(size)
+
+
+def em_of(size: tuple[int, int]) -> int:
+    """The size of the font in a picture."""
+    return min(max(round(max(size) / 90), 12), 64)
+
+
+def inks(background: Rgba) -> tuple[str, str]:
+    """The colours of titles, and of other text."""
+    return ("#f0f2f7", "#b4bac8") if is_dark(background) else ("#15181f", "#474d5a")
 
 
 def _short(text: str) -> str:
@@ -44,10 +54,9 @@ class _Panel:
     """Is drawn from the top down, on a sheet that is large enough for any legend, and is cut at the end."""
 
     def __init__(self, em: int, lines: int, background: Rgba, *, plain: bool) -> None:
-        self._em, self._font = em, _font(em, plain)
-        dark = is_dark(background)
+        self._em, self._font = em, font(em, plain)
         self._paper = background[:3] if background[3] >= 128 else (255, 255, 255)
-        self._ink, self._pale = ("#f0f2f7", "#b4bac8") if dark else ("#15181f", "#474d5a")
+        self._ink, self._pale = inks(background)
         self._sheet = Image.new("RGB", ((_CHARACTERS_MAX + 6) * em, (2 * lines + 2) * em), self._paper)
         self._pen = ImageDraw.Draw(self._sheet, "RGBA")
         self._top, self._right = 0.7 * em, 0.0
@@ -68,10 +77,22 @@ class _Panel:
             self._pen.ellipse((em, self._top + 0.22 * em, 1.8 * em, self._top + 1.02 * em), color)
             self._write(text, 2.3 * em, self._pale)
             self._top += 1.45 * em
+        if "discs" in legend:
+            self._add_discs([(radius * _OVERSAMPLING, text) for radius, text in legend["discs"]])
         if legend.get("more"):
             self._write(f"and {legend['more']:,} more", 2.3 * em, self._pale)
             self._top += 1.45 * em
         self._top += 0.4 * em
+
+    def _add_discs(self, discs: Sequence[tuple[float, str]]) -> None:
+        em, most = self._em, discs[0][0]
+        for radius, text in discs:
+            beyond = max(radius - 0.55 * em, 0)
+            self._top += beyond
+            x, y = em + most, self._top + 0.62 * em
+            self._pen.ellipse((x - radius, y - radius, x + radius, y + radius), self._pale)
+            self._write(text, 1.6 * em + 2 * most, self._pale)
+            self._top += 1.45 * em + beyond
 
     def _add_ramp(self, colors: Sequence[str], ticks: Sequence[tuple[float, str]]) -> None:
         em, length = self._em, _RAMP_EMS * self._em
@@ -104,24 +125,28 @@ class _Panel:
         return panel.reduce(_OVERSAMPLING)
 
 
-def with_legends(picture: Image.Image, legends: Sequence[dict[str, Any]], background: Rgba) -> Image.Image:
-    """The picture with these results of `_shading.legend`, if they fit."""
-    em = min(max(round(max(picture.size) / 90), 12), 64)
+def panel(legends: Sequence[dict[str, Any]], size: tuple[int, int], background: Rgba) -> Image.Image | None:
+    """These results of `_shading.legends`, if there are any, and they fit into a picture of this size."""
+    if not legends:
+        return None
+    em = em_of(size)
     texts = [text for one in legends for text, _ in [(one["title"], None), *one.get("entries", ())]]
     plain = all(text.isascii() for text in texts)
-    sheet = _Panel(em * _OVERSAMPLING, len(texts) + 2 * len(legends), background, plain=plain)
+    discs = sum(int(radius / em) + 2 for one in legends for radius, _ in one.get("discs", ()))
+    sheet = _Panel(em * _OVERSAMPLING, len(texts) + discs + 2 * len(legends), background, plain=plain)
     for legend in legends:
         sheet.add(legend)
-    panel = sheet.finished()
-    if panel.width > picture.width * _SHARES_MAX[0] or panel.height > picture.height * _SHARES_MAX[1]:
-        return picture
+    made = sheet.finished()
+    return None if made.width > size[0] * _SHARES_MAX[0] or made.height > size[1] * _SHARES_MAX[1] else made
+
+
+def empty_corner(picture: Image.Image, panel: Image.Image, background: Rgba) -> tuple[int, int] | None:
+    """A place for the panel where nothing is drawn."""
+    em = em_of(picture.size)
     right, bottom = picture.width - panel.width - em, max(picture.height - panel.height - em, 0)
-
-    def hidden(corner: tuple[int, int]) -> int:
-        below = np.asarray(picture.crop((*corner, corner[0] + panel.width, corner[1] + panel.height)))
-        return int(np.abs(below.astype(np.int16) - background).sum())
-
-    corner = min([(right, bottom), (em, bottom), (right, em), (em, em)], key=hidden)
-    picture = picture.copy()
-    picture.alpha_composite(panel, corner)
-    return picture
+    for left, top in (right, bottom), (em, bottom), (right, em), (em, em):
+        if (
+            np.asarray(picture.crop((left, top, left + panel.width, top + panel.height))) == background
+        ).all():
+            return left, top
+    return None

@@ -16,6 +16,8 @@ CATEGORIES_MAX: Final = 1 << 20
 RADIUS_MAX: Final = 32
 #: The largest radius that is chosen for sparse points.
 AUTOMATIC_RADIUS_MAX: Final = 4
+#: The same for the largest of the nodes that have sizes.
+SIZED_RADIUS_MAX: Final = 16
 #: Up to here, a 32-bit count for each category is no larger than the four sums of a mixed colour.
 SEPARATE_CATEGORIES_MAX: Final = 8
 #: A legend names the largest categories. The eye tells no more colours apart.

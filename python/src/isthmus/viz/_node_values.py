@@ -34,6 +34,11 @@ class Nodes:
         """The ids, as a map shows them."""
         return self._ids.take() if self._ids.labels is None else _texts(self._ids.as_list())
 
+    def labelled(self, labels: pa.Array) -> pa.Array:
+        """These labels as texts. A node without one keeps its id."""
+        pairs = zip(labels.to_pylist(), self.names.to_pylist(), strict=True)
+        return _texts(name if label in (None, "") else label for label, name in pairs)
+
     def kinds(self) -> pa.Array:
         """For a hypergraph: "edge" or "node". The ids of an incidence graph are sorted by that prefix."""
         assert self.hypergraph is not None

@@ -77,8 +77,9 @@ def _scene(kind: Kind, data: Any, coordinates: tuple[Column, ...], options: Mapp
     if reduction == "sum" and time is not None and not time.is_duration:
         raise TypeError(f"the column {column!r} has dates, which have no sum: pass mean={column!r}")
     style = style_of(kind, reduction, look, column, found.categories, found.sizes, time)
+    x, y = (name if isinstance(name, str) else "" for name in coordinates[:2])
     layer = Layer(
-        style, found.pieces, found.extents, found.categories, found.client is None, (x_time, y_time)
+        style, found.pieces, found.extents, found.categories, found.client is None, (x_time, y_time), (x, y)
     )
     bounds = (
         None if x_range is None and y_range is None else within(layer.bounds, x_range, y_range, layer.times)

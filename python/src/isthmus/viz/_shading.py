@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 from PIL import Image as Pillow
 
 from ..graph._kernels.library import Out, call
-from . import _colors
+from . import _colors, _sizes
 from . import _limits as limits
 from ._colors import LEVELS, Rgba
 from ._grids import Grid, totals
@@ -55,6 +55,9 @@ def _filled(grid: Grid, style: Style) -> tuple[NDArray[np.intp], NDArray[Any]]:
     """The numbers of the cells that have something, and the values that the scale applies to."""
     counts = totals(grid).reshape(-1)
     cells = np.flatnonzero(counts != 0)
+    if style.sizes:
+        values = grid.imag.reshape(-1)[cells].clip(-_VALUE_MAX, _VALUE_MAX)
+        return cells, values if style.reduction == "mean" else np.ones(len(cells), np.int64)
     if style.reduction in {"count", "category"}:
         return cells, counts[cells].astype(np.int64)
     sums = np.nan_to_num(grid.reshape(-1, 2)[cells, 1]).clip(-_VALUE_MAX, _VALUE_MAX)
@@ -93,11 +96,15 @@ def _radius(style: Style, filled: int, cells: int) -> float:
     return 0.0 if radius < _RADIUS_MIN else min(round(radius, 1), limits.AUTOMATIC_RADIUS_MAX)
 
 
-def fit(grids: Iterable[Grid], style: Style) -> Scale:
-    """One scale for these grids, which may be a sample of those that it is used for."""
+def fit(grids: Iterable[Grid], style: Style, area: float = 0) -> Scale:
+    """One scale for these grids, which may be a sample of those that it is used for.
+
+    Points with sizes need the `area`, in pixels, of the whole scene.
+    """
     found = [(_filled(grid, style)[1], grid.shape[0] * grid.shape[1]) for grid in grids]
     values = np.concatenate([one for one, _ in found]) if found else np.empty(0)
-    radius = _radius(style, len(values), sum(cells for _, cells in found))
+    cells = sum(cells for _, cells in found)
+    radius = _sizes.largest(style, area) if style.sizes else _radius(style, len(values), cells)
     if not len(values) and style.span is None:
         return Scale((), (), radius)
     low, high = np.clip(style.span or (values.min(), values.max()), -_VALUE_MAX, _VALUE_MAX).tolist()
@@ -115,6 +122,8 @@ def fit(grids: Iterable[Grid], style: Style) -> Scale:
 
 def _mixed(grid: Grid, cells: NDArray[np.intp], counts: NDArray[Any], style: Style) -> NDArray[Any]:
     """The mean colour of what is in each cell."""
+    if style.sizes:
+        return style.table.take(grid.imag.reshape(-1)[cells].astype(np.intp), axis=0)
     channels = grid.reshape(grid.shape[0] * grid.shape[1], -1).take(cells, axis=0)
     sums = channels[:, 1:] if grid.dtype.kind == "f" else channels.astype(float) @ style.table.astype(float)
     mixed: NDArray[Any] = sums / counts[:, None] + 0.5
@@ -134,7 +143,9 @@ def shade(grid: Grid, scale: Scale, style: Style) -> Image:
     if style.reduction == "category":
         colors[:, :3] = _mixed(grid, cells, values, style)
     image = np.zeros((height, width, 4), np.uint8)
-    if scale.radius:
+    if style.sizes:
+        _sizes.draw(image, grid, cells, colors, scale.radius)
+    elif scale.radius:
         # The highest values are on top. The order does not depend on where the grid begins.
         order = np.argsort(levels, kind="stable")
         call("draw_discs", cells[order], colors[order], float(scale.radius), width, Out(image), long=True)
@@ -180,6 +191,15 @@ def _ticks(scale: Scale, style: Style) -> list[tuple[float, str]]:
     elif len(set(texts)) < len(texts):
         texts = [f"{value:.12g}" for value in values]
     return list(zip(places.tolist(), texts, strict=True))
+
+
+def legends(scale: Scale, style: Style) -> list[dict[str, Any]]:
+    """The `legend`, and that of the sizes. This has a `title` and `discs`, each a radius and a text."""
+    found = [legend(scale, style)]
+    if style.sizes and style.sizes.label is not None:
+        discs = [(radius, _number(value)) for radius, value in _sizes.examples(style, scale.radius)]
+        found.append({"title": style.sizes.label, "discs": discs} if discs else None)
+    return [one for one in found if one]
 
 
 def legend(scale: Scale, style: Style) -> dict[str, Any] | None:

@@ -6,7 +6,7 @@ import operator
 import os
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 import numpy as np
 from numpy.typing import NDArray
@@ -14,8 +14,10 @@ from PIL import Image as Pillow
 
 from . import _colors, _grids, _legend, _shading
 from . import _limits as limits
+from ._axes import Axes
 from ._counting import grid_of
 from ._layers import Bounds, Layer
+from ._pictures import Picture
 from ._styles import range_of
 from ._times import Times, first
 
@@ -135,12 +137,16 @@ class Scene:
             width = _WIDTH if height is None else max(round(_side("height", height) / self.ratio(frame)), 1)
         width = _side("width", width)
         height = _side("height", max(round(width * self.ratio(frame)), 1) if height is None else height)
-        if self._true_ratio(frame) and x_range is None and y_range is None and not self._given[0]:
-            # The picture shows more on two sides, so that the data is not stretched.
-            spare = height / width * (frame.x1 / 2 - frame.x0 / 2) / (frame.y1 / 2 - frame.y0 / 2)
-            if 0 < spare < np.inf:
-                frame = frame.padded(max(1 / spare - 1, 0) / 2, max(spare - 1, 0) / 2)
         return frame, width, height
+
+    def _axes(self, given: Any, size: tuple[int, int]) -> Axes | None:
+        if given is False or given is None:
+            return None
+        if given is True:
+            given = next((one.names for one in reversed(self.layers) if any(one.names)), ("", ""))
+        if not isinstance(given, (tuple, list)) or [isinstance(one, str) for one in given] != [True, True]:
+            raise TypeError(f'axes is True, False, or two titles such as ("time", "km"), not {given!r}')
+        return Axes((given[0], given[1]), self._times, _legend.em_of(size))
 
     def aggregate(
         self,
@@ -190,7 +196,8 @@ class Scene:
         *,
         x_range: tuple[Any, Any] | None = None,
         y_range: tuple[Any, Any] | None = None,
-        legend: bool = True,
+        legend: bool | Literal["beside"] = True,
+        axes: bool | tuple[str, str] = False,
     ) -> Pillow.Image:
         """The picture, as an RGBA image of Pillow.
 
@@ -199,19 +206,17 @@ class Scene:
             height: in pixels. Default: what suits the width.
             x_range: the x at the left and the right edge. Default: all of the data.
             y_range: the y at the bottom and the top.
-            legend: with False, it is left out. So it is if the picture is too small for it.
+            legend: it lies in an empty corner, or else beside the data, which is then drawn smaller. Data
+                with a range makes room only for "beside" or `axes`. With False, it is left out. So it is if
+                the picture is too small for it.
+            axes: True, or the titles of x and y. They lie within the width and the height.
         """
         frame, width, height = self._view(width, height, x_range, y_range)
         _check_size(self.layers, width, height, separate=False)
-        images, legends = [], []
-        for layer in self.layers:
-            grid = grid_of(layer, self.client, frame, width, height)
-            scale = _shading.fit([grid], layer.style)
-            images.append(_shading.shade(grid, scale, layer.style))
-            legends.append(_shading.legend(scale, layer.style))
-        picture = Pillow.fromarray(_shading.compose(images, self.background))
-        shown = [one for one in legends if one and legend]
-        return _legend.with_legends(picture, shown, self.background) if shown else picture
+        is_exact = x_range is not None or y_range is not None or self._given[0] is not None
+        size, same_units = (width, height), bool(self._true_ratio(frame))
+        picture = Picture(self.layers, self.client, self.background, size, frame, is_exact, same_units)
+        return picture.drawn(legend, self._axes(axes, size))
 
     def save(
         self,
@@ -221,7 +226,8 @@ class Scene:
         *,
         x_range: tuple[Any, Any] | None = None,
         y_range: tuple[Any, Any] | None = None,
-        legend: bool = True,
+        legend: bool | Literal["beside"] = True,
+        axes: bool | tuple[str, str] = False,
     ) -> None:
         """Write `image` to a file. Its ending chooses the format: .png, .webp, .jpg, .tiff or .pdf."""
         path = Path(path).expanduser()
@@ -229,7 +235,7 @@ class Scene:
             raise ValueError(f"the name {path.name!r} must end with .png, .webp, .jpg, .tiff or .pdf")
         if not path.parent.is_dir():
             raise FileNotFoundError(f"there is no folder {str(path.parent)!r} for the picture")
-        picture = self.image(width, height, x_range=x_range, y_range=y_range, legend=legend)
+        picture = self.image(width, height, x_range=x_range, y_range=y_range, legend=legend, axes=axes)
         if self.background[3] == 255 or path.suffix.lower() in {".jpg", ".jpeg", ".pdf"}:
             picture = Pillow.alpha_composite(Pillow.new("RGBA", picture.size, "white"), picture).convert(
                 "RGB"
@@ -238,10 +244,8 @@ class Scene:
 
     def _repr_png_(self) -> bytes:
         """The picture that a notebook shows."""
-        tall = self.ratio() > 1
-        return _shading.png(
-            np.asarray(self.image(*((None, _NOTEBOOK_WIDTH) if tall else (_NOTEBOOK_WIDTH,))))
-        )
+        size = (None, _NOTEBOOK_WIDTH) if self.ratio() > 1 else (_NOTEBOOK_WIDTH, None)
+        return _shading.png(np.asarray(self.image(*size, legend="beside" if self._given[0] else True)))
 
     def _pyramid(self, rows: bool) -> Pyramid:
         """The scene sorted in space. All its maps and exports share that."""

@@ -39,6 +39,7 @@ class Summary(NamedTuple):
     size: int
     stored_bytes: int
     has_ids: bool
+    has_ranks: bool
     #: Four rows, x0, x1, y0 and y1, with a column for each block.
     boxes: Floats
     #: Two rows, x and y, with places at even distances on the curve where something is drawn.
@@ -86,7 +87,7 @@ def _drawn(part: Part) -> NDArray[np.bool_]:
 def sort(source: Part | Unread, world: World, rows: bool, is_last: bool) -> Chunk:
     """The rows of a partition that can be drawn, in the order of the curve."""
     part = loaded(source, rows=rows)
-    changes: dict[str, Any] = {} if rows else {"rows": None, "ids": None}
+    changes: dict[str, Any] = {} if rows else {"rows": None, "ids": None, "rank": None}
     with np.errstate(over="ignore"):
         for name, axis in (("x", world.x), ("y", world.y), ("x1", world.x), ("y1", world.y)):
             if getattr(part, name) is not None:
@@ -174,6 +175,7 @@ def summarize(chunk: Chunk) -> Summary:
         len(part),
         sum(column.nbytes for column in columns if column is not None),
         part.ids is not None,
+        part.rank is not None,
         np.array(boxes),
         np.array([part.x[places], part.y[places]]),
         np.empty(0, np.uint64) if keys is None else keys[places],

@@ -71,12 +71,23 @@ def _write_tiles(pyramid: Pyramid, folder: Path, levels: int, rows: bool) -> dic
                     filled.append(tile)
                 if marks:
                     _write(folder / f"marks/{tile}.js", files.script(marks))
+                if marks is None and pyramid.has_ranks:
+                    _write(folder / f"marks/largest/{tile}.js", files.script(pyramid.largest(job, tile)))
                 if marks != []:
                     listed["marks" if marks else "crowded"].append(str(tile))
             _write(folder / f"legends/{level}.js", files.script(pyramid.legends(job, level)))
             listed["tiles"] += map(str, filled)
             tiles = [quarter for tile in filled for quarter in tile.quarters()]
     return listed
+
+
+def _write_ids(pyramid: Pyramid, folder: Path) -> int | None:
+    """Returns how many can be searched, unless all can."""
+    most = limits.EXPORTED_IDS_MAX
+    with pyramid.runner.job() as job:
+        entries = pyramid.ids(job, most + 1)
+    _write(folder / "marks/ids.js", files.script([entry[:3] for entry in entries[:most]]))
+    return most if len(entries) > most else None
 
 
 def export(pyramid: Pyramid, folder: Path, levels: int, title: str, rows: bool) -> Path:
@@ -88,6 +99,7 @@ def export(pyramid: Pyramid, folder: Path, levels: int, title: str, rows: bool) 
         shutil.rmtree(unfinished)
     try:
         listed = _write_tiles(pyramid, unfinished, levels, rows)
+        searched = _write_ids(pyramid, unfinished) if pyramid.has_ids else None
         page.unlink(missing_ok=True)
         for name in _FOLDERS:
             if (folder / name).exists():
@@ -96,7 +108,8 @@ def export(pyramid: Pyramid, folder: Path, levels: int, title: str, rows: bool) 
                 (unfinished / name).rename(folder / name)
     finally:
         shutil.rmtree(unfinished, ignore_errors=True)
-    _write(folder / "scene.js", files.script({**pyramid.description(title), "levels": levels, **listed}))
+    scene = {**pyramid.description(title), "levels": levels, "searched": searched, **listed}
+    _write(folder / "scene.js", files.script(scene))
     for name in sorted(static, key=page.name.__eq__):
         shutil.copyfile(static[name], folder / name)
     return page

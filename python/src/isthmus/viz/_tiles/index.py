@@ -52,6 +52,7 @@ class Index:
     def __init__(self, run: Run) -> None:
         self._run = run
         self.has_ids = any(one.summary.has_ids for one in run)
+        self.has_ranks = any(one.summary.has_ranks for one in run)
         blocks = (one.summary.boxes for one in run)
         outer = [(x0.min(), x1.max(), y0.min(), y1.max()) for x0, x1, y0, y1 in blocks]
         self._boxes = np.array(outer).reshape(-1, 4).T

@@ -28,6 +28,12 @@ SCALE_TILES = 16
 MARKS_MAX = 500
 #: The same for the last level of an export, where a point without a mark can never be clicked.
 EXPORTED_MARKS_MAX = 2000
+#: Of a fuller tile of a graph, the page gets so many of the largest nodes. More labels would not fit on it.
+LARGEST = 32
+#: A search lists so many points, which fit below its field.
+FOUND_MAX = 10
+#: The ids that an export can search. The page loads them as one file, of about 40 MB.
+EXPORTED_IDS_MAX = 1_000_000
 #: How many pixels a click may be away from its point.
 REACH = 10
 #: A row shows so many columns, and so many characters of each, which keeps the marks of a tile small.

@@ -40,7 +40,7 @@ def margin(style: Style) -> int:
 def _parts(reads: Sequence[Read]) -> Iterator[Part]:
     short = []
     for read in reads:
-        bare = dataclasses.replace(read.chunk.part, rows=None, ids=None)
+        bare = dataclasses.replace(read.chunk.part, rows=None, ids=None, rank=None)
         for start, end in read.ranges:
             if end - start < _LONG_ROWS:
                 short.append(bare.take(slice(start, end)))
@@ -57,17 +57,17 @@ def count(reads: Sequence[Read], style: Style, tile: Tile) -> Grid:
 
 
 def _sum(grids: Sequence[Grid]) -> Grid:
-    return functools.reduce(np.add, grids)
+    return functools.reduce(_grids.add, grids)
 
 
-def fit(tiles: Sequence[Sequence[Grid]], empty: int, style: Style) -> Scale:
+def fit(tiles: Sequence[Sequence[Grid]], empty: int, style: Style, area: float) -> Scale:
     """The scale for some tiles, each given as the grids of its tasks, among so many empty ones."""
     inner = slice(margin(style), -margin(style))
     filled = (np.ascontiguousarray(_sum(grids)[inner, inner]) for grids in tiles)
     nothing = itertools.repeat(
         _grids.count([], style, Tile(0, 0, 0).bounds(), limits.TILE, limits.TILE), empty
     )
-    return _shading.fit(itertools.chain(filled, nothing), style)
+    return _shading.fit(itertools.chain(filled, nothing), style, area)
 
 
 def _png(image: Image) -> bytes:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import secrets
 import threading
 from collections.abc import Sequence
@@ -11,12 +12,12 @@ from typing import Any
 from ...client import Client
 from ...errors import IsthmusError
 from ...future import Future
-from .. import _colors, _shading
+from .. import _colors, _shading, _sizes
 from .._colors import Rgba
 from .._layers import Bounds, Layer
 from .._shading import Scale
-from . import limits, marks, painting
-from .index import Index, grouped
+from . import limits, marks, painting, search
+from .index import Index, Read, grouped
 from .marks import Mark
 from .sorting import sort_layer
 from .tasks import Job, Runner
@@ -53,6 +54,9 @@ class Pyramid:
                 for one in layers
             ]
         self._points = [index for style, index in self._layers if style.kind == "points"]
+        self._point_count = sum(one.size for one in layers if one.kind == "points")
+        self.has_ids = any(index.has_ids for index in self._points)
+        self.has_ranks = any(index.has_ranks for index in self._points)
         self._scales: dict[int, list[Future[Scale] | Scale]] = {}
         self._fitting = threading.Lock()
         self._cache = (
@@ -62,6 +66,7 @@ class Pyramid:
 
     def description(self, title: str) -> dict[str, Any]:
         """What the page has to know before it asks for tiles."""
+        styles = [style for style, _ in self._layers]
         return {
             "title": title,
             "size": self._size,
@@ -70,10 +75,22 @@ class Pyramid:
             "axes": [axis._asdict() for axis in self.world],
             "tile": limits.TILE,
             "levels": limits.LEVELS,
-            "hasIds": any(index.has_ids for index in self._points),
+            "points": self._point_count,
+            "hasIds": self.has_ids,
+            "hasRanks": self.has_ranks,
+            "hasLegend": any(one.label is not None or (one.sizes and one.sizes.label) for one in styles),
+            "radii": [
+                max((_sizes.largest(one, self._area(level)) for one in styles if one.sizes), default=0)
+                for level in range(limits.LEVELS)
+            ],
+            "foundMax": limits.FOUND_MAX,
+            "charactersMax": limits.CHARACTERS_MAX,
             "marksMax": limits.MARKS_MAX,
             "reach": limits.REACH,
         }
+
+    def _area(self, level: int) -> float:
+        return (limits.TILE << level) ** 2 * self.world.x.share * self.world.y.share
 
     def scales(self, level: int) -> list[Future[Scale] | Scale]:
         """The scale of each layer. All tiles of a level share it, and it does not depend on the view."""
@@ -92,13 +109,13 @@ class Pyramid:
         ]
         # A sample is taken where the rows are. Without the space around that, points would stay too small.
         empty = min(4**level - len(tiles), 2 * len(tiles))
-        return submit("scale", painting.fit, tiles, empty, style)
+        return submit("scale", painting.fit, tiles, empty, style, self._area(level))
 
     def legends(self, job: Job, level: int) -> list[dict[str, Any]]:
         """Those of the layers that have one, from the top down."""
         pairs = zip(self.scales(level), self._layers, strict=True)
-        legends = [_shading.legend(job.result(scale), style) for scale, (style, _) in pairs]
-        return [legend for legend in reversed(legends) if legend]
+        legends = [_shading.legends(job.result(scale), style) for scale, (style, _) in pairs]
+        return [legend for some in reversed(legends) for legend in some]
 
     def picture(self, job: Job, tile: Tile) -> Future[bytes] | bytes:
         """Start drawing a tile. It gives a PNG, or no bytes if it is empty."""
@@ -139,6 +156,33 @@ class Pyramid:
         if len(lists) > 1:
             return job.submit("marks", marks.united, lists, most)
         return lists[0] if lists else []
+
+    def largest(self, job: Job, tile: Tile) -> list[Mark]:
+        """The nodes of a tile that get the first labels."""
+        bounds = tile.bounds()
+        groups = grouped([read for index in self._points if index.has_ranks for read in index.reads(bounds)])
+        started = [job.submit("marks", marks.largest, group, bounds, self.world) for group in groups]
+        return marks.largest_of([job.result(one) for one in started])
+
+    def _with_ids(self) -> list[Read]:
+        return [read for index in self._points if index.has_ids for read in index.reads(Bounds(0, 1, 0, 1))]
+
+    def find(self, job: Job, text: str) -> list[Mark]:
+        """The points whose ids fit the text best."""
+        started = [
+            job.submit("search", search.find, one, text, self.world) for one in grouped(self._with_ids())
+        ]
+        return search.best([mark for one in started for mark in job.result(one)])
+
+    def ids(self, job: Job, most: int) -> list[search.Entry]:
+        """The `most` largest points, in that order. One chunk is read at a time, which bounds the memory."""
+        found: list[search.Entry] = []
+        for read in self._with_ids():
+            above = found[-1][3] if len(found) == most else -math.inf
+            if further := job.result(job.submit("search", search.listed, read, most, above)):
+                found = sorted(found + further, key=lambda entry: -entry[3])[:most]
+            job.release()
+        return found
 
     def nearest(self, job: Job, level: int, across: int, down: int) -> Mark | None:
         """The point that a click on this pixel means."""

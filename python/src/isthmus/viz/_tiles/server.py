@@ -189,6 +189,10 @@ class _Handler(BaseHTTPRequestHandler):
                 return pyramid.cached_picture(job, tile)
             if (tile := _place(rf"marks/{_PLACE}\.js", name)) is not None:
                 return files.script(job.result(pyramid.marks(job, tile, limits.MARKS_MAX)))
+            if (tile := _place(rf"marks/largest/{_PLACE}\.js", name)) is not None:
+                return files.script(pyramid.largest(job, tile))
+            if match := re.fullmatch(r"search/((?:[0-9a-f]{2})+)\.js", name):
+                return files.script(pyramid.find(job, bytes.fromhex(match[1]).decode(errors="replace")))
             if (pixel := _place(rf"rows/{_PLACE}\.js", name, limits.TILE)) is not None:
                 return files.script(pyramid.nearest(job, *pixel))
             if (match := re.fullmatch(r"legends/([0-9]{1,2})\.js", name)) and int(match[1]) < limits.LEVELS:

@@ -41,6 +41,9 @@ globalThis.atlas = {
     /** The level whose tiles are shown. An export magnifies its last one. */
     level: (scene, map) => Math.max(0, Math.min(Math.round(map.getZoom()), scene.levels - 1)),
 
+    /** By how much those tiles are scaled. */
+    magnified: (scene, map) => 2 ** (map.getZoom() - atlas.level(scene, map)),
+
     /** The names of the tiles in the view. */
     tilesInView(scene, map) {
         const level = atlas.level(scene, map), side = 2 ** level, view = map.getBounds();

@@ -20,7 +20,11 @@ atlas.Legend = class {
                 element(
                     "section",
                     element("h2", legend.title),
-                    ...(legend.ramp ? this.ramp(legend) : this.list(legend)),
+                    ...(legend.ramp
+                        ? this.ramp(legend)
+                        : legend.discs
+                        ? this.discs(legend)
+                        : this.list(legend)),
                 )
             ),
         );
@@ -45,6 +49,16 @@ atlas.Legend = class {
             return tick;
         });
         return [ramp, atlas.element(".ticks", ...ticks)];
+    }
+
+    /** Between two levels, tiles are scaled by `--magnified`, and so are these. */
+    discs(legend) {
+        const items = legend.discs.map(([radius, text]) => {
+            const disc = atlas.element("span.swatch");
+            disc.style.width = disc.style.height = `calc(${2 * radius}px * var(--magnified))`;
+            return atlas.element("", disc, text);
+        });
+        return [atlas.element(".discs", ...items)];
     }
 
     list(legend) {

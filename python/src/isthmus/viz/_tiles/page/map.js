@@ -69,6 +69,7 @@
     });
     const marks = new atlas.Marks(scene, map, report);
     const legend = new atlas.Legend(find("#legend"));
+    new atlas.Search(scene, find("#search"), (mark) => marks.visit(mark).catch(report), report);
 
     // Requests for marks cannot be cancelled, so they wait for the tiles.
     function settle() {
@@ -89,7 +90,16 @@
     }
     const [across, down] = scene.axes.map(({ share }) => share / 2);
     const data = box(0.5 - across, 0.5 - down, 0.5 + across, 0.5 + down);
-    const showAll = () => between(() => map.fitBounds(data, { padding: [24, 24], animate: false }));
+    function showAll() {
+        // The data keeps clear of the legend, whose size is that in map.css.
+        const [left, bottom] = !scene.hasLegend
+            ? [0, 0]
+            : innerWidth > 560
+            ? [236, 0]
+            : [0, 0.3 * innerHeight];
+        const padding = { paddingTopLeft: [24 + left, 24], paddingBottomRight: [24, 24 + bottom] };
+        between(() => map.fitBounds(data, { ...padding, animate: false }));
+    }
     function showAddress() {
         const view = location.hash.slice(1).split("/").map(Number);
         if (view.length !== 3 || !view.every(Number.isFinite)) return showAll();
@@ -141,6 +151,7 @@
         find("#in").disabled = map.getZoom() >= map.getMaxZoom();
         find("#out").disabled = map.getZoom() <= map.getMinZoom();
         showPlace(map.getCenter());
+        find("#legend").style.setProperty("--magnified", atlas.magnified(scene, map));
         tiles.dropUnseen();
         settle();
     }
