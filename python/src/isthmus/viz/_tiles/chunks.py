@@ -39,13 +39,13 @@ class Summary(NamedTuple):
     size: int
     stored_bytes: int
     has_ids: bool
-    has_ranks: bool
     #: Four rows, x0, x1, y0 and y1, with a column for each block.
     boxes: Floats
     #: Two rows, x and y, with places at even distances on the curve where something is drawn.
     anchors: Floats
     #: Keys at even distances, with the first and the last.
     sample: Keys
+    has_ranks: bool = False
 
 
 @functools.cache
@@ -175,8 +175,8 @@ def summarize(chunk: Chunk) -> Summary:
         len(part),
         sum(column.nbytes for column in columns if column is not None),
         part.ids is not None,
-        part.rank is not None,
         np.array(boxes),
         np.array([part.x[places], part.y[places]]),
         np.empty(0, np.uint64) if keys is None else keys[places],
+        part.rank is not None,
     )

@@ -60,7 +60,7 @@ def _sum(grids: Sequence[Grid]) -> Grid:
     return functools.reduce(_grids.add, grids)
 
 
-def fit(tiles: Sequence[Sequence[Grid]], empty: int, style: Style, area: float) -> Scale:
+def fit(tiles: Sequence[Sequence[Grid]], empty: int, style: Style, area: float = 0) -> Scale:
     """The scale for some tiles, each given as the grids of its tasks, among so many empty ones."""
     inner = slice(margin(style), -margin(style))
     filled = (np.ascontiguousarray(_sum(grids)[inner, inner]) for grids in tiles)
