@@ -45,6 +45,7 @@ class Summary(NamedTuple):
     anchors: Floats
     #: Keys at even distances, with the first and the last.
     sample: Keys
+    has_ranks: bool = False
 
 
 @functools.cache
@@ -86,7 +87,7 @@ def _drawn(part: Part) -> NDArray[np.bool_]:
 def sort(source: Part | Unread, world: World, rows: bool, is_last: bool) -> Chunk:
     """The rows of a partition that can be drawn, in the order of the curve."""
     part = loaded(source, rows=rows)
-    changes: dict[str, Any] = {} if rows else {"rows": None, "ids": None}
+    changes: dict[str, Any] = {} if rows else {"rows": None, "ids": None, "rank": None}
     with np.errstate(over="ignore"):
         for name, axis in (("x", world.x), ("y", world.y), ("x1", world.x), ("y1", world.y)):
             if getattr(part, name) is not None:
@@ -177,4 +178,5 @@ def summarize(chunk: Chunk) -> Summary:
         np.array(boxes),
         np.array([part.x[places], part.y[places]]),
         np.empty(0, np.uint64) if keys is None else keys[places],
+        part.rank is not None,
     )
