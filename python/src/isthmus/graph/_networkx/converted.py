@@ -77,11 +77,15 @@ class Converted:
         except TypeError:
             return False
 
+    def serves(self, weight: Any) -> bool:
+        """Whether a call with this weight needs no other conversion."""
+        return weight is None or weight == self._attribute
+
     def has_weights(self, weight: Any) -> bool:
         """Whether any edge has this attribute. Declines if its values cannot be used."""
         if weight is None:
             return False
-        if weight != self._attribute:
+        if not self.serves(weight):
             raise NotImplementedError(f"the graph was converted without the attribute {weight!r}")
         if self._problem is not None:
             raise NotImplementedError(self._problem)
@@ -111,8 +115,17 @@ class Converted:
         return {**vars(self), "_copies": {}}
 
 
+def cached(graph: Any, weight: Any) -> Converted | None:
+    """The conversion that networkx has kept of its graph, if it serves a call with this weight."""
+    cache = getattr(graph, "__networkx_cache__", None) or {}
+    for one in list(cache.get("backends", {}).get("isthmus", {}).values()):
+        if isinstance(one, Converted) and one.serves(weight):
+            return one
+    return None
+
+
 class Native(Converted):
-    """A `Graph` that was passed to a function of networkx. Its weights are the attribute "weight"."""
+    """A `Graph` that was passed to a function of networkx. Its weights go by their name, and by "weight"."""
 
     def __init__(self, graph: Graph) -> None:
         self.nodes, self.directed, self.has_parallel_edges = graph.nodes(), graph.directed, False
@@ -121,7 +134,7 @@ class Native(Converted):
 
     def has_weights(self, weight: Any) -> bool:
         """See `Converted`."""
-        return self._graph.weighted and weight == "weight"
+        return self._graph.weighted and weight in ("weight", self._graph.weight_name)
 
     def stored(self, weight: Any = None, parallel: Repeats = "min") -> Stored:  # noqa: ARG002
         """The graph itself. Jobs say whether its weights count."""
