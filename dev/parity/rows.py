@@ -260,7 +260,8 @@ ROWS: dict[str, list[Row]] = {
         Row("copies of a large value", "options(replicas)", "TaskOptions.replicas"),
         Row(
             "cached results",
-            "options(cache cache_ttl cache_refresh); Client.clear_cached; TaskView.clear_cached",
+            "options(cache); options(cache_ttl); options(cache_refresh); "
+            "Client.clear_cached; TaskView.clear_cached",
             "",
             "Compiled code cannot be hashed, so a Swift function calls `getOrCompute` of a cache",
         ),

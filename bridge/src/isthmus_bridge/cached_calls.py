@@ -5,9 +5,10 @@ Workers of engines get this module but not the package `cached`, so that is impo
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import engine_calls
+from isthmus_bridge.cached_plans import Plan
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -18,26 +19,6 @@ __all__ = ["CachedFunction", "Plan", "cached"]
 def cached(value: Any) -> Any:
     """Return the argument. In listings, this is the function of a call that a client has answered."""
     return value
-
-
-class Plan(NamedTuple):
-    """What the client has found out about a function, and where its results go."""
-
-    digest: bytes
-    """Of its code and all that it captures."""
-    outlines: tuple[tuple[str, str, bytes], ...]
-    classes: tuple[type, ...]
-    """Those that it reaches and that are sent by value."""
-    store: str | bytes
-    """A directory, or the pickled handle of a cache."""
-    is_whole_task: bool
-    """False in a chunk of `map`, whose calls share an outcome."""
-    needs_coroutine: bool
-    # Journals have plans that end here, so the rest needs defaults.
-    group: str = "unnamed"
-    """Results are cleared by this."""
-    ttl: float | None = None
-    refreshes: bool = False
 
 
 class CachedFunction:

@@ -24,7 +24,7 @@ from isthmus_bridge.results import CACHED, Detailed
 from isthmus_bridge.runtime import guests
 
 if TYPE_CHECKING:
-    from isthmus_bridge.cached_calls import Plan
+    from isthmus_bridge.cached_plans import Plan
 
 __all__ = ["Runner"]
 

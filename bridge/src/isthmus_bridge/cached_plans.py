@@ -1,0 +1,27 @@
+"""What a client sends along with a cached function. Stored pickles also find it in `cached_calls`."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+__all__ = ["Plan"]
+
+
+class Plan(NamedTuple):
+    """What the client has found out about a function, and where its results go."""
+
+    digest: bytes
+    """Of its code and all that it captures."""
+    outlines: tuple[tuple[str, str, bytes], ...]
+    classes: tuple[type, ...]
+    """Those that it reaches and that are sent by value."""
+    store: str | bytes
+    """A directory, or the pickled handle of a cache."""
+    is_whole_task: bool
+    """False in a chunk of `map`, whose calls share an outcome."""
+    needs_coroutine: bool
+    # Journals have plans that end here, so the rest needs defaults.
+    group: str = "unnamed"
+    """Results are cleared by this."""
+    ttl: float | None = None
+    refreshes: bool = False
