@@ -360,6 +360,10 @@ ANSWER_BYTES_KEPT_MAX: Final = 32 << 20
 ANSWER_OVERHEAD_BYTES: Final = 200
 #: How long `submit` waits to learn whether these results are still valid. After that, it submits a task.
 ANSWER_CHECK_SECONDS: Final = 0.05
+#: How long it answers for a function without asking an executor, which may be new and have other code.
+ANSWER_LEASE_SECONDS: Final = 1.0
+#: How often it looks whether the function's files were edited. No executor is replaced so fast.
+ANSWER_FILES_SECONDS: Final = 0.002
 
 #: The limits of the cache; `Sources/Features/CacheCore/Model/CacheLimits.swift` has their reasons.
 CACHES_MAX: Final = 256

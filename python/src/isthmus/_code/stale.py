@@ -12,7 +12,7 @@ import time
 import warnings
 import weakref
 from types import FrameType, ModuleType
-from typing import Final
+from typing import Any, Final
 
 from .._base.folder import FolderWatch
 from .._engine.engine import Engine
@@ -34,13 +34,17 @@ class StaleWatch(FolderWatch):
         #: Whether executors import nothing before this client's next task.
         self._is_embedded = is_embedded
         self._usual = engine.outbox.folder
-        self.restarted()
+        self._begin()
         _watches.add(self)
         if _Reloads not in sys.meta_path:
             sys.meta_path.insert(0, _Reloads)
 
     def restarted(self) -> None:
         """From now on, executors import the files as they are now."""
+        self._announce()
+        self._begin()
+
+    def _begin(self) -> None:
         self._since, self._sequence = time.time(), self._engine.ledger.sequence
         self._due: list[str] = []
         self._told: set[str] = set()
@@ -48,8 +52,13 @@ class StaleWatch(FolderWatch):
 
     def all_restarted(self) -> None:
         """All executors of the cluster are new. That does not renew files that were shipped."""
+        self._announce()
         if not self._shipment.has_code:
             self.restarted()
+
+    def _announce(self) -> None:
+        for memory in list(memories):
+            memory.forget()
 
     def reloading(self, name: str, path: str) -> None:
         """A module is being reloaded from this file."""
@@ -87,6 +96,8 @@ class StaleWatch(FolderWatch):
             )
 
 
+#: What has to `forget` the results of old code when a client of this process restarts executors.
+memories: Final[weakref.WeakSet[Any]] = weakref.WeakSet()
 _watches: Final[weakref.WeakSet[StaleWatch]] = weakref.WeakSet()
 
 
