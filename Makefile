@@ -45,6 +45,7 @@ test-samples: setup-tests ## run the fuzzer and a few mutants briefly, from fixe
 
 test-long: test-samples fuzz soak mutants simulate ## also the four campaigns below, and all of Dask's tests (three hours)
 	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 python/tests/dask/test_dask.py
+	@ISTHMUS_EDIT_SEEDS=60 .venv/bin/python -m pytest -q python/tests/cache/test_cached_tasks_random_edits.py
 
 fuzz: setup-tests ## fuzz each decoder for one minute
 	@dev/fuzz.sh

@@ -114,6 +114,7 @@ nav:
       - reference/batches.md
       - reference/broker.md
       - reference/cache.md
+      - reference/cached-code.md
       - reference/graph-files.md
       - reference/grpc.md
       - reference/parity.md

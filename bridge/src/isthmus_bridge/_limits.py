@@ -133,6 +133,9 @@ CODES_KEPT_MAX = 4_096
 SORTING_STEPS_MAX = 200
 """Parts of an item of a set that decide its place in a key. Each item may lead to a whole graph."""
 
+FINGERPRINTS_KEPT_MAX = 256
+"""Fingerprints that an executor keeps, about one for each cached function. Making one takes milliseconds."""
+
 PLAIN_DEPTH_MAX = 8
 """How deep the constants of a module are compared between a client and an executor. They may have cycles."""
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 __all__ = ["Plan"]
 
@@ -25,3 +25,8 @@ class Plan(NamedTuple):
     """Results are cleared by this."""
     ttl: float | None = None
     refreshes: bool = False
+    uses: tuple[tuple[str, tuple[str, ...]], ...] | None = None
+    """Where it leads into modules; see `cached.roots` for this and the rest."""
+    remarks: bytes = b""
+    searching: tuple[Any, ...] = ()
+    texts: tuple[str, ...] = ()

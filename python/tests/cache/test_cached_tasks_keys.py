@@ -208,7 +208,7 @@ def install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callabl
         for name in [name for name in sys.modules if name.startswith("shop_")]:
             del sys.modules[name]
         libraries._versions.clear()
-        libraries._distributions.cache_clear()
+        libraries._owners.cache_clear()
         importlib.invalidate_caches()
 
     def write(name: str, text: str) -> None:
@@ -284,6 +284,13 @@ def test_a_class_can_say_what_identifies_its_objects() -> None:
 def test_the_stored_file_of_version_1_is_read() -> None:
     entry = Directory(str(STORED)).get(KEY)
     assert entry is not None
+    assert entries.load(entry, ()) == {"answer": 42, "buffer": bytearray(b"out of band")}
+
+
+def test_the_stored_file_of_version_2_is_read() -> None:
+    entry = Directory(str(STORED), "cd" * 8).get(KEY)
+    assert entry is not None
+    assert (entry.stored_at, entry.fingerprint) == (1.5e9, bytes(32) + b'[["rates", []]]')
     assert entries.load(entry, ()) == {"answer": 42, "buffer": bytearray(b"out of band")}
 
 

@@ -7,6 +7,7 @@ import dis
 import hashlib
 import marshal
 import types
+from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
 from isthmus_bridge._limits import CODES_KEPT_MAX
@@ -44,6 +45,11 @@ class Code(NamedTuple):
     uses: dict[str, set[tuple[str, ...]]]
     """The chains of attributes that follow each variable. An empty one means any other use."""
     imports: tuple[Import, ...]
+    attributes: frozenset[str]
+    """All that it reads, of any object."""
+    computed: frozenset[str]
+    """Those that are not just called with constants."""
+    texts: frozenset[str]
 
 
 _known: dict[int, tuple[types.CodeType, Code]] = {}
@@ -110,7 +116,37 @@ def _read(code: types.CodeType) -> Code:
         imports += one.imports
         for name, chains in one.uses.items():
             uses.setdefault(name, set()).update(chains)
-    return Code(_digest(code, steps), tuple(sorted(names)), frozenset(assigned), uses, tuple(imports))
+    loads = [(place, step.value) for place, step in enumerate(steps) if step.name in _ATTRIBUTE_LOADS]
+    computed = frozenset(name for place, name in loads if not _is_constant_call(steps, place + 1))
+    constants = [
+        code.co_consts[step.value] if step.name == "KW_NAMES" and isinstance(step.value, int) else step.value
+        for step in steps
+        if step.opcode in dis.hasconst
+    ]
+    return Code(
+        _digest(code, steps),
+        tuple(sorted(names)),
+        frozenset(assigned),
+        uses,
+        tuple(imports),
+        frozenset(name for _, name in loads).union(*(one.attributes for one in inner)),
+        computed.union(*(one.computed for one in inner)),
+        frozenset(_texts(constants)).union(*(one.texts for one in inner)),
+    )
+
+
+def _is_constant_call(steps: list[_Step], place: int) -> bool:
+    while steps[place].name in {"LOAD_CONST", "KW_NAMES", "PUSH_NULL"}:
+        place += 1
+    return "CALL" in steps[place].name
+
+
+def _texts(constants: Iterable[Any]) -> Iterator[str]:
+    for value in constants:
+        if isinstance(value, str):
+            yield value
+        elif isinstance(value, (tuple, frozenset)):
+            yield from _texts(value)
 
 
 def _is_read(step: _Step) -> bool:

@@ -1,27 +1,45 @@
 """Finds where the modules of an executor differ from those of the client.
 
-The client hashes a function, but an executor imports it, perhaps from an older or newer file. What it then
-computes must not be stored under the client's key. So the client lists the names that it has reached, each
-with an outline: its code, or its value if that is a constant. Outlines that differ become part of the key.
+Equal source can give other values: a module reads a file when it is imported, or another one patches it. What
+an executor then computes must not be stored under the client's key. So the client lists the names that it has
+reached, each with an outline: its code, or its value if that is data. Outlines that differ join the key.
 """
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import importlib
 import sys
 import types
-from typing import Any
+from collections import deque
+from typing import Any, Final
 
 from isthmus_bridge._limits import PLAIN_DEPTH_MAX
-from isthmus_bridge.cached import bytecode, libraries
+from isthmus_bridge.cached import bytecode, libraries, tables
 from isthmus_bridge.cached.keys import members, wrapped_by
-from isthmus_bridge.cached.values import LEAVES, encoded
+from isthmus_bridge.cached.values import LEAVES, Hasher, UnhashableError, encoded
 
 __all__ = ["Outlines", "differences", "of_names"]
 
 Outlines = tuple[tuple[str, str, bytes], ...]
 """Module, name and outline. Without a name, it is the version of a library."""
+
+#: The modules whose objects are nothing but data.
+_DATA: Final = frozenset(
+    {
+        "decimal",
+        "fractions",
+        "datetime",
+        "re",
+        "uuid",
+        "collections",
+        "types",
+        "argparse",
+        "configparser",
+        "numpy",
+    }
+)
 
 #: The first outline of each global, because tasks may fill a table later.
 _first: dict[tuple[str, str], tuple[Any, bytes]] = {}
@@ -33,7 +51,7 @@ def of_names(names: set[tuple[str, str]], used_libraries: set[str]) -> Outlines:
     for module, name in sorted(names):
         value = getattr(sys.modules.get(module), "__dict__", {}).get(name)
         # What is None or empty is usually filled by the tasks.
-        if value is not None and not (type(value) in {dict, list, set} and not value):
+        if value is not None and not (issubclass(type(value), (dict, list, set, deque)) and not value):
             found.append((module, name, _digest(value)))
     return tuple(found)
 
@@ -79,7 +97,7 @@ def _outline(value: Any, depth: int, seen: set[int]) -> Any:
 
 
 def _parts(value: Any, kind: type) -> list[Any]:
-    if kind is tuple or kind is list:
+    if issubclass(kind, tuple) or kind is list:
         return list(value)
     if kind is dict:
         return list(value.items())
@@ -93,9 +111,17 @@ def _parts(value: Any, kind: type) -> list[Any]:
     inner = wrapped_by(value)
     if inner is not None:
         return list(inner)
-    # Objects of libraries may have another state in each process.
+    if kind.__module__ in _DATA or tables.content(value) is not None:
+        hasher = Hasher()
+        with contextlib.suppress(UnhashableError):
+            hasher.add([("", value)])
+            return [hasher.digest()]
+    # Other objects of libraries may have another state in each process.
     is_own = libraries.version(kind.__module__) is None
-    return list(getattr(value, "__dict__", {}).items()) if is_own else []
+    if not is_own:
+        return []
+    slots = [name for name, one in vars(kind).items() if type(one) is types.MemberDescriptorType]
+    return [*getattr(value, "__dict__", {}).items(), *(getattr(value, name, None) for name in slots)]
 
 
 def _captured(function: types.FunctionType) -> list[Any]:

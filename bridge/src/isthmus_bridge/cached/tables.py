@@ -9,12 +9,15 @@ __all__ = ["content"]
 
 
 def content(value: Any) -> tuple[Any, ...] | None:
-    """Simpler values that determine this one; None unless it is an array or a table of NumPy or pandas."""
+    """Simpler values that determine this one; None unless it is an array, a tensor or a table."""
     numpy: Any = sys.modules.get("numpy")
     if numpy is None:
         return None
     if type(value) is numpy.ndarray or type(value) is numpy.memmap:
         return _array(numpy, value)
+    torch: Any = sys.modules.get("torch")
+    if torch is not None and (found := _tensor(torch, value)) is not None:
+        return found
     pandas: Any = sys.modules.get("pandas")
     if pandas is None or not type(value).__module__.startswith("pandas"):
         return None
@@ -29,6 +32,29 @@ def _array(numpy: Any, array: Any) -> tuple[Any, ...]:
     if dtype.hasobject or dtype.kind not in "biufcmMSUV" or not array.nbytes:
         return dtype, array.shape, array.ravel().tolist()
     return dtype.str, array.shape, memoryview(numpy.ascontiguousarray(array).reshape(-1).view("u1"))
+
+
+def _tensor(torch: Any, value: Any) -> tuple[Any, ...] | None:
+    """The pickle of a storage has its address. Tensors of other kinds are reduced to these."""
+    kind = type(value)
+    if kind is getattr(torch, "TypedStorage", None):
+        return str(value.dtype), vars(value)["_untyped_storage"]
+    if kind is getattr(torch, "UntypedStorage", None):
+        return (torch.empty(0, dtype=torch.uint8, device=value.device).set_(value),)
+    if kind is not getattr(torch, "Tensor", None) or value.layout is not torch.strided:
+        return None
+    if value.is_quantized or value.is_nested or value.is_meta:
+        return None
+    flat = value.detach().cpu().resolve_conj().resolve_neg().contiguous()
+    data = flat.as_strided((flat.numel(),), (1,)).view(torch.uint8).numpy()
+    return (
+        str(value.dtype),
+        tuple(value.shape),
+        value.device.type,
+        value.requires_grad,
+        dict(vars(value)),
+        data,
+    )
 
 
 def _table(pandas: Any, value: Any) -> tuple[Any, ...] | None:

@@ -2,20 +2,25 @@
 
 A task that finds its result in the cache is an empty task and a lookup, so only a call without a task can be
 cheaper. To notice that the cache was cleared, the answers depend on a random token that is kept in it. The
-cache gives this process a copy of the token, so reading it rarely needs a message.
+cache gives this process a copy of the token, so reading it rarely needs a message. Each new executor
+removes the token too, since it may have other code.
 """
 
 from __future__ import annotations
 
 import os
+import sys
+import time
 from collections.abc import Callable
 from concurrent.futures._base import FINISHED
 from typing import Any, Final, TypeVar
 
 from isthmus_bridge.cached.in_cluster import TOKEN
 from isthmus_bridge.results import CACHED
+from isthmus_bridge.runtime.imports import stamp
 
 from .._base import limits
+from .._code import stale
 from .._ledger import PICKLED
 from .._outcomes import Outcome
 from ..errors import ClusterError
@@ -68,6 +73,26 @@ class Answered(Future[T]):
         return f"<Future finished, {CACHED}>"
 
 
+class Lease:
+    """Lets a call through to an executor now and then, because anybody may have had them replaced."""
+
+    def __init__(self, modules: set[str]) -> None:
+        files = (getattr(sys.modules.get(name), "__file__", None) for name in modules)
+        self._stamps = {file: stamp(file) for file in files if isinstance(file, str)}
+        self._checked = 0.0
+        #: When the last call was submitted that an executor has found a result for.
+        self.confirmed = 0.0
+
+    def holds(self) -> bool:
+        """It ends for good with an edit that this process can see, since a restart is likely to follow."""
+        now = time.monotonic()
+        if now - self._checked > limits.ANSWER_FILES_SECONDS:
+            if any(stamp(file) != then for file, then in self._stamps.items()):
+                return False
+            self._checked = now
+        return now - self.confirmed < limits.ANSWER_LEASE_SECONDS
+
+
 class Answers:
     """The pickled results of calls. `cache` is a handle with a short timeout."""
 
@@ -78,6 +103,7 @@ class Answers:
         self._bytes = 0
         #: Before a hit, the cache may have no worker yet, and `submit` must not wait for one.
         self.is_in_use = False
+        stale.memories.add(self)
 
     def current(self) -> dict[Call, bytes] | None:
         """The results that are still valid; None if that is not known."""
@@ -94,11 +120,24 @@ class Answers:
             self._token = token
         return self._results
 
-    def note(self, results: dict[Call, bytes] | None, call: Call, pickled: bytes) -> None:
+    def forget(self) -> None:
+        """Drop the results, also those of calls that are under way."""
+        self._results, self._bytes = {}, 0
+
+    def note(
+        self,
+        results: dict[Call, bytes] | None,
+        call: Call,
+        lease: Lease | None,
+        submitted: float,
+        pickled: bytes,
+    ) -> None:
         """A hit was read. `results` is what `current` returned before the call was submitted."""
         self.is_in_use = True
         if results is not self._results or results is None:
             return
+        if lease is not None:
+            lease.confirmed = max(lease.confirmed, submitted)
         if self._bytes > limits.ANSWER_BYTES_KEPT_MAX:
             results.clear()
             self._bytes = 0

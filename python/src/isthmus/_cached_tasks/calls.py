@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pickle
+import time
 import types
 from collections.abc import Callable
 from functools import partial
@@ -11,7 +12,7 @@ from typing import Any
 from isthmus_bridge import by_value, graphs, mapped
 from isthmus_bridge.cached import directory, libraries, outlines
 from isthmus_bridge.cached.in_cluster import NAME, TOKEN
-from isthmus_bridge.cached.keys import KeyHasher
+from isthmus_bridge.cached.roots import RootHasher
 from isthmus_bridge.cached.values import LEAVES, UnhashableError, encoded
 from isthmus_bridge.cached_calls import CachedFunction, Plan, cached
 from isthmus_bridge.results import CACHED
@@ -31,7 +32,7 @@ from .._services.handle import engine_of
 from .._submitter import Submitter
 from ..future import Future, keep
 from ..options import SwiftFunction, TaskOptions
-from .answers import Answered, Answers
+from .answers import Answered, Answers, Lease
 from .groups import group_of
 
 
@@ -48,7 +49,7 @@ class _Session(ServiceMethods):
 class _Known:
     """A wrapped function with a set of options."""
 
-    __slots__ = ("function", "make_task", "number", "options", "watch", "wrapped")
+    __slots__ = ("function", "lease", "make_task", "number", "options", "watch", "wrapped")
 
     def __init__(self, wrapped: CachedFunction, options: OptionSet) -> None:
         self.function = wrapped.function
@@ -60,6 +61,8 @@ class _Known:
         self.watch: Watch | None = None
         #: Set if calls may be answered here.
         self.make_task: Callable[[bytes], Future[Any]] | None = None
+        #: Set if they depend on modules of the user.
+        self.lease: Lease | None = None
 
 
 class CachedCalls:
@@ -100,11 +103,13 @@ class CachedCalls:
             return self._submitter.submit(known.wrapped, args, kwargs, known.options)
         call = known.number, encoded([args, kwargs])
         results = answers.current() if answers.is_in_use and self._engine.ledger.refusal is None else None
-        if results is not None and (pickled := results.get(call)) is not None:
+        pickled = None if results is None else results.get(call)
+        if pickled is not None and (known.lease is None or known.lease.holds()):
             return Answered(self._engine, pickled, known.make_task)
         future = self._submitter.submit(known.wrapped, args, kwargs, known.options)
         if len(call[1]) < limits.INLINE_BYTES_MAX:
-            keep(future, OnHit(CACHED, limits.INLINE_BYTES_MAX, partial(answers.note, results, call)))
+            note = partial(answers.note, results, call, known.lease, time.monotonic())
+            keep(future, OnHit(CACHED, limits.INLINE_BYTES_MAX, note))
         return future
 
     def submit_listing(
@@ -119,7 +124,7 @@ class CachedCalls:
     def wrapped(self, function: Any, options: TaskOptions, *, is_whole_task: bool = True) -> CachedFunction:
         """The function with its digest. Raises `TypeError` if it cannot be hashed."""
         _refuse_swift(function)
-        hasher = KeyHasher()
+        hasher = RootHasher()
         # It may set the globals that the function reads.
         hasher.add([("", function), ("the initializer of the client", self._submitter.initializer)])
         names = {name for name in hasher.names - hasher.assigned if _is_imported(name[0])}
@@ -133,6 +138,10 @@ class CachedCalls:
             group_of(function),
             options.cache_ttl,
             bool(options.cache_refresh),
+            tuple(sorted(hasher.uses)),
+            hasher.remarks(),
+            tuple(one for one in hasher.searching() if not _is_imported(one.__globals__.get("__name__"))),
+            hasher.texts(),
         )
         return CachedFunction(function, plan)
 
@@ -183,9 +192,14 @@ class CachedCalls:
         # Most functions that are sent by value are called once, or capture other values each time.
         if is_importable or (before is not None and before.wrapped.plan.digest == known.wrapped.plan.digest):
             self._define(known, is_importable)
-        needs_tasks = self._engine.ledger.detached or options.cache_ttl or options.cache_refresh
+        plan = known.wrapped.plan
+        needs_tasks = self._engine.ledger.detached or plan.ttl or plan.refreshes or plan.searching
         if known.number and options.cache is True and options.result in {None, "pickle"} and not needs_tasks:
             known.make_task = self._ended_task
+            modules = {
+                name for name, _ in plan.uses or () if name != "__main__" and libraries.version(name) is None
+            }
+            known.lease = Lease(modules) if modules else None
         while len(self._known) >= limits.VALUES_KEPT_MAX:
             self._drop(next(iter(self._known.copy())))
         self._known[key] = known

@@ -15,6 +15,7 @@ from .driver import Driver, Planned
 from .run import Run
 from .stamps import stamp_of
 from .steps import Step, check_parameters, inputs_of, language, ordered, parameters_of
+from .submitting import clear
 from .table import Table
 
 if TYPE_CHECKING:
@@ -143,6 +144,17 @@ class Pipeline:
         client = client or get_client()
         with records.new_folder(self.directory / "runs") as folder:
             return Driver(client, plan, folder).run()
+
+    def clear(self, *names: str, client: Client | None = None) -> None:
+        """Remove the stored values of these steps, or of all, so that the next run computes them.
+
+        That includes other steps with a function of the same name. The records of runs stay.
+        """
+        for name in names:
+            if not isinstance(name, str) or name not in self._steps:
+                raise ValueError(f"there is no step {name!r}; there are {', '.join(self._steps)}")
+        for name in names or self._steps:
+            clear(client or get_client(), self._steps[name])
 
     def runs(self) -> list[Run]:
         """All runs in the directory, oldest first, without their values. This needs no cluster."""

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
+import logging
 import os
 import stat
+import types
 from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 from typing import Any, Final
@@ -14,6 +16,22 @@ from .limits import HASHED_FILE_BYTES_MAX
 from .steps import Step
 
 _PLAIN: Final = frozenset({int, float, bool, str, bytes, type(None)})
+#: Their attributes lead to the whole program.
+_SHARED: Final = (type, types.ModuleType, logging.Logger)
+
+
+class Files:
+    """The files that a step reads. As an argument, they count as the executor of the step sees them."""
+
+    def __init__(self, step: Step, parameters: Iterable[Any], own: Path) -> None:
+        self.paths = (*step.files, *_paths(parameters))
+        self._own = own
+
+    def states(self) -> tuple[str | None, ...]:
+        """On this machine. None stands for a file that cannot be seen."""
+        return tuple(_state(path, self._own) for path in self.paths)
+
+    __isthmus_key__ = states
 
 
 def stamp_of(step: Step, parameters: Iterable[Any], own: Path) -> tuple[Any, ...]:
@@ -21,7 +39,7 @@ def stamp_of(step: Step, parameters: Iterable[Any], own: Path) -> tuple[Any, ...
     for path in step.files:
         if not path.exists():
             raise FileNotFoundError(f"the step {step.name!r} depends on {path}, which does not exist")
-    states = [_state(path, own) for path in (*step.files, *_paths(parameters))]
+    states = Files(step, parameters, own).states()
     return () if step.version is None and not states else (step.version, *states)
 
 
@@ -33,7 +51,25 @@ def files_in(value: Any, own: Path) -> tuple[tuple[str | None, ...], bool]:
 
 
 def _paths(parameters: Iterable[Any]) -> Iterator[Path]:
-    return (leaf for leaf in _leaves(list(parameters), set()) if isinstance(leaf, Path))
+    """Also those in the attributes of objects, such as settings."""
+    seen: set[int] = set()
+    due = list(_leaves(list(parameters), seen))
+    for leaf in due:
+        if isinstance(leaf, Path):
+            yield leaf
+        elif _is_record(leaf):
+            due += _leaves([vars(leaf)], seen)
+
+
+def _is_record(value: Any) -> bool:
+    kind = type(value)
+    if (
+        issubclass(kind, _SHARED)
+        or hasattr(kind, "__isthmus_key__")
+        or kind.__module__.startswith("isthmus.")
+    ):
+        return False
+    return type(getattr(value, "__dict__", None)) is dict
 
 
 def _leaves(items: Collection[Any], seen: set[int]) -> Iterator[Any]:
@@ -42,7 +78,7 @@ def _leaves(items: Collection[Any], seen: set[int]) -> Iterator[Any]:
         return
     for item in items:
         if isinstance(item, (dict, list, tuple)):
-            inner = item.values() if isinstance(item, dict) else item
+            inner: Any = [*item.values(), *item] if isinstance(item, dict) else item
         elif isinstance(item, (set, frozenset)):
             inner = sorted(one for one in item if isinstance(one, Path))
         elif dataclasses.is_dataclass(item) and not isinstance(item, type):
@@ -63,7 +99,6 @@ def _state(path: Path, own: Path) -> str | None:
         if stat.S_ISREG(found.st_mode) and found.st_size <= HASHED_FILE_BYTES_MAX:
             return hashlib.sha256(path.read_bytes()).hexdigest()
     except OSError:
-        # It may exist only on the workers.
         return None
     return _facts(found)
 

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Generator
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from isthmus import Client, Future, TaskFunction
+from isthmus import Client, Future, TaskFunction, TaskView
+from isthmus.options import TaskOptions
 
 from . import tasks
-from .stamps import files_in
+from .stamps import Files, files_in
 from .steps import Step, language
 
 
@@ -47,10 +49,23 @@ def perform(
 
     A stored value with paths only holds while these files are as the step has left them.
     """
-    ended = yield from _with_files(client, step, stamp, own, _find_or_compute(client, step, stamp, values))
+    files = Files(step, [value for value in values.values() if not isinstance(value, Future)], own)
+    remote = None
+    if files.paths and step.options["cache"]:
+        look = _beside(client, step).submit(files.states)
+        yield [look]
+        states = look.result()
+        # The stamp has the version, and then the states that the client has seen.
+        if states != stamp[1 : 1 + len(states)]:
+            stamp, remote = (*stamp, states), files
+        if _has_engine(step) and (None, None) in zip(states, stamp[1:], strict=False):
+            # Only the workers of the engine may have the file.
+            step = replace(step, options={**step.options, "cache": False})
+    progress = _find_or_compute(client, step, stamp, values, remote)
+    ended = yield from _with_files(client, step, stamp, own, progress)
     if not ended.files or not step.options["cache"]:
         return ended
-    cached = client.options(cache=step.options["cache"], backend="native", name=f"{step.name} (files)")
+    cached = _beside(client, step).options(cache=step.options["cache"], cache_refresh=not ended.is_cached)
     left = cached.submit(partial(tasks.kept, step.function), (stamp, values), tasks.Unkeyed(ended.files))
     yield [left]
     if not ended.is_cached or (has_value(left) and left.result() == ended.files):
@@ -59,19 +74,47 @@ def perform(
     return (yield from _with_files(client, step, stamp, own, again))
 
 
+def _option(step: Step, name: str) -> Any:
+    """The option of the step, or else that of its decorated function."""
+    own = step.function.merged_options(TaskOptions()) if isinstance(step.function, TaskFunction) else None
+    return getattr(own, name, None) if step.options.get(name) is None else step.options[name]
+
+
+def _has_engine(step: Step) -> bool:
+    return _option(step, "backend") not in {None, "native"}
+
+
+def _beside(client: Client, step: Step) -> TaskView:
+    """For tasks that have to see the files which the step sees."""
+    # Other steps may ask for workers that run no Python.
+    names = (
+        ("affinity", "anti_affinity") if language(step.function) == "python" and not _has_engine(step) else ()
+    )
+    where: dict[str, Any] = {name: _option(step, name) for name in names}
+    return client.options(backend="native", name=f"{step.name} (files)", **where)
+
+
+def clear(client: Client, step: Step) -> None:
+    """Remove the stored values of a step."""
+    if step.options["cache"]:
+        _beside(client, step).options(cache=step.options["cache"]).clear_cached(step.function)
+
+
 def _with_files(
     client: Client, step: Step, stamp: tuple[Any, ...], own: Path, progress: Progress
 ) -> Progress:
     ended = yield from progress
     if language(step.function) != "python" or not has_value(ended.value):
         return ended
-    look = client.options(backend="native", name=f"{step.name} (files)").submit(files_in, ended.value, own)
+    look = _beside(client, step).submit(files_in, ended.value, own)
     yield [look]
     states, is_lazy = look.result() if has_value(look) else ((), False)
     return ended._replace(files=states + (stamp if is_lazy else ()))
 
 
-def _find_or_compute(client: Client, step: Step, stamp: tuple[Any, ...], values: dict[str, Any]) -> Progress:
+def _find_or_compute(
+    client: Client, step: Step, stamp: tuple[Any, ...], values: dict[str, Any], remote: Files | None = None
+) -> Progress:
     args = [values[one.source] for one in step.inputs if one.keyword is None]
     kwargs = {one.keyword: values[one.source] for one in step.inputs if one.keyword is not None}
     options: dict[str, Any] = {"name": step.name, **step.options}
@@ -79,7 +122,11 @@ def _find_or_compute(client: Client, step: Step, stamp: tuple[Any, ...], values:
     if options["cache"]:
         if not _takes_cache(step, stamp):
             return (yield from _between_cached_tasks(client, step, stamp, args, kwargs))
-        function = partial(tasks.stamped, stamp, function) if stamp else function
+        if remote is not None:
+            # The step may run on yet another machine.
+            function, args = partial(tasks.with_files, stamp, function), [remote, *args]
+        elif stamp:
+            function = partial(tasks.stamped, stamp, function)
     future = client.options(**options).submit(function, *args, **kwargs)
     yield [future]
     return Ended(future, future, _is_hit(future))
@@ -104,10 +151,13 @@ def _between_cached_tasks(
 ) -> Progress:
     cached = client.options(cache=step.options["cache"], backend="native")
     call = partial(tasks.ticket, step.function, stamp, step.options.get("result"))
-    ticket = cached.options(name=f"{step.name} (key)").submit(call, args, kwargs)
+    ageing: dict[str, Any] = {name: _option(step, name) for name in ("cache_ttl", "cache_refresh")}
+    ticket = cached.options(name=f"{step.name} (key)", **ageing).submit(call, args, kwargs)
     yield [ticket]
     if not has_value(ticket):
         return Ended(ticket, ticket, False)
+    if ticket.outcome is not None and ticket.outcome.detail not in {"", "cached"}:
+        logging.getLogger("isthmus").warning("step %r: %s", step.name, ticket.outcome.detail)
     keep = partial(tasks.kept, step.function)
     # Asking for a new ticket's value would show in the cluster's listings as a failure.
     if _is_hit(ticket):

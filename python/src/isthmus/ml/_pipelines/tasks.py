@@ -30,6 +30,13 @@ def stamped(_stamp: object, function: Callable[..., Any], /, *args: Any, **kwarg
     return function(*args, **kwargs)
 
 
+def with_files(
+    _stamp: object, function: Callable[..., Any], _files: object, /, *args: Any, **kwargs: Any
+) -> Any:
+    """Like `stamped`, with a first argument that also only counts in the key."""
+    return function(*args, **kwargs)
+
+
 def ticket(*_call: Any) -> str:
     """A new name. Because this is cached, equal calls get the same one."""
     return os.urandom(16).hex()
