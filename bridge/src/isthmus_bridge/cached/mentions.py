@@ -28,8 +28,8 @@ _OPEN_ATTRIBUTES: Final = frozenset(
 )
 #: What finds code by a name that is data. A pickle has such names.
 _OPEN_FUNCTIONS: Final = re.compile(
-    r"(sys\.(modules|_getframe)|builtins\.(eval|exec|globals|__import__)|gc\.get_\w+|pkgutil|pydoc|runpy|shelve"
-    r"|importlib\.(import_module|__import__|reload|metadata\.entry_points)|inspect\.(stack|getmodule)"
+    r"(sys\.(modules|_getframe)|builtins\.(eval|exec|globals|__import__)|gc\.get_\w+|pkgutil|pydoc|runpy"
+    r"|shelve|importlib\.(import_module|__import__|reload|metadata\.entry_points)|inspect\.(stack|getmodule)"
     r"|(_?pickle|cloudpickle|dill|joblib|torch)\.(.*\.)?(loads?|Unpickler)|yaml\.(unsafe_|full_)?load"
     r"|.*\.(load_module|import_string|instantiate|read_pickle))(\..*)?"
 )
