@@ -11,7 +11,7 @@ extension Graph where ID: LosslessStringConvertible {
     ///   - directed: if false, an edge and its reverse are the same.
     ///   - header: whether the first row names the columns; nil: it does not, and must not look as if it did.
     ///   - comments: whether a line that begins with `#` or `%` is skipped.
-    ///   - repeats: what becomes of an edge that is given several times with weights.
+    ///   - repeats: what becomes of an edge that is given several times. Without weights, `.sum` counts them.
     /// - Throws: `GraphError`.
     public init(
         edgeList path: String, directed: Bool = true, header: Bool? = nil, comments: Bool = true,
@@ -25,9 +25,10 @@ extension Graph where ID: LosslessStringConvertible {
         do { try reader.read(Array(data)) } catch {
             throw GraphError("\(path), line \(reader.line): \(error)")
         }
+        let counts = repeats == .sum && reader.weights.isEmpty
+        let weights = counts ? Array(repeating: 1, count: reader.ends.count / 2) : reader.weights
         do {
-            try self.init(
-                ends: reader.ends, weights: reader.weights, nodes: [], directed: directed, repeats: repeats)
+            try self.init(ends: reader.ends, weights: weights, nodes: [], directed: directed, repeats: repeats)
         } catch let error as GraphError {
             throw GraphError("\(path): \(error)")
         }

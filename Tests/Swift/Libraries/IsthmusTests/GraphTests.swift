@@ -25,6 +25,13 @@ import Testing
         do { return "accepted: \(type(of: try body()))" } catch { return "\(error)" }
     }
 
+    @Test func `A sum counts the rows of a file without weights`() throws {
+        let file = Marker()
+        defer { withExtendedLifetime(file) {} }
+        try Data("ann,bob\nann,bob\nbob,cy\nann,bob\n".utf8).write(to: URL(fileURLWithPath: file.path))
+        #expect(try Graph<String>(edgeList: file.path, repeats: .sum).edges().map(\.weight) == [3, 1])
+    }
+
     @Test func `Results have the ids of the nodes`() throws {
         let graph = try Self.bridged()
         #expect(graph.nodes == [-5, 10, 20, 30, 40, 50, 60])
