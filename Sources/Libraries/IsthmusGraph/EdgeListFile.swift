@@ -28,7 +28,8 @@ extension Graph where ID: LosslessStringConvertible {
         let counts = repeats == .sum && reader.weights.isEmpty
         let weights = counts ? Array(repeating: 1, count: reader.ends.count / 2) : reader.weights
         do {
-            try self.init(ends: reader.ends, weights: weights, nodes: [], directed: directed, repeats: repeats)
+            try self.init(
+                ends: reader.ends, weights: weights, nodes: [], directed: directed, repeats: repeats)
         } catch let error as GraphError {
             throw GraphError("\(path): \(error)")
         }

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import bz2
 import gzip
-import io
 import lzma
 import os
 import random
 import re
 import threading
-import zipfile
 
 import numpy as np
 import pandas as pd
@@ -79,7 +77,7 @@ FORMS = {
     "further columns": 'source,note,target,weight\n1,"a,\n""b""",2,0.5\n2,5" disk,30,-2\n30,,1,1200.25\n',
     "joined files": CLEAN + "\ufeff" + CLEAN,
     "NumPy": "".join(" ".join(f"{value:.18e}" for value in edge) + "\n" for edge in WEIGHTED),
-    "networkx": "1 2 {'weight': 0.5}\n2 30 {'a': 'b c', 'weight': -2}\n30 1 {'weight': 1200.25, 'a': 1}\n",
+    "networkx": "1 2 {'weight': 0.5}\n2 30 {'a': 'b c', 'weight': -2}\n30 1 {'weight': 1200.25, 'a': 'd'}\n",
     "gzip": gzip.compress(CLEAN.encode()),
     "two members of gzip": gzip.compress(CLEAN[:25].encode()) + gzip.compress(CLEAN[25:].encode()),
     "bzip2": bz2.compress(CLEAN.encode()),
@@ -148,14 +146,9 @@ def test_a_form_gives_the_graph_of_the_clean_file(graph_of, form):
         ("# nothing\n\n", {}, []),
     ],
 )
+@pytest.mark.filterwarnings("ignore::isthmus.graph.GraphInputWarning")
 def test_ids_and_arguments(graph_of, content, options, expected):
     assert edges(graph_of(content, **options)) == expected
-
-
-def zipped():
-    with zipfile.ZipFile(content := io.BytesIO(), "w") as archive:
-        archive.writestr(zipfile.ZipInfo("edges.csv"), CLEAN)
-    return content.getvalue()
 
 
 FAULTS = [
@@ -208,7 +201,7 @@ FAULTS = [
     ('from,to\n"a\nb",c\nd,\n', 4, "the target is missing"),
     ("from,to\r\na,b\r\nZo\xeb,b\r\n".encode("cp1252"), 3, "is not UTF-8"),
     (gzip.compress(CLEAN.encode(), mtime=0)[:-9], None, "gzip data is damaged or cut off"),
-    (zipped(), None, "an archive"),
+    (b"a" + bytes(256) + b"ustar", None, "an archive"),
     (b"PAR1\0\0\0\0", None, "Parquet data is damaged"),
     (b"\x89PNG\0\0", None, "neither text nor Parquet"),
     ('{"incidences": []}', 1, "read_hif"),

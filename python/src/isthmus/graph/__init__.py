@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from ._files.reading import read
     from ._networkx.conversion import from_networkx
     from ._nodes import NodeView
+    from ._notes import GraphInputWarning
     from ._results import Result, Table
     from ._streamed.graph import StreamedGraph
     from ._streamed.scanning import scan
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 __all__ = [
     "Graph",
     "GraphFileError",
+    "GraphInputWarning",
     "Hypergraph",
     "NodeView",
     "Result",
@@ -43,6 +45,7 @@ __all__ = [
 _MODULES = {
     "Graph": "graph",
     "GraphFileError": "_files.errors",
+    "GraphInputWarning": "_notes",
     "Hypergraph": "hypergraph",
     "NodeView": "_nodes",
     "Result": "_results",

@@ -37,6 +37,10 @@ class Summary:
     """The nodes with the greatest degrees."""
     nbytes: int
     """The size of the graph in an object store."""
+    attributes: tuple[str, ...] = ()
+    """The names of those of the nodes."""
+    notes: tuple[str, ...] = ()
+    """See `Graph.notes`."""
 
     def _rows(self) -> list[tuple[str, str]]:
         rows = {
@@ -47,8 +51,9 @@ class Summary:
             "hubs": ", ".join(f"{node} ({degree:,})" for node, degree in self.hubs.items()),
             "components": f"{self.components:,} (the largest has {self.largest_component:,} nodes)",
             "memory": f"{self.nbytes / 1e6:,.1f} MB" if self.nbytes > 1e5 else f"{self.nbytes:,} bytes",
+            "attributes": ", ".join(self.attributes),
         }
-        return [(name, text) for name, text in rows.items() if text]
+        return [(name, text) for name, text in rows.items() if text] + [("note", note) for note in self.notes]
 
     def __repr__(self) -> str:
         return "\n".join(f"{name:<11} {text}" for name, text in self._rows())

@@ -13,6 +13,7 @@ import pyarrow as pa
 from ..client import Client
 from ..future import Future
 from . import _checks as checks
+from ._attributes import columns_of
 from ._data import GraphData, Nodes
 from ._ids import column
 from ._kernels import building, cohesion, communities, layout, paths
@@ -82,6 +83,11 @@ class Graph:
         """The attribute or column that the weights came from, or else "weight". None without weights."""
         return self.stored.weight_name if self.weighted else None
 
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """What its reader has not used, or has doubts about."""
+        return self.stored.notes
+
     def is_directed(self) -> bool:
         """`directed`, as networkx asks for it."""
         return self.directed
@@ -119,11 +125,26 @@ class Graph:
     def summary(self) -> Summary:
         """Sizes, degrees and components at a glance."""
         found = self.stored.run(Job("summary"), summarise)
-        return dataclasses.replace(found, hubs={self.stored.ids.at(n): d for n, d in found.hubs.items()})
+        hubs, table = {self.stored.ids.at(n): d for n, d in found.hubs.items()}, self.stored.attributes
+        names = () if table is None else tuple(table.column_names[1:])
+        return dataclasses.replace(found, hubs=hubs, attributes=names, notes=self.notes)
 
     def nodes(self) -> list[Any]:
         """The ids, in the order of the rows of results: ascending, if they are integers or texts."""
         return self.stored.ids.as_list()
+
+    def attributes(self, *names: str) -> Result:
+        """These attributes of the nodes, or all, as columns. They come from `nodes=` or from the file."""
+        return self._table(columns_of(self.stored, names), None)
+
+    def node_attributes(self) -> dict[Any, dict[str, Any]]:
+        """For each node, a dict of the attributes that it has."""
+        found: dict[Any, dict[str, Any]] = {node: {} for node in self.nodes()}
+        for name, values in columns_of(self.stored, ()).items():
+            for own, value in zip(found.values(), values.to_pylist(), strict=True):
+                if value is not None:
+                    own[name] = value
+        return found
 
     def edges(self) -> Table:
         """The columns `source`, `target` and, with weights, `weight`. An undirected edge has one row."""
@@ -138,7 +159,7 @@ class Graph:
         import networkx as nx
 
         graph = nx.DiGraph() if self.directed else nx.Graph()
-        graph.add_nodes_from(self.nodes())
+        graph.add_nodes_from(self.node_attributes().items())
         edges, names = self.edges().to_list(), (self.weight_name, "weight")
         graph.add_edges_from(
             ((a, b, dict.fromkeys(names, w)) for a, b, w in edges) if self.weighted else edges

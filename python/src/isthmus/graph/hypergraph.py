@@ -26,6 +26,7 @@ from ._hypergraphs.data import Direction, HypergraphData, Kind
 from ._hypergraphs.stored import StoredHypergraph
 from ._ids import column
 from ._kernels.building import Repeats
+from ._notes import announced
 from ._results import Result
 from ._tasks.stored import view_for
 from .graph import Graph
@@ -76,6 +77,11 @@ class Hypergraph:
     def metadata(self) -> dict[str, Any]:
         """A copy of the metadata of HIF."""
         return dict(json.loads(self._stored.sizes.metadata or "{}"))
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """What its reader has not used, or has doubts about."""
+        return tuple(map(str, self._stored.sizes.notes))
 
     def __repr__(self) -> str:
         sizes = (
@@ -177,7 +183,7 @@ class Hypergraph:
         If it is `weighted`, an incidence without a weight has 1, and `repeats` is as in `from_edges`.
         """
         check_repeats(repeats)
-        options = checks.flag("weighted", weighted), repeats
+        options = checks.flag("weighted", weighted), repeats if weighted else None
         return Graph.from_future(
             self.client, self._stored.submit("incidences", work.incidence_graph, *options)
         )
@@ -261,7 +267,7 @@ def from_incidences(
 
     Args:
         incidences: a table of pandas, Polars or Arrow; a dict of columns; an iterable of `(edge, node)`; or
-            the path of a table in text or in Parquet.
+            the path of a table in text, Parquet, xlsx or zip.
         edge: the column of the edges, by name or by position from 0. Default: the one that is called so.
         node: likewise.
         weight: likewise, or False for none.
@@ -283,9 +289,12 @@ def from_incidences(
             )
     if is_file:
         given = Options(**options)
-        return _read(client, files.read_table, examine(os.fspath(incidences), given.encoding), roles, given)
-    try:
-        records = tables.records_of(*tables.columns_of(incidences), roles)
-    except BadValue as error:
-        raise ValueError(str(error)) from None
-    return _made(client, data.assemble, *records)
+        made = _read(client, files.read_table, examine(os.fspath(incidences), given.encoding), roles, given)
+    else:
+        try:
+            records = tables.records_of(*tables.columns_of(incidences), roles, tables.Origin())
+        except BadValue as error:
+            raise ValueError(str(error)) from None
+        made = _made(client, data.assemble, *records)
+    announced(made._stored.sizes.notes)
+    return made

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import dataclasses
 import re
 import sys
+import warnings
 from collections.abc import Callable
 from typing import Any
 
@@ -13,10 +15,12 @@ import pyarrow as pa
 
 from ...client import Client
 from .._files.reading import read
+from .._files.records import named_table
 from .._files.sources import matches
+from .._notes import GraphInputWarning
 from .._results import Result, as_text
 from .._streamed.scanning import scan
-from .arguments import OF_READ
+from .arguments import OF_READ, with_flags
 from .output import check_output, write
 
 
@@ -55,6 +59,12 @@ def _table(graph: Any, arguments: argparse.Namespace) -> pa.Table:
     return pa.Table.from_arrays([columns[name] for name in names], names)
 
 
+def _with_attributes(table: pa.Table, graph: Any) -> pa.Table:
+    """The results keep their names, so an attribute `degree` becomes `degree_2`."""
+    parts = table, graph.attributes().to_arrow()
+    return named_table(table["id"], [(name, part[name]) for part in parts for name in part.column_names[1:]])
+
+
 def _printable(text: str) -> str:
     """Ids come from a file, and must not steer the terminal."""
     return re.sub(r"[\x00-\x1f\x7f-\x9f]", lambda found: repr(found[0])[1:-1], text)
@@ -83,12 +93,25 @@ def analyse(arguments: argparse.Namespace) -> None:
         check_output(arguments.output, inputs)
     options = {name: getattr(arguments, name) for name in OF_READ}
     with Client(arguments.connect, slots=arguments.slots, keys=arguments.keys) as client:
-        graph: Any = (scan if arguments.stream else read)(files, client=client, **options)
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore", GraphInputWarning)
+            graph: Any = (scan if arguments.stream else read)(files, client=client, **options)
+        for note in graph.notes:
+            path = next((path for path in inputs if note.startswith(path)), "")
+            text = path + with_flags(note.removeprefix(path))
+            print(f"isthmus-graph: note: {_printable(text)}", file=sys.stderr)
         table, sizes = _table(graph, arguments), repr(graph).strip("<>").partition(" of ")[2]
-        summary = sizes if arguments.stream or arguments.output is not None else graph.summary()
+        summary: object = sizes
+        if not arguments.stream and arguments.output is None:
+            summary = dataclasses.replace(graph.summary(), notes=())
+        elif not arguments.stream:
+            table = _with_attributes(table, graph)
     if arguments.output is not None:
         write(table, arguments.output)
-        print(f"{sizes}: wrote {', '.join(table.column_names)} to {arguments.output}", file=sys.stderr)
+        print(
+            f"{sizes}: wrote {_printable(', '.join(table.column_names))} to {arguments.output}",
+            file=sys.stderr,
+        )
         return
     print(*map(_printable, str(summary).split("\n")), sep="\n")
     if arguments.top and table.num_rows:

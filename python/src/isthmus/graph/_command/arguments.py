@@ -25,12 +25,14 @@ STREAMED: Final = ("degrees", "pagerank", "components")
 #: The options that are passed on to `read` under their own names.
 OF_READ: Final = (
     "source", "target", "weight", "directed", "nodes", "repeats", "format", "header", "delimiter", "comments",
-    "skip", "quotes", "decimal", "encoding", "ids",
+    "skip", "quotes", "decimal", "encoding", "ids", "node_id",
 )  # fmt: skip
 _SWITCHES: Final = {
     "header=True": "--header",
     "header=False": "--no-header",
     "weight=False": "--unweighted",
+    "directed=True": "--directed",
+    "directed=False": "--undirected",
     "quotes=False": "--no-quotes",
 }
 
@@ -42,7 +44,9 @@ def with_flags(message: str) -> str:
         name, value = found["name"], found["value"] or ""
         if name is None:
             return found[0]
-        return _SWITCHES.get(found[0]) or f"--{name} " + re.sub(r'^"([\w-]+)"$', r"\1", value) * bool(value)
+        return _SWITCHES.get(found[0]) or f"--{name.replace('_', '-')} " + re.sub(
+            r'^"([\w-]+)"$', r"\1", value
+        ) * bool(value)
 
     keyword = rf"""\b(?P<name>{"|".join(OF_READ)})=(?P<value>"[^"]*"|'[^']*'|\w+)?"""
     return re.sub(rf"{keyword}|'[^']*'", lambda found: flag(found).rstrip(), message)
@@ -74,9 +78,23 @@ def _add_reading(parser: argparse.ArgumentParser) -> None:
     add("--directed", action="store_const", const=True, help="the default, unless the file says otherwise")
     add("--undirected", dest="directed", action="store_const", const=False)
     add = group.add_argument
-    add("--nodes", metavar="FILE", help="further nodes, one in each line")
+    add("--nodes", metavar="FILE", help="a list of nodes, or a table whose columns are passed on")
+    add("--node-id", type=_column, metavar="COLUMN", help="the column of that table with the ids")
     add("--repeats", choices=["sum", "min", "max", "first", "last"], help="the weight of a repeated edge")
-    add("--format", choices=["table", "parquet", "snap", "konect", "mtx", "metis"])
+    formats = (
+        "table",
+        "parquet",
+        "snap",
+        "konect",
+        "mtx",
+        "metis",
+        "matrix",
+        "graphml",
+        "gexf",
+        "gml",
+        "pajek",
+    )
+    add("--format", choices=formats)
     add("--header", action=argparse.BooleanOptionalAction, help="whether the columns have names")
     add("--delimiter", type=_delimiter, metavar="CHARACTER", help="also `tab`, or `space` for any blanks")
     add("--comments", metavar="TEXT", help="how comment lines begin; '' for none")
@@ -96,7 +114,8 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="isthmus-graph",
         usage="%(prog)s FILE... [ALGORITHM...] [-o FILE] [OPTION...]",
-        description="Analyse the graph in CSV, TSV, Parquet, SNAP, KONECT, Matrix Market or METIS files.",
+        description="Analyse the graph in CSV, TSV, Parquet, xlsx, GraphML, GEXF, GML, Pajek, SNAP, KONECT, "
+        "Matrix Market or METIS files.",
         epilog="example: isthmus-graph follows.csv.gz --pagerank --communities -o nodes.parquet",
         allow_abbrev=False,
     )

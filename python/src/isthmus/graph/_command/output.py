@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import csv
 import gzip
+import io
 import os
 import secrets
 import shutil
@@ -43,7 +45,15 @@ def _write(table: pa.Table, name: str, stream: IO[bytes] | Any) -> None:
             _write(table, name.removesuffix(".gz"), packed)
     else:
         delimiter = "\t" if name.endswith(".tsv") else ","
-        stream.write((delimiter.join(table.column_names) + "\n").encode())
+        # Arrow would put quotes around every name, and cannot write lists.
+        csv.writer(header := io.StringIO(), delimiter=delimiter, lineterminator="\n").writerow(
+            table.column_names
+        )
+        stream.write(header.getvalue().encode())
+        for place, field in enumerate(table.schema):
+            if pa.types.is_nested(field.type):
+                texts = [None if value is None else str(value) for value in table[place].to_pylist()]
+                table = table.set_column(place, field.name, pa.array(texts, pa.large_string()))
         pyarrow.csv.write_csv(
             table, stream, pyarrow.csv.WriteOptions(include_header=False, delimiter=delimiter)
         )

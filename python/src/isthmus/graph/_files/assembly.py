@@ -7,9 +7,10 @@ from typing import get_args
 
 import pyarrow as pa
 
-from .._data import GraphData
-from .._kernels.building import Repeats, build
+from .._data import GraphData, Reading
+from .._kernels.building import Repeats, build, edge_count
 from .._kernels.library import EdgeError
+from .._notes import Note
 from .numbering import Edges, merged
 
 
@@ -44,4 +45,13 @@ def assemble(
         )  # fmt: skip
     except EdgeError as error:
         raise with_ids(error, edges.ids) from None
-    return GraphData(forward, forward if directed and is_symmetric else backward, stored_ids(edges.ids))
+    reading = Reading(len(edges.sources) - edge_count(GraphData(forward, backward)), edges.doubts)
+    return GraphData(
+        forward, forward if directed and is_symmetric else backward, stored_ids(edges.ids), reading
+    )
+
+
+def repeat_notes(count: int, repeats: Repeats | None) -> list[Note]:
+    """Names the rows that were merged without a rule."""
+    cause = f'repeats of an edge are not used ({count:,} in all). To add them up, pass repeats="sum"'
+    return [Note(cause, False)] if count and repeats is None else []

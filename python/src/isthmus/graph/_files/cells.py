@@ -19,12 +19,11 @@ import pyarrow.csv
 from .columns import known_ends, shown
 from .errors import BadLine
 from .layout import BLANKS, INTEGER, REMARK, Layout
-from .sample import PADDING, is_remark, reader
+from .sample import PADDING, is_remark, reader, unclear_comment
 from .sources import lines_of
-from .tables import unclear_comment
 from .words import texts_of
 
-_WEIGHT_ATTRIBUTE: Final = re.compile(rb" \{.*?'weight': (?:np\.\w+\()?([^,})\n]*).*")
+_WEIGHT_ATTRIBUTE: Final = rb" \{.*?'%b': (?:np\.\w+\()?([^,})\n]*).*"
 _ATTRIBUTES: Final = re.compile(rb" \{(?:'.*)?\}$", re.MULTILINE)
 _QUOTING_ADVICE: Final = "If quotes are ordinary characters in this file, pass quotes=False"
 
@@ -45,10 +44,14 @@ def _used(layout: Layout) -> list[int]:
 
 def without_attributes(block: bytes, layout: Layout) -> bytes:
     """An edge list of networkx with a weight, or nothing, in place of each dict."""
+    if layout.refuses_weights and (at := block.find(b"'weight': ")) >= 0:
+        cause = 'this edge has a weight, but the first ones have none. Pass weight="weight" or weight=False'
+        raise BadLine(block.count(b"\n", 0, at), cause)
     if layout.columns.weight is None:
         return _ATTRIBUTES.sub(b"", block)
     # In networkx, an edge without a weight counts as 1.
-    return _ATTRIBUTES.sub(b" 1", _WEIGHT_ATTRIBUTE.sub(rb" \1", block))
+    weight = _WEIGHT_ATTRIBUTE % re.escape(layout.weight_name.encode())
+    return _ATTRIBUTES.sub(b" 1", re.sub(weight, rb" \1", block))
 
 
 def _has(block: bytes, pattern: str) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from .limits import SHOWN_CHARACTERS
+from .limits import SHOWN_CHARACTERS, SHOWN_NAMES
 
 #: Names of columns that need no argument, as `_word` spells them.
 _ENDS: Final = [
@@ -16,6 +16,14 @@ _ENDS: Final = [
     ("parent", "child"), ("1", "2"),
 ]  # fmt: skip
 _WEIGHTS: Final = ("weight", "weights")
+#: pandas writes its index as a column without a name, or with one of these.
+INDEX: Final = re.compile(r"|Unnamed: \d+|__index_level_\d+__")
+#: Neo4j, Neptune and others write the type after the name.
+_TYPE: Final = re.compile(
+    r"(?<=.): ?(u?int(eger|\d*)|long|short|byte|float\d*|double|real|number|numeric|decimal|str(ing)?|"
+    r"bool(ean)?)$",
+    re.IGNORECASE,
+)
 
 
 class Columns(NamedTuple):
@@ -55,17 +63,24 @@ def shown(value: object) -> str:
     return text if len(text) <= SHOWN_CHARACTERS else text[:SHOWN_CHARACTERS] + "…"
 
 
+def untyped(name: str) -> str:
+    """`weight:float` is "weight"."""
+    return _TYPE.sub("", name.strip()).strip()
+
+
 def _word(name: str) -> str:
     """`FromNodeId` is "from", and `node_1` is "1", but a bare number is no name."""
+    name = re.sub(r"^.*:(START_ID|END_ID)(\(.*\))?$", r"\1", untyped(name))
     letters = re.sub(r"[\W_]", "", name.casefold())
     return "" if letters.isdigit() else re.sub(r"^(node|vertex|id)+|(node|vertex|id)+$", "", letters)
 
 
 def positions(name: str, names: Sequence[str]) -> list[int]:
-    """The columns with this name, or else with this name in another case."""
+    """The columns with this name, or else with this name in another case or with a type."""
     exact = [place for place, other in enumerate(names) if other == name]
     folded = name.strip().casefold()
-    return exact or [place for place, other in enumerate(names) if other.strip().casefold() == folded]
+    alike = [place for place, other in enumerate(names) if other.strip().casefold() == folded]
+    return exact or alike or [at for at, other in enumerate(names) if untyped(other).casefold() == folded]
 
 
 def known_ends(names: Sequence[str]) -> tuple[int, int] | None:
@@ -77,11 +92,20 @@ def known_ends(names: Sequence[str]) -> tuple[int, int] | None:
     return None
 
 
-def _listed(names: Sequence[str]) -> str:
-    return ", ".join(map(shown, names[:20])) + (", …" if len(names) > 20 else "")
+def listed(names: Sequence[object]) -> str:
+    """Names for a message."""
+    return ", ".join(map(shown, names[:SHOWN_NAMES])) + (", …" if len(names) > SHOWN_NAMES else "")
 
 
-def _position(role: str, given: str | int, names: Sequence[str] | None, width: int) -> int:
+def weight_name(wanted: Wanted, names: Sequence[str] | None, columns: Columns) -> str:
+    """What the user or the table calls the weights."""
+    if isinstance(wanted.weight, str):
+        return wanted.weight
+    return (untyped(names[columns.weight]) if names and columns.weight is not None else "") or "weight"
+
+
+def position_of(role: str, given: str | int, names: Sequence[str] | None, width: int) -> int:
+    """The column that an argument gives."""
     if isinstance(given, int):
         if given >= width:
             raise ValueError(f"{role}={given} is no column: there are {width}, and the first is 0")
@@ -91,7 +115,7 @@ def _position(role: str, given: str | int, names: Sequence[str] | None, width: i
     found = positions(given, names)
     if len(found) != 1:
         count = "several columns" if found else "no column"
-        raise ValueError(f"{role}={given!r} names {count}. The columns are {_listed(names)}")
+        raise ValueError(f"{role}={given!r} names {count}. The columns are {listed(names)}")
     return found[0]
 
 
@@ -104,10 +128,10 @@ def choose(wanted: Wanted, names: Sequence[str] | None, width: int) -> Columns:
             raise ValueError("several columns are called weight. Choose one with weight=, by its position")
         weight = found[0] if found else None
     elif wanted.weight is not False:
-        weight = _position("weight", wanted.weight, names, width)
+        weight = position_of("weight", wanted.weight, names, width)
     if wanted.source is not None and wanted.target is not None:
-        source = _position("source", wanted.source, names, width)
-        target = _position("target", wanted.target, names, width)
+        source = position_of("source", wanted.source, names, width)
+        target = position_of("target", wanted.target, names, width)
         if wanted.weight is None and weight in (source, target):
             weight = None
     else:
@@ -131,21 +155,18 @@ def _ends(names: Sequence[str] | None, width: int, weight: int | None) -> tuple[
     if names is None:
         free = [place for place in range(width) if place != weight][:2]
     else:
-        # pandas writes its index as a column without a name, or with one of these.
         free = [
             place
             for place, name in enumerate(names)
-            if place != weight
-            and _word(name) not in _WEIGHTS
-            and not re.fullmatch(r"|Unnamed: \d+|__index_level_\d+__", name)
+            if place != weight and _word(name) not in _WEIGHTS and not INDEX.fullmatch(name)
         ]
         if (known := known_ends(names)) and not _may_be_times(known, names, free):
             return known
     if len(free) == 2:
         return free[0], free[1]
-    listed = "" if names is None else f" The columns are {_listed(names)}."
+    given = "" if names is None else f" The columns are {listed(names)}."
     if len(free) < 2:
-        raise ValueError(f"an edge needs a column of sources and one of targets.{listed}".rstrip("."))
+        raise ValueError(f"an edge needs a column of sources and one of targets.{given}".rstrip("."))
     raise ValueError(
-        f"it is not clear which columns hold the edges.{listed} Name them with source= and target="
+        f"it is not clear which columns hold the edges.{given} Name them with source= and target="
     )

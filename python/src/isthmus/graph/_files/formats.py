@@ -7,12 +7,17 @@ from dataclasses import replace
 from typing import Final
 
 from .._kernels.library import NODES_MAX
+from .._notes import Note
+from . import documents
 from .columns import Columns, shown
-from .layout import BLANKS, Format, Layout, Options
+from .converted import layout_of_document
+from .layout import Format, Layout, Options
+from .pajek import pajek
 from .parquet import layout_of_parquet
 from .sample import Line, first_lines
 from .sources import File, examine
 from .tables import layout_of_table
+from .unused import unused_columns
 
 _MATRIX: Final = re.compile(r"\s*%+\s*MatrixMarket\b(.*)", re.IGNORECASE)
 _KONECT: Final = re.compile(r"\s*%\s*(sym|asym|bip)(?:\s+(\w+))?(?:[\s,]+\w+)?\s*$")
@@ -22,17 +27,35 @@ _BY_NETWORKX: Final = "If networkx reads it, use from_networkx"
 _OTHERS: Final = {
     r'\s*(\{\s*("[^"]*"\s*:|$)|\[\s*([\[{]|$))': "JSON. For a hypergraph in HIF, use read_hif",
     r"\s*<(\?xml|graphml|gexf|!doctype|html)": f"XML or HTML. {_BY_NETWORKX}",
-    r"\s*(\*vertices\b|graph\s*\[|(strict )?(di)?graph\b.*\{\s*$)": f"Pajek, GML or DOT. {_BY_NETWORKX}",
+    r"\s*(strict )?(di)?graph\b.*\{\s*$": f"DOT. {_BY_NETWORKX}",
     r"version https://git-lfs": "a pointer of Git LFS. Fetch the file with `git lfs pull`",
+}
+#: How they begin, once comment lines are taken out.
+_BEGINNINGS: Final[dict[Format, str]] = {
+    "graphml": r"(<[?!].*?)?<(\w+:)?graphml\b",
+    "gexf": r"(<[?!].*?)?<(\w+:)?gexf\b",
+    "gml": r'([a-z]\w*\s+("[^"]*"|[\d.]+)\s+)*graph\s*\[',
+    "pajek": r"\*network\b|(.*\n\s*)?\*vertices\b",
+}
+_DOCUMENTS: Final = {
+    "graphml": documents.graphml,
+    "gexf": documents.gexf,
+    "gml": documents.gml,
+    "pajek": pajek,
 }
 _SUFFIXES: Final[dict[str, Format]] = {
     ".graph": "metis", ".metis": "metis", ".mgraph": "metis", ".mtx": "mtx", ".konect": "konect",
-    ".parquet": "parquet",
+    ".parquet": "parquet", ".graphml": "graphml", ".gexf": "gexf", ".gml": "gml",
 }  # fmt: skip
 
 
-def _format_of(file: File, lines: list[Line]) -> Format:
+def format_of(file: File, lines: list[Line]) -> Format:
+    """By the first lines, and then by the extension."""
     top = [line.text for line in lines]
+    beginning = "\n".join(text for text in top if text.lstrip()[:1] not in "#%").lstrip()
+    for name, pattern in _BEGINNINGS.items():
+        if re.match(pattern, beginning, re.IGNORECASE | re.DOTALL):
+            return name
     if any(map(_MATRIX.match, top)):
         return "mtx"
     if any(map(_KONECT.match, top)):
@@ -131,6 +154,8 @@ def _konect(file: File, lines: list[Line], options: Options) -> Layout:
     layout = Layout(
         file, "konect", Columns(0, 1, weight), skip=banner.number, width=width, directed=kind == "asym",
         is_bipartite=kind == "bip",
+        # The format says what these are, so they are no reason for a warning.
+        notes=unused_columns(range(width), (0, 1, weight), options.wanted, lambda _: (), file.name),
     )  # fmt: skip
     if sizes:
         left, right = int(sizes[2]), int(sizes[3])
@@ -140,7 +165,7 @@ def _konect(file: File, lines: list[Line], options: Options) -> Layout:
 
 
 def _snap(file: File, lines: list[Line], options: Options) -> Layout:
-    layout = layout_of_table(file, lines, replace(options, comments=options.comments or "#"))
+    layout = layout_of_table(file, lines, replace(options, format="snap", comments=options.comments or "#"))
     kind = next(filter(None, (_SNAP_KIND.match(line.text) for line in lines)), None)
     counts = next((line for line in lines if _SNAP_COUNTS.match(line.text)), None)
     # In a file that only borrows the comments, ids may be texts that begin with #.
@@ -166,37 +191,23 @@ def _metis(file: File, lines: list[Line], options: Options) -> Layout:
         file, "metis", Columns(0, 1, weight), skip=size.number, width=2 + has_weights, directed=False,
         edge_count=edges, sides=(nodes, nodes), leading=has_sizes + has_node_weights * max([1, *rest[1:]]),
     )  # fmt: skip
+    if layout.leading:
+        layout = replace(
+            layout, notes=(Note("the sizes and weights of nodes are not used", False, file.name),)
+        )
     return _numbered(layout, options, size)
 
 
-def layout_of(name: str, options: Options) -> Layout:
+def layout_of(name: str, options: Options, directed: bool | None = None) -> Layout:
     """The layout of the file at this path."""
     file = examine(name, options.encoding)
     if file.is_parquet:
         return layout_of_parquet(file, options)
     lines = first_lines(file, options)
-    kind = options.format or _format_of(file, lines)
+    kind = options.format or format_of(file, lines)
     if kind == "parquet":
         raise file.error(None, 'this is not Parquet. If it is text, pass format="table"')
-    readers = {"table": layout_of_table, "snap": _snap, "konect": _konect, "mtx": _matrix, "metis": _metis}
-    return readers[kind](file, lines, options)
-
-
-def layout_of_nodes(name: str, options: Options) -> Layout:
-    """The layout of a file with one id in each line. It is read as if each were a loop."""
-    file = examine(name, options.encoding)
-    if file.is_parquet:
-        raise file.error(None, "a file of nodes is text. Read this one, and give its column as nodes=")
-    lines = first_lines(file, Options())
-    has_header = bool(lines) and re.fullmatch(r'"?(node|vertex)?[ _]?(id)?"?', lines[0].text, re.IGNORECASE)
-    has_integers = all(line.text.strip().isdigit() for line in lines[1:] if line.text[0] != "#")
-    if has_integers and lines[1:] and not has_header and options.ids is None and lines[0].text[0].isalpha():
-        cause = (
-            f'{shown(lines[0].text)} stands above integer ids. Remove it, or pass ids="text" if it is a node'
-        )
-        raise file.error(lines[0].number, cause)
-    return Layout(
-        file, "table", Columns(0, 0, None), skip=lines[0].number if has_header else 0, width=1, filled=1,
-        delimiter=BLANKS if file.suffix == ".v" else ",", comments=options.comments, quotes=options.quotes,
-        ids=options.ids, has_integers=has_integers,
-    )  # fmt: skip
+    if kind in _DOCUMENTS:
+        return layout_of_document(file, _DOCUMENTS[kind](file), options, directed)
+    readers = {"snap": _snap, "konect": _konect, "mtx": _matrix, "metis": _metis}
+    return readers.get(kind, layout_of_table)(file, lines, options)

@@ -2,120 +2,122 @@
 
 from __future__ import annotations
 
-import operator
 import os
-from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from collections import Counter
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
-import pyarrow as pa
 
+from .._attributes import attach
 from .._clients import resolve
+from .._notes import Note, announced
 from .._tasks.stored import view_for
 from ..graph import Graph
-from .assembly import assemble, check_repeats
-from .columns import Wanted, choose, shown
-from .numbering import numbered
-from .typed import BadValue, check_alike, ids_of, rows_of
+from .assembly import assemble, check_repeats, repeat_notes
+from .columns import Columns, Wanted, choose, known_ends, listed, positions, weight_name
+from .layout import Options
+from .matrices import resembles_matrix
+from .node_frames import given_nodes
+from .nodes import some_ends
+from .numbering import Rows, numbered
+from .shapes import Frame, first_values, frame_of
+from .strays import stray_notes
+from .typed import BadValue, check_alike, rows_of
+from .unused import has_numbers, unused_columns
 
 if TYPE_CHECKING:
     from ...client import Client
     from .._kernels.building import Repeats
 
 
-class _Frame(NamedTuple):
-    names: list[str] | None
-    width: int
-    column: Callable[[int], Any]
+_AS_EDGES = "Give its entries instead: (*m.nonzero(), m[m != 0]) for an array m"
 
 
-def _is_column(value: object) -> bool:
-    return isinstance(value, (pa.Array, pa.ChunkedArray)) or hasattr(value, "dtype")
+def _is_like_matrix(frame: Frame, edges: Any) -> bool:
+    if (
+        frame.width < 3
+        or not hasattr(edges, "__len__")
+        or isinstance(edges, tuple)
+        or len(edges) != frame.width
+    ):
+        return False
+    if frame.names is not None:
+        return hasattr(edges, "iloc") and list(map(str, edges.index)) == frame.names
+    return resembles_matrix([frame.column(place) for place in range(frame.width)])
 
 
-def _named(labels: Iterable[Any], column: Callable[[int], Any]) -> _Frame:
-    names = list(labels)
-    # A pandas frame that was made without names has the labels 0, 1, …
-    return _Frame(None if names == list(range(len(names))) else list(map(str, names)), len(names), column)
-
-
-def _of_array(edges: Any) -> _Frame:
-    if edges.dtype.names:
-        return _named(edges.dtype.names, lambda place: edges[edges.dtype.names[place]])
-    if edges.shape == (0,):
-        return _Frame(None, 0, edges.__getitem__)
-    if edges.ndim != 2:
-        raise ValueError(f"an array of edges has a row for each, not the shape {edges.shape}")
-    return _Frame(None, edges.shape[1], lambda place: edges[:, place])
-
-
-def _of_rows(edges: Iterable[Any]) -> _Frame:
-    rows = list(edges)
-    if not rows:
-        return _Frame(None, 0, rows.__getitem__)
-    if isinstance(rows[0], Mapping):
-        keys = list(dict.fromkeys(key for row in rows for key in row))
-        return _named(keys, lambda place: [row.get(keys[place]) for row in rows])
-    if not set(map(type, rows)) <= {tuple, list} or len(set(map(len, rows))) > 1:
-        for place, row in enumerate(rows):
-            if not isinstance(row, (tuple, list, np.ndarray)):
-                raise BadValue(place, f"{shown(row)} is not an edge, such as (1, 2) or (1, 2, 0.5)")
-            if len(row) != len(rows[0]):
-                raise BadValue(place, f"the edge {shown(row)} has another length than {shown(rows[0])}")
-    return _Frame(None, len(rows[0]), lambda place: list(map(operator.itemgetter(place), rows)))
-
-
-def _frame(edges: Any) -> _Frame:
-    if isinstance(edges, (str, bytes, os.PathLike)):
-        raise TypeError("from_edges takes a table or a list of edges. For a file, use isthmus.graph.read")
-    if hasattr(edges, "adj") and hasattr(edges, "is_directed"):
-        raise TypeError("for a graph of networkx, use isthmus.graph.from_networkx")
-    if hasattr(edges, "tocoo"):
-        raise TypeError("for a sparse matrix m, give the columns of m.tocoo(): (row, col, data)")
-    if hasattr(edges, "collect_schema") and hasattr(edges, "collect"):
-        edges = edges.collect()
-    if hasattr(edges, "iloc") and hasattr(edges, "columns"):
-        return _named(edges.columns, lambda place: edges.iloc[:, place])
-    if hasattr(edges, "to_series") and hasattr(edges, "columns"):
-        return _named(edges.columns, edges.to_series)
-    if isinstance(edges, np.ndarray):
-        return _of_array(edges)
-    if isinstance(edges, tuple) and edges and all(map(_is_column, edges)):
-        return _Frame(None, len(edges), edges.__getitem__)
-    if hasattr(edges, "__arrow_c_stream__") and not _is_column(edges):
-        table = pa.table(edges)
-        return _named(table.column_names, table.column)
-    # The edge views of networkx are mappings too.
-    if isinstance(edges, dict):
-        if not all(isinstance(key, str) for key in edges):
-            raise TypeError("a dict of edges has the names of the columns as its keys")
-        return _named(edges, list(edges.values()).__getitem__)
-    if not isinstance(edges, Iterable):
-        raise TypeError(f"edges are a table, an array or a list of pairs, not {shown(edges)}")
-    return _of_rows(edges)
-
-
-def _columns(frame: _Frame, wanted: Wanted) -> tuple[Any, Any, Any]:
-    if not frame.width:
-        return [], [], None if wanted.weight is None or wanted.weight is False else []
-    if frame.names is None and wanted.source is None and frame.width > 3:
+def _columns(frame: Frame, wanted: Wanted, is_like_matrix: bool) -> Columns:
+    names = frame.names
+    if frame.has_tuples and names and all(names) and frame.width < 4 and not wanted.names:
+        names = None if known_ends(names) in (None, (0, 1)) else names
+    if is_like_matrix and (names or frame.width > 3):
+        raise ValueError(
+            f"this looks like an adjacency matrix of {frame.width} nodes. {_AS_EDGES}. If each row is an "
+            "edge, say which are its ends with source= and target="
+        )
+    if names is None and wanted.source is None and frame.width > 3:
         raise ValueError(
             f"each edge has {frame.width} values. Say which are its ends with source= and target=, "
             "or give columns as a tuple of arrays: (sources, targets)"
         )
-    if frame.names is None and wanted == Wanted() and frame.width == 3:
+    if names is None and wanted == Wanted() and frame.width == 3:
         wanted = Wanted(weight=2)
-    source, target, weight = choose(wanted, frame.names, frame.width)
-    return frame.column(source), frame.column(target), None if weight is None else frame.column(weight)
+    return choose(wanted, names, frame.width)
 
 
-def nodes_of(nodes: Iterable[Any]) -> pa.Array:
-    """The argument `nodes` as a column of ids."""
-    if isinstance(nodes, (str, bytes)) or not isinstance(nodes, Iterable):
-        raise TypeError(f"nodes is a list or a column of ids, such as range(10), not {shown(nodes)}")
-    return ids_of(
-        np.arange(nodes.start, nodes.stop, nodes.step) if isinstance(nodes, range) else nodes, "node"
+def _are_keys(frame: Frame, rows: Rows) -> bool:
+    """Whether the third values count the edges between two nodes from 0, as in `list(multigraph.edges)`."""
+    if rows.weights is None or not len(rows.weights) or rows.weights[0]:
+        return False
+    seen: Counter[tuple[Any, Any]] = Counter()
+    for source, target, key in zip(*map(frame.column, range(3)), strict=True):
+        if not isinstance(key, (int, np.integer)) or key != seen[source, target]:
+            return False
+        seen[source, target] += 1
+    return True
+
+
+def _left_in_view(edges: Any, wanted: Wanted) -> list[Note]:
+    """`G.edges` maps the edges to attributes, which are not among the rows that it yields."""
+    if not isinstance(edges, Mapping) or not type(edges).__module__.startswith("networkx."):
+        return []
+    records = first_values(edges.values())
+    names = list(dict.fromkeys(name for record in records for name in record))
+    matters = wanted.weight is None and any(has_numbers(record.values()) for record in records)
+    advice = "For weights, give G.edges(data=True) or use from_networkx; for none, pass weight=False"
+    return [Note(f"these attributes of the edges are not used: {listed(names)}. {advice}", matters)] * bool(
+        names
     )
+
+
+def _rows(edges: Any, wanted: Wanted, directed: bool) -> tuple[Rows, str, list[Note]]:
+    """The edges, the name of their weights, and what was not used."""
+    frame = frame_of(edges)
+    if not frame.width:
+        return rows_of([], [], None if wanted.weight is None or wanted.weight is False else []), "weight", []
+    is_like_matrix = wanted.source is None and not wanted.weight and _is_like_matrix(frame, edges)
+    columns = _columns(frame, wanted, is_like_matrix)
+    rows = rows_of(*(None if place is None else frame.column(place) for place in columns))
+    names = frame.names or range(frame.width)
+    notes = [
+        *unused_columns(names, columns, wanted, lambda place: first_values(frame.column(place))),
+        *_left_in_view(edges, wanted),
+        *stray_notes(rows[:2], "position {}".format),
+    ]
+    # Tuples are edges; only lists and arrays are how matrices are written.
+    if is_like_matrix and not isinstance(next(iter(edges)), tuple):
+        cause = f"these are taken as three edges, but may be an adjacency matrix. {_AS_EDGES}"
+        notes.append(Note(f"{cause}. If they are edges, pass weight=2"))
+    elif frame.names is None and wanted == Wanted() and _are_keys(frame, rows):
+        rows = rows._replace(weights=None)
+        cause = "the third values are not used, because they count from 0 like the keys of a multigraph"
+        notes.append(Note(f"{cause}. Pass weight=2 if they are weights, or weight=False"))
+    for place in positions("Type", frame.names or ()) if directed else ():
+        if any(str(kind).casefold() == "undirected" for kind in first_values(frame.column(place))):
+            notes.append(Note("the column Type says Undirected, but is not used. Pass directed=False"))
+            break
+    return rows, weight_name(wanted, frame.names, columns), notes
 
 
 def from_edges(
@@ -125,34 +127,43 @@ def from_edges(
     target: str | int | None = None,
     weight: str | int | bool | None = None,
     directed: bool = True,
-    nodes: Iterable[Any] | None = None,
+    nodes: Any = None,
+    node_id: str | int | None = None,
     repeats: Repeats | None = None,
     client: Client | None = None,
 ) -> Graph:
     """The graph with these edges. Its ids are all integers or all texts.
 
+    `Graph.notes` names what was not used. What may change results is also a `GraphInputWarning`.
+
     Args:
         edges: a table of pandas, Polars or Arrow; a dict of columns; a NumPy array with a row for each edge;
             a tuple of arrays, `(sources, targets)` or `(sources, targets, weights)`; or an iterable of
-            `(source, target)` or `(source, target, weight)`.
+            `(source, target)`, `(source, target, weight)` or `(source, target, {name: value})`.
         source: the column of the sources, by name or by position from 0. It is not needed if there are only
             two columns beside the weights, or if they have names such as "source" and "target".
         target: likewise.
         weight: the column of the weights, or False for none. Default: a column that is called "weight", or
             the last of three columns without names.
         directed: with False, an edge and its reverse are the same.
-        nodes: further ids, for nodes without edges.
+        nodes: further ids, for nodes without edges; or a table of nodes, whose columns become attributes.
+        node_id: the column of that table with the ids. Default: "id", or the one with the ids of the edges.
         repeats: the weight of an edge that is given several times: "sum", "min", "max", "first" or "last".
-            By default it is kept once, and different weights are an error.
+            By default it is kept once, and different weights are an error. Without weights, "sum" counts.
         client: default: the current client, or else an embedded cluster that lasts as long as the program.
 
     Raises:
         ValueError: an id or a weight is missing or of the wrong kind, or the columns are not clear.
     """
     check_repeats(repeats)
-    further = nodes_of(() if nodes is None else nodes)
+    options = Options(Wanted(source, target, weight), node_id=node_id)
+    if isinstance(nodes, (str, os.PathLike)):
+        raise TypeError("here nodes is a table or a list of ids. For a file, use isthmus.graph.read")
+    given = given_nodes(() if nodes is None else nodes, node_id)
     try:
-        rows = rows_of(*_columns(_frame(edges), Wanted(source, target, weight)))
+        rows, name, notes = _rows(edges, options.wanted, directed)
+        table, of_nodes = given.table(lambda: some_ends(rows[:2]))
+        further = table["id"].combine_chunks()
         check_alike(sources=rows.sources, targets=rows.targets, nodes=further)
     except BadValue as error:
         raise ValueError(str(error)) from None
@@ -160,4 +171,8 @@ def from_edges(
     data = view_for(client, "from_edges").submit(
         assemble, [numbered([rows], [further])], bool(directed), repeats
     )
-    return Graph.from_future(client, data)
+    stored = Graph.from_future(client, data).stored
+    stored.weight_name = name
+    notes += [*of_nodes, *attach(stored, table), *repeat_notes(stored.facts.reading.repeats, repeats)]
+    stored.notes = announced(notes)
+    return Graph(stored)

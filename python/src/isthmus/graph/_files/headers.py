@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
+from .._notes import Note
 from .columns import known_ends, shown
 from .layout import BLANKS, INTEGER, NUMBER, Options
 from .limits import TITLE_ROWS_MAX
@@ -30,7 +31,8 @@ def _is_marked(row: Row) -> bool:
     return row.cells[0][:1] in {"#", "%"}
 
 
-def _are_numbers(rows: list[Row], column: int) -> bool:
+def are_numbers(rows: list[Row], column: int) -> bool:
+    """Whether most fields of a column are."""
     cells = [row.cells[column] for row in rows if column < len(row.cells) and not _is_marked(row)]
     # A few ids such as NA, or a line of totals, do not change what the column is.
     return sum(NUMBER.fullmatch(cell) is not None for cell in cells) * 2 > len(cells)
@@ -78,13 +80,13 @@ def _has_header(file: File, first: Row, body: list[Row], delimiter: str | None) 
         return True
     if any(numbers[:2]):
         return False
-    has_numeric_ends = _are_numbers(body, 0) and _are_numbers(body, 1)
+    has_numeric_ends = are_numbers(body, 0) and are_numbers(body, 1)
     if any(numbers):
         if has_numeric_ends:
             raise _unclear(file, first)
         return False
     is_odd = any(cell.casefold() in _MISSING for cell in first.cells)
-    if any(cell and _are_numbers(body, column) for column, cell in enumerate(first.cells)):
+    if any(cell and are_numbers(body, column) for column, cell in enumerate(first.cells)):
         if is_odd or _recurs(first, body):
             raise _unclear(file, first)
         return True
@@ -110,25 +112,25 @@ def _named_header(file: File, rows: list[Row], options: Options) -> int | None:
         above[-1].number < header.number - 1 and (not body or body[0].number == header.number + 1)
     )
     if wanted.names:
-        return place if is_apart or len(alike) <= 2 or _are_numbers(body, 0) else None
+        return place if is_apart or len(alike) <= 2 or are_numbers(body, 0) else None
     ends = known_ends(header.cells) or (0, 1)
-    has_numeric_ends = all(_are_numbers(body, end) for end in ends)
+    has_numeric_ends = all(are_numbers(body, end) for end in ends)
     if not is_apart and not has_numeric_ends:
         # Rows above it may be edges, and this may be one between the words "from" and "to".
-        if options.header or not any(_are_numbers(body, column) for column in range(header.filled)):
+        if options.header or not any(are_numbers(body, column) for column in range(header.filled)):
             return None
         if any(any(_numbers(row)) for row in alike):
             return None
     if options.header is None and any(_numbers(header)):
         return None
     is_certain = [header.cells[end].casefold() for end in ends] == ["source", "target"]
-    is_all_text = not any(_are_numbers(body, column) for column in range(header.filled))
+    is_all_text = not any(are_numbers(body, column) for column in range(header.filled))
     if options.header is None and not is_certain and is_all_text and _recurs(header, body, alike=True):
         raise _unclear(file, header)
     return place
 
 
-def _titles(rows: list[Row]) -> int:
+def title_count(rows: list[Row]) -> int:
     """How many rows at the top have neither the shape of the table nor the numbers of an edge."""
     wide = [row for row in rows if row.filled > 1] or rows
     width, filled = commonest(len(row.cells) for row in wide), commonest(row.filled for row in wide)
@@ -139,11 +141,19 @@ def _titles(rows: list[Row]) -> int:
     return 0
 
 
+def title_notes(file: File, titles: list[Row]) -> tuple[Note, ...]:
+    """Names the rows above a table."""
+    if not titles:
+        return ()
+    text = shown(" ".join(cell for row in titles for cell in row.cells if cell))
+    return (Note(f"{text} is taken as a title, and not used", False, file.place(titles[0].number)),)
+
+
 def table_of(file: File, rows: list[Row], options: Options) -> Table:
     """The header, if there is one, and the rows below it."""
     place = None if options.header is False else _named_header(file, rows, options)
     if place is None:
-        start = _titles(rows)
+        start = title_count(rows)
         if options.header is not None:
             has_header = options.header
         else:
@@ -160,7 +170,7 @@ def table_of(file: File, rows: list[Row], options: Options) -> Table:
 def _check_titles(file: File, titles: list[Row], body: list[Row]) -> None:
     """Without a header below them, titles must not look like damaged edges."""
     for row in titles:
-        if not _is_marked(row) and (any(_numbers(row)) or not _are_numbers(body, 0)):
+        if not _is_marked(row) and (any(_numbers(row)) or not are_numbers(body, 0)):
             raise file.error(
                 row.number,
                 f"{shown(' '.join(row.cells))} does not have the {body[0].filled} fields of the rows below. "

@@ -7,10 +7,15 @@ import re
 from dataclasses import dataclass, field
 from typing import Final, Literal, get_args
 
+import pyarrow as pa
+
+from .._notes import Note
 from .columns import Columns, Wanted
 from .sources import File
 
-Format = Literal["table", "parquet", "snap", "konect", "mtx", "metis"]
+Format = Literal[
+    "table", "parquet", "snap", "konect", "mtx", "metis", "matrix", "graphml", "gexf", "gml", "pajek"
+]
 IdKind = Literal["integer", "text"]
 
 #: As a delimiter, this stands for any run of spaces and tabs.
@@ -20,7 +25,11 @@ NUMBER: Final = re.compile(r"[+-]?(\d+([.,]\d+)*\.?|[.,]\d+)([eE][+-]?\d+)?", re
 #: What becomes of integers in a spreadsheet, or in a column of floats.
 RESPELLED: Final = r"^-?[0-9]+(\.0+|(\.[0-9]+)?[eE][+-][0-9]+)$"
 #: What R, spreadsheets and databases write for a missing value.
-MISSING: Final = r"^(NA|#N/A|\\N)$"
+MARKS: Final = (
+    "NA", "N/A", "n/a", "#N/A", "<NA>", "\\N", "NULL", "Null", "null", "(null)", "None", "NaN", "nan",
+    "#REF!", "#VALUE!", "-", "?",
+)  # fmt: skip
+MISSING: Final = f"^({'|'.join(map(re.escape, MARKS))})$"
 #: How comments usually begin, and how ids rarely do.
 REMARK: Final = re.compile(r"[ \t]*[#%]+( |$)")
 
@@ -39,8 +48,11 @@ class Options:
     decimal: str | None = None
     encoding: str | None = None
     ids: IdKind | None = None
+    node_id: str | int | None = None
 
     def __post_init__(self) -> None:
+        if not isinstance(self.node_id, str | None) and (type(self.node_id) is not int or self.node_id < 0):
+            raise TypeError(f"node_id is the name of a column or its position from 0, not {self.node_id!r}")
         for name, allowed in (
             ("format", get_args(Format)),
             ("ids", get_args(IdKind)),
@@ -114,3 +126,9 @@ class Layout:
     """The number of rows in each group of a Parquet file."""
     leading: int = 0
     """The numbers before the neighbours in a line of METIS."""
+    weight_name: str = "weight"
+    refuses_weights: bool = False
+    """Whether the first dicts of networkx have no weights, so that a later one would be lost."""
+    notes: tuple[Note, ...] = ()
+    nodes: pa.Table | None = None
+    """The ids and the attributes, if the file lists its nodes."""

@@ -31,3 +31,20 @@ UNIX_TIMES: Final = range(631_152_000, 2_240_611_200)
 COUNTED_EDGES_MIN: Final = 3
 #: A value in an error message is cut after so many characters.
 SHOWN_CHARACTERS: Final = 60
+#: A message lists so many columns, words or files.
+SHOWN_NAMES: Final = 20
+#: Among integer ids, so many different words are few; so is one for each so many different integers.
+FEW_WORDS: Final = 10
+INTEGERS_PER_WORD: Final = 20
+#: The ids of the edges in so much text show which column of a table of nodes has the ids.
+SAMPLE_BYTES: Final = 1 << 16
+#: The rows of a text file that are Python objects at one time.
+ROWS_PER_BATCH: Final = 1 << 16
+#: What is read as a whole, once unpacked. As Python objects, it takes up to some twenty times as much.
+DOCUMENT_BYTES_MAX: Final = 256 << 20
+#: One line of Pajek declares any number of nodes, and each becomes an object.
+DOCUMENT_NODES_MAX: Final = 1 << 24
+#: The most that Excel has. A damaged sheet may name any row, and all before it are visited.
+SHEET_ROWS_MAX: Final = 1 << 20
+#: A square table of numbers without names that is so wide is hardly a list of edges, whatever its values.
+MATRIX_WIDTH_MIN: Final = 8

@@ -10,14 +10,18 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pyarrow as pa
 
+from .._data import Span
+from .._notes import Note
 from .._tasks.progress import Bar
 from .._tasks.stored import view_for
 from .assembly import check_repeats
 from .errors import CutInQuotes, FileNotShared, GraphFileError
-from .frames import nodes_of
 from .layout import Layout, Options
+from .limits import SHOWN_NAMES
+from .node_frames import GivenNodes, given_nodes
+from .nodes import NodeTable
 from .numbering import Edges, numbered
-from .pieces import Piece, edges_in, pieces_of, places_of, read_piece
+from .pieces import Piece, edges_in, pieces_of, places_of, read_piece, strays_in
 from .plans import Path, Plan, further_nodes, patterns_of, plan_of
 
 if TYPE_CHECKING:
@@ -35,8 +39,7 @@ class Request:
     options: Options
     directed: bool | None
     repeats: Repeats | None
-    nodes: pa.Array
-    node_file: str | None
+    nodes: str | GivenNodes | None
 
     @classmethod
     def of(
@@ -46,15 +49,15 @@ class Request:
         check_repeats(repeats)
         if directed is not None and not isinstance(directed, bool):
             raise TypeError(f"directed is True, False or None, not {directed!r}")
-        node_file = patterns_of(nodes)[0] if isinstance(nodes, (str, os.PathLike)) else None
-        further = nodes_of(() if nodes is None or node_file else nodes)
-        if options.ids == "text":
-            further = further.cast(pa.large_string())
-        return cls(patterns_of(paths), options, directed, repeats, further, node_file)
+        if isinstance(nodes, (str, os.PathLike)):
+            nodes = patterns_of(nodes)[0]
+        elif nodes is not None:
+            nodes = given_nodes(nodes, options.node_id)
+        return cls(patterns_of(paths), options, directed, repeats, nodes)
 
-    def plan(self, client: Client) -> Plan:
+    def plan(self, client: Client) -> tuple[Plan, NodeTable]:
         """Looks at the files here. If they are not here, a worker may have them."""
-        arguments = self.options, self.directed, self.node_file, self.repeats
+        arguments = self.options, self.directed, self.nodes, self.repeats
         try:
             return plan_of(self.patterns, *arguments)
         except FileNotFoundError as error:
@@ -166,6 +169,21 @@ def load_nodes(client: Client, plan: Plan, nodes: pa.Array) -> Future[Edges] | E
     return client.put(further_nodes(plan, nodes)) if isinstance(future.exception(), FileNotShared) else future
 
 
+def doubt_notes(client: Client, plan: Plan, doubts: Iterable[Span]) -> list[Note]:
+    """The odd ids in the first such piece of each file."""
+    layouts = {layout.file.name: layout for layout in (*plan.node_files, *plan.layouts)}
+    firsts: dict[str, Piece] = {}
+    for name, start, end in doubts:
+        firsts.setdefault(name, Piece(layouts[name], start, end))
+    notes: list[Note] = []
+    for piece in list(firsts.values())[:SHOWN_NAMES]:
+        try:
+            notes += view_for(client, "read").submit(strays_in, piece).result()
+        except FileNotShared:
+            notes += strays_in(piece)
+    return notes
+
+
 def located(client: Client, plan: Plan, error: RepeatedEdge) -> Exception:
     """The error of an edge with different weights, with the lines that have them."""
     found: list[tuple[Layout, int, float]] = []
@@ -179,7 +197,7 @@ def located(client: Client, plan: Plan, error: RepeatedEdge) -> Exception:
         for second, line, weight in found:
             first, first_line, first_weight = found[0]
             if weight != first_weight:
-                place = f"{'row' if first.file.is_parquet else 'line'} {first_line}"
+                place = f"{first.file.unit} {first_line}"
                 return second.file.error(
                     line,
                     f"the edge from {error.source!r} to {error.target!r} has the weight {weight}, but "

@@ -11,7 +11,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from .._data import Floats, Nodes
+from .._data import Floats, Nodes, Span
 from .._ids import column
 from .._kernels.library import NODES_MAX
 from .limits import LOOKUP_RUN, TABLE_ENTRIES_PER_ID
@@ -33,6 +33,7 @@ class Edges:
     sources: Nodes
     targets: Nodes
     weights: Floats | None
+    doubts: tuple[Span, ...] = ()
 
 
 def values_of(array: pa.Array) -> NDArray[Any]:
@@ -132,7 +133,8 @@ def merged(parts: Sequence[Edges]) -> Edges:
         _look_up(table, part.sources, sources[start:end])
         _look_up(table, part.targets, targets[start:end])
         first_id, start = first_id + len(part.ids), end
-    return Edges(ids, sources, targets, _joined([part.weights for part in parts]))
+    doubts = tuple(span for part in parts for span in part.doubts)
+    return Edges(ids, sources, targets, _joined([part.weights for part in parts]), doubts)
 
 
 def _joined(weights: list[Floats | None]) -> Floats | None:

@@ -9,12 +9,13 @@ from typing import Any, Final
 
 import pyarrow as pa
 
-from .columns import choose
+from .columns import choose, weight_name
 from .errors import FileNotShared
 from .layout import Layout, Options
 from .numbering import Rows, is_text
 from .sources import File, open_raw
 from .typed import BadValue, ids_of, weights_of
+from .unused import unused_columns
 from .words import integers_in
 
 #: The rows that are converted at once; about as many as a block of text has.
@@ -34,10 +35,17 @@ def _opened(file: File) -> Iterator[Any]:
         raise file.error(None, f"the Parquet data is damaged or cut off: {error}") from None
 
 
+def whole_table(file: File) -> pa.Table:
+    """All rows and columns."""
+    with _opened(file) as table:
+        return table.read(use_threads=False)
+
+
 def layout_of_parquet(file: File, options: Options) -> Layout:
     """The columns and the row groups of the file."""
     with _opened(file) as table:
         names, groups = tuple(table.schema_arrow.names), range(table.metadata.num_row_groups)
+        types = table.schema_arrow.types
         sizes = tuple(table.metadata.row_group(group).num_rows for group in groups)
     try:
         columns = choose(options.wanted, names, len(names))
@@ -45,7 +53,11 @@ def layout_of_parquet(file: File, options: Options) -> Layout:
         raise file.error(None, str(error)) from None
     if any(names.count(names[place]) > 1 for place in columns if place is not None):
         raise file.error(None, "several columns have the same name")
-    return Layout(file, "parquet", columns, names, width=len(names), ids=options.ids, row_groups=sizes)
+    return Layout(
+        file, "parquet", columns, names, width=len(names), ids=options.ids, row_groups=sizes,
+        weight_name=weight_name(options.wanted, names, columns),
+        notes=unused_columns(names, columns, options.wanted, lambda at: pa.nulls(0, types[at]), file.name),
+    )  # fmt: skip
 
 
 def _ids(values: pa.Array, role: str, layout: Layout) -> pa.Array:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
-from functools import partial
+from dataclasses import dataclass, replace
+from functools import cache, partial
 from typing import Any
 
 import numpy as np
@@ -13,14 +13,16 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from .._ids import column
+from .._notes import Note
 from .cells import Cells, careful_cells, quick_cells, unclosed, without_attributes
 from .errors import BadLine, CutInQuotes
 from .layout import Layout
-from .limits import BLOCK_BYTES, PIECE_ROWS
+from .limits import BLOCK_BYTES, FEW_WORDS, PIECE_ROWS
 from .metis import metis_rows
 from .numbering import Edges, Rows, merged, numbered, values_of
 from .parquet import parquet_rows
 from .sources import blocks, line_count, lines_of
+from .strays import stray_notes, strays
 from .typed import BadValue
 from .words import ids_in, weights_in
 
@@ -99,9 +101,13 @@ def _parsed(block: bytes, layout: Layout) -> tuple[Rows | None, bytes]:
 def _text_rows(piece: Piece, size: int) -> Iterator[Block]:
     layout, file = piece.layout, piece.layout.file
 
+    @cache
+    def lines_before() -> int:
+        """Only a message needs the number of lines before this piece."""
+        return sum(map(line_count, blocks(file, 0, piece.start))) if piece.start else 0
+
     def in_file(line: int) -> int:
-        # Only an error needs the number of lines before this piece.
-        return 1 + line + (sum(map(line_count, blocks(file, 0, piece.start))) if piece.start else 0)
+        return 1 + line + lines_before()
 
     def line_of(block: bytes, first: int, row: int) -> int:
         lines = careful_cells(block, layout).lines
@@ -115,9 +121,9 @@ def _text_rows(piece: Piece, size: int) -> Iterator[Block]:
             first += len(above)
         if not block:
             continue
-        if layout.has_attributes:
-            block = without_attributes(block, layout)
         try:
+            if layout.has_attributes:
+                block = without_attributes(block, layout)
             rows, rest = _parsed(block, layout)
         except BadLine as error:
             raise file.error(in_file(first + error.line), error.cause) from None
@@ -143,14 +149,36 @@ def edges_in(piece: Piece, most: int = PIECE_ROWS) -> Iterator[Edges]:
     """The edges of a piece in one or more parts, each of which ends when it has `most` edges."""
     empty = column(np.empty(0, np.int64))
     none = Rows(empty, empty, None if piece.layout.columns.weight is None else np.empty(0))
-    waiting, count = [none], 0
+    waiting, count, layout, has_strays = [none], 0, piece.layout, False
     for rows, _ in rows_in(piece):
+        if layout.ids is None and not has_strays:
+            has_strays = any(strays(ids, layout.has_integers) for ids in rows[:2])
         if count >= most:
             yield numbered(waiting)
             waiting, count = [none], 0
         waiting.append(rows)
         count += len(rows.sources)
-    yield numbered(waiting)
+    yield replace(numbered(waiting), doubts=((layout.file.name, piece.start, piece.end),) * has_strays)
+
+
+def strays_in(piece: Piece) -> list[Note]:
+    """Names the first ids that `edges_in` has doubted. Their lines cost too much to find in every piece."""
+    file = piece.layout.file
+
+    def where(line_of: Callable[[int], int], row: int) -> str:
+        return f"{file.unit} {line_of(row)}"
+
+    notes: list[Note] = []
+    named: set[str] = set()
+    expects_integers = piece.layout.has_integers
+    for rows, line_of in rows_in(piece):
+        words = {stray.word for ids in rows[:2] for stray in strays(ids, expects_integers)}
+        if words - named:
+            notes += stray_notes(rows[:2], partial(where, line_of), file.name, expects_integers)
+            named |= words
+        if len(named) >= FEW_WORDS:
+            break
+    return notes
 
 
 def read_piece(piece: Piece) -> Edges:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -12,10 +14,14 @@ import pyarrow as pa
 
 from .._ids import column
 from .columns import known_ends, shown
-from .formats import layout_of, layout_of_nodes
+from .formats import layout_of
 from .layout import Layout, Options
+from .limits import SAMPLE_BYTES
+from .node_files import nodes_in
+from .node_frames import GivenNodes
+from .nodes import NodeTable, joined, some_ends
 from .numbering import Edges, numbered
-from .pieces import Piece, read_piece, side_ids
+from .pieces import Piece, read_piece, rows_in, side_ids
 from .sources import matches
 
 if TYPE_CHECKING:
@@ -92,13 +98,14 @@ def plan_of(
     patterns: Sequence[str],
     options: Options,
     directed: bool | None,
-    nodes: str | None,
+    nodes: str | GivenNodes | None,
     repeats: Repeats | None,
-) -> Plan:
-    """The plan for these paths, folders and patterns. `nodes` is the path of a file of nodes."""
+) -> tuple[Plan, NodeTable]:
+    """The plan for these paths, folders and patterns; and the nodes that are known by now, with all notes."""
     # A file that two patterns match counts once.
     names = {os.path.realpath(name): name for pattern in patterns for name in matches(pattern)}
-    layouts = tuple(layout_of(name, options) for name in names.values())
+    of_edges = options if nodes is None else replace(options, node_id=None)
+    layouts = tuple(layout_of(name, of_edges, directed) for name in names.values())
     filled = [layout for layout in layouts if layout.width]
     for other in filled[1:]:
         _check_alike(filled[0], other)
@@ -116,25 +123,53 @@ def plan_of(
                 None, f"it and {saying[0].file.name} are not both directed or both undirected"
             )
     is_undirected = bool(saying) and not saying[0].directed
-    if nodes is None:
+    if not isinstance(nodes, str):
         # Graphalytics keeps the nodes beside the edges.
         node_names = [name[:-1] + "v" for name in names.values() if name.endswith(".e")]
         node_names = [name for name in node_names if os.path.exists(name)]
     else:
         node_names = matches(nodes)
     directed = not is_undirected if directed is None else directed
-    node_files = tuple(layout_of_nodes(name, options) for name in node_names)
-    return Plan(layouts, node_files, directed, is_undirected or not directed, repeats)
+    node_files, known = _nodes(layouts, node_names, None if isinstance(nodes, str) else nodes, options)
+    layouts = tuple(replace(layout, nodes=None) for layout in layouts)
+    return Plan(layouts, node_files, directed, is_undirected or not directed, repeats), known
+
+
+def _nodes(
+    layouts: Sequence[Layout], names: list[str], given: GivenNodes | None, options: Options
+) -> tuple[tuple[Layout, ...], NodeTable]:
+    """The plain lists of nodes, which a task reads, and the nodes from all other sources."""
+
+    @cache
+    def ends() -> set[str]:
+        first = itertools.islice(
+            (rows for one in layouts for rows, _ in rows_in(Piece(one), SAMPLE_BYTES)), 1
+        )
+        return some_ends(ids for rows in first for ids in rows[:2])
+
+    found = [nodes_in(name, options, ends(), bool(layouts[0].names)) for name in names]
+    found += [] if given is None else [given.table(ends)]
+    found += [NodeTable(layout.nodes) for layout in layouts if layout.nodes is not None]
+    if options.node_id is not None and not found:
+        raise ValueError("node_id= is a column of the table of nodes, but there is none. Pass it as nodes=")
+    lists = tuple(one for one in found if isinstance(one, Layout))
+    none = NodeTable(pa.Table.from_arrays([column(np.empty(0, np.int64))], ["id"]))
+    table, notes = joined([one for one in found if isinstance(one, NodeTable)] or [none])
+    if options.ids == "text":
+        table = table.set_column(0, "id", table["id"].cast(pa.large_string()))
+    of_files = [note for layout in (*layouts, *lists) for note in (*layout.file.notes, *layout.notes)]
+    return lists, NodeTable(table, [*dict.fromkeys(of_files), *notes])
 
 
 def further_nodes(plan: Plan, nodes: pa.Array) -> Edges:
     """The nodes that exist without any edge: `nodes`, those of the files of nodes, and the declared ones."""
-    columns = [nodes, *(read_piece(Piece(layout)).ids for layout in plan.node_files)]
+    parts = [read_piece(Piece(layout)) for layout in plan.node_files]
+    columns = [nodes, *(part.ids for part in parts)]
     for layout in plan.layouts:
         for side, count in enumerate((layout.sides or ())[: 1 + layout.is_bipartite]):
             ids = column(np.arange(1, count + 1, dtype=np.int64))
             columns.append(side_ids(ids, side) if layout.is_bipartite else ids)
-    return numbered([], columns)
+    return replace(numbered([], columns), doubts=tuple(span for part in parts for span in part.doubts))
 
 
 def check_count(layout: Layout, count: int) -> None:

@@ -8,18 +8,20 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
+from .._attributes import attach
 from .._clients import resolve
 from .._data import GraphData
 from .._kernels.library import RepeatedEdge
+from .._notes import announced
 from .._tasks.progress import Bar
 from .._tasks.stored import view_for
 from ..graph import Graph
 from . import limits
-from .assembly import assemble
+from .assembly import assemble, repeat_notes
 from .columns import Wanted
 from .errors import FileNotShared
 from .layout import Format, IdKind, Options
-from .loading import Loader, Request, load_nodes, located
+from .loading import Loader, Request, doubt_notes, load_nodes, located
 from .numbering import Edges
 from .pieces import Piece, pieces_of, read_piece
 from .plans import Path, Plan, check_count, further_nodes
@@ -61,7 +63,8 @@ def read(
     target: str | int | None = None,
     weight: str | int | bool | None = None,
     directed: bool | None = None,
-    nodes: Iterable[Any] | Path | None = None,
+    nodes: Any = None,
+    node_id: str | int | None = None,
     repeats: Repeats | None = None,
     format: Format | None = None,  # noqa: A002 - as in other libraries
     header: bool | None = None,
@@ -75,21 +78,26 @@ def read(
     progress: bool | None = None,
     client: Client | None = None,
 ) -> Graph:
-    """The graph in CSV, TSV, Parquet, SNAP, KONECT, Matrix Market or METIS, which may be compressed.
+    """The graph in a table, a matrix or a format for graphs, which may be compressed or in a zip archive.
 
     Most files need no other argument. If one can be read in two ways, the error names the argument to give.
+    `Graph.notes` names what was not used. What may change results is also a `GraphInputWarning`.
 
     Args:
-        paths: a file, a folder, a pattern such as "part-*.csv", or a list of these.
+        paths: a file, a folder, a pattern such as "part-*.csv", or a list of these. "book.xlsx/Edges" is a
+            sheet, and "data.zip/edges.csv" a member.
         source: the column of the sources, by name or by position from 0.
         target: likewise.
         weight: the column of the weights, or False for none. Default: what the format says, a column that
             is called "weight", or the last of three unnamed columns if it has fractions.
         directed: default: what the file says, or else True.
-        nodes: further ids, for nodes without edges; or the path of a file with one in each line.
+        nodes: further ids, for nodes without edges; or a table of nodes, whose columns become attributes.
+            Both may be a file.
+        node_id: the column of that table with the ids. Default: "id", or the one with the ids of the edges.
         repeats: the weight of an edge that is given several times: "sum", "min", "max", "first" or "last".
-            By default it is kept once, and different weights are an error.
-        format: "table", "parquet", "snap", "konect", "mtx" or "metis".
+            By default it is kept once, and different weights are an error. Without weights, "sum" counts.
+        format: "table", "parquet", "snap", "konect", "mtx", "metis", "matrix", "graphml", "gexf", "gml" or
+            "pajek".
         header: whether the table begins with the names of its columns.
         delimiter: the character between fields; " " stands for any run of spaces and tabs.
         comments: the text with which comment lines begin, or "" if there are none.
@@ -116,11 +124,17 @@ def read(
         decimal,
         encoding,
         ids,
+        node_id,
     )
     request = Request.of(paths, options, directed, nodes, repeats)
     client = resolve(client)
-    plan = request.plan(client)
+    plan, known = request.plan(client)
     try:
-        return _graph(client, plan, request.nodes, progress)
+        stored = _graph(client, plan, known.table["id"].combine_chunks(), progress).stored
     except RepeatedEdge as error:
         raise located(client, plan, error) from None
+    stored.weight_name = next((layout.weight_name for layout in plan.layouts if layout.width), "weight")
+    count, doubts = stored.facts.reading
+    notes = [*known.notes, *doubt_notes(client, plan, doubts), *attach(stored, known.table)]
+    stored.notes = announced(notes + repeat_notes(count, repeats))
+    return Graph(stored)

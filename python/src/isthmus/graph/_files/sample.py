@@ -6,15 +6,16 @@ import csv
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from typing import Final, NamedTuple
 
-from .columns import Wanted, known_ends, positions
+from .columns import Wanted, known_ends, positions, shown
 from .layout import BLANKS, NUMBER, REMARK, Options
 from .limits import SAMPLE_ROWS, TITLE_ROWS_MAX
 from .sources import File, blocks, lines_of
 
 #: In the order in which they are unlikely to occur inside a field.
-_DELIMITERS: Final = "\t;|," + BLANKS
+DELIMITERS: Final = "\t;|," + BLANKS
 #: What surrounds a value without being part of it. Files that were joined have a BOM in the middle.
 PADDING: Final = " \t\xa0\ufeff"
 ATTRIBUTES: Final = re.compile(r" \{('.*)?\}$")
@@ -64,6 +65,12 @@ def is_remark(text: str, comments: str | None) -> bool:
     return bool(comments) and text.lstrip(" \t").startswith(comments)
 
 
+def unclear_comment(text: str) -> str:
+    """The cause for a line that may be a comment."""
+    mark = text.lstrip()[0]
+    return f'{shown(text)} may be a comment or an edge. Say which, with comments="{mark}" or comments=""'
+
+
 def reader(
     texts: Iterable[str], delimiter: str, quotes: bool, *, strict: bool = False
 ) -> Iterator[list[str]]:
@@ -86,6 +93,19 @@ def split(lines: list[Line], delimiter: str, quotes: bool) -> list[Row]:
     except csv.Error:
         rows.append(Row(lines[taken].number, lines[taken].text.split(delimiter)))
     return [row for row in rows if any(row.cells)]
+
+
+def decimal_of(weights: list[str], delimiter: str) -> str:
+    """A comma, if it cannot be one between thousands."""
+    has_fraction = any(re.fullmatch(r"[+-]?(\d*,(\d\d?|\d{4,})|0,\d+)([eE].*)?", cell) for cell in weights)
+    return "," if has_fraction and delimiter != "," and not any("." in cell for cell in weights) else "."
+
+
+def said_delimiter(options: Options, lines: list[Line]) -> tuple[Options, list[Line]]:
+    """Excel reads the delimiter from a first line such as `sep=;`."""
+    if lines and (said := re.fullmatch(r'"?sep=([,;|\t])"?[,;|\t]*', lines[0].text, re.IGNORECASE)):
+        return replace(options, delimiter=options.delimiter or said[1]), lines[1:]
+    return options, lines
 
 
 def commonest(counts: Iterable[int]) -> int:
@@ -127,10 +147,10 @@ def _fit(rows: list[Row], delimiter: str, options: Options) -> _Fit:
 
 def delimiter_of(file: File, lines: list[Line], options: Options) -> tuple[str, list[Row]]:
     """The delimiter that gives the most regular table, and the rows of that."""
-    if options.delimiter is not None:
-        return options.delimiter, split(lines, options.delimiter, options.quotes)
+    if known := file.delimiter or options.delimiter:
+        return known, split(lines, known, options.quotes)
     text = "".join(line.text for line in lines)
-    tables = {one: split(lines, one, options.quotes) for one in _DELIMITERS if one in text} or {
+    tables = {one: split(lines, one, options.quotes) for one in DELIMITERS if one in text} or {
         BLANKS: split(lines, BLANKS, options.quotes)
     }
     if len(tables) == 1:

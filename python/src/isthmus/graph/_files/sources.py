@@ -12,6 +12,7 @@ import io
 import lzma
 import os
 import stat
+import zipfile
 import zlib
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -21,11 +22,16 @@ from typing import IO, Any, Final
 import numpy as np
 import pyarrow as pa
 
+from .._notes import Note
+from .archives import TOO_LARGE, member_of, sheet_of, split_path
+from .columns import listed
 from .errors import FileNotShared, GraphFileError
-from .limits import BLOCK_BYTES, LINE_BYTES_MAX
+from .limits import BLOCK_BYTES, DOCUMENT_BYTES_MAX, LINE_BYTES_MAX
 
 _COMPRESSIONS: Final = {
     b"\x1f\x8b": "gzip",
+    b"PK\x03\x04": "zip",
+    b"PK\x05\x06": "zip",
     b"\xfd7zXZ\0": "xz",
     b"\x28\xb5\x2f\xfd": "zstd",
     **{b"BZh%d%b" % (level, rest): "bz2" for level in range(1, 10) for rest in (b"1AY&SY", b"\x17rE8P\x90")},
@@ -51,21 +57,32 @@ class File:
     size: int
     modified: int
     content: bytes | None = None
-    """All of a pipe, which cannot be read twice."""
+    """All of a pipe, which cannot be read twice; or what the file was converted to."""
     compression: str = ""
     encoding: str = "utf-8"
     is_parquet: bool = False
     can_be_cut: bool = False
+    member: str = ""
+    """What is read of a zip archive."""
+    delimiter: str | None = None
+    """That of the text which a sheet was converted to."""
+    unit: str = "line"
+    """What the numbers in its errors count."""
+    notes: tuple[Note, ...] = ()
 
     @property
     def suffix(self) -> str:
         """The extension in lower case, apart from that of a compression."""
-        suffixes = [one.lower() for one in Path(self.name).suffixes]
+        suffixes = [one.lower() for one in Path(self.member or self.name).suffixes]
         return next((one for one in reversed(suffixes) if one not in {".gz", ".bz2", ".xz", ".zst"}), "")
 
     def error(self, line: int | None, cause: str) -> GraphFileError:
         """An error at this line."""
-        return GraphFileError(self.name, line, cause, "row" if self.is_parquet else "line")
+        return GraphFileError(self.name, line, cause, self.unit)
+
+    def place(self, line: int) -> str:
+        """This line, for a note."""
+        return f"{self.name}, {self.unit} {line}"
 
 
 def matches(pattern: str) -> list[str]:
@@ -75,7 +92,7 @@ def matches(pattern: str) -> list[str]:
         inside = [path for path in Path(pattern).rglob("*") if path.is_file()]
         found = [str(one) for one in inside if not any(p[0] in "._" for p in one.relative_to(pattern).parts)]
         cause = "the folder has no files"
-    elif os.path.exists(pattern):
+    elif os.path.exists(split_path(pattern)[0]):
         return [pattern]
     else:
         found = [path for path in glob.glob(pattern, recursive=True) if not os.path.isdir(path)]
@@ -87,22 +104,45 @@ def matches(pattern: str) -> list[str]:
 
 def examine(name: str, encoding: str | None) -> File:
     """Look at the beginning of a file. Its content tells what it is; names are often wrong."""
-    with open(name, "rb") as raw:
+    path, inner = split_path(name)
+    with open(path, "rb") as raw:
         status = os.fstat(raw.fileno())
         content = None if stat.S_ISREG(status.st_mode) else raw.read()
         head = raw.read(_HEAD_BYTES) if content is None else content[:_HEAD_BYTES]
     size = status.st_size if content is None else len(content)
+    return _examined(
+        File(name, os.path.realpath(path), size, status.st_mtime_ns, content), head, inner, encoding
+    )
+
+
+def _examined(file: File, head: bytes, inner: str | None, encoding: str | None) -> File:
     compression = next((kind for magic, kind in _COMPRESSIONS.items() if head.startswith(magic)), "")
-    file = File(name, os.path.realpath(name), size, status.st_mtime_ns, content, compression)
     if head.startswith(b"PAR1") and b"\0" in head:
-        return replace(file, is_parquet=True)
+        return replace(file, compression="", is_parquet=True, unit="row")
+    if compression == "zip":
+        with open_raw(file) as raw:
+            member, others = member_of(file.name, raw, inner)
+            if member is None:
+                text = sheet_of(file.name, raw, inner)
+                return replace(file, content=text, compression="", delimiter="\t", unit="row")
+        if file.member:
+            raise file.error(None, "this is an archive inside another. Unpack it")
+        notes = (
+            (Note(f"these files in it are not used: {listed(others)}", False, file.name),) if others else ()
+        )
+        file = replace(file, member=member, notes=notes)
+    file = replace(file, compression=compression)
     if compression:
-        with _unpacked(file) as stream:
+        with unpacked(file) as stream:
             head = stream.read(_HEAD_BYTES)
+    if compression == "zip" and head.startswith((b"PAR1", *_COMPRESSIONS)):
+        return _examined(replace(file, content=whole(file)), head, None, encoding)
+    if head.startswith(b"\xd0\xcf\x11\xe0"):
+        raise file.error(None, "this is an old workbook, or one with a password. Save it as xlsx or CSV")
     marked = next((kind for mark, kind in _MARKS.items() if head.startswith(mark)), None)
     encoding = marked or codecs.lookup(encoding or "utf-8").name.removesuffix("-sig")
     if head.startswith(b"PK\x03\x04") or (head[257:262] == b"ustar" and b"\0" in head):
-        raise file.error(None, "this is an archive or a workbook. Unpack it, or save the sheet as CSV")
+        raise file.error(None, "this is an archive, but no plain zip. Unpack it")
     if encoding == "utf-8" and b"\0" in head[: head.find(b"\n") + 1 or None]:
         raise file.error(None, "this is neither text nor Parquet. If it is UTF-16, pass encoding=")
     can_be_cut = not compression and encoding == "utf-8" and b"\n" in head
@@ -127,21 +167,48 @@ def open_raw(file: File) -> IO[bytes]:
 
 
 @contextlib.contextmanager
-def _unpacked(file: File) -> Iterator[Any]:
+def unpacked(file: File) -> Iterator[Any]:
+    """The bytes of the file without their compression."""
     openers: dict[str, Any] = {
         "": contextlib.nullcontext,
         "gzip": gzip.open,
         "bz2": bz2.open,
         "xz": lzma.open,
         "zstd": lambda raw: pa.CompressedInputStream(raw, "zstd"),
+        "zip": lambda raw: zipfile.ZipFile(raw).open(file.member),  # noqa: SIM115 - see below
     }
-    with open_raw(file) as raw, openers[file.compression](raw) as stream:
+    with open_raw(file) as raw:
         try:
-            yield stream
-        except (OSError, EOFError, zlib.error, lzma.LZMAError) as error:
+            with openers[file.compression](raw) as stream:
+                yield stream
+        except (
+            OSError,
+            EOFError,
+            zlib.error,
+            lzma.LZMAError,
+            zipfile.BadZipFile,
+            NotImplementedError,
+            UnicodeError,
+        ) as error:
             if not file.compression:
                 raise
             raise file.error(None, f"the {file.compression} data is damaged or cut off: {error}") from None
+
+
+def whole(file: File) -> bytes:
+    """All bytes, for a format that cannot be read in parts."""
+    content = io.BytesIO()
+    for chunk in _chunks(file, 0, None, BLOCK_BYTES):
+        content.write(chunk)
+        if content.tell() > DOCUMENT_BYTES_MAX:
+            raise file.error(None, TOO_LARGE)
+    return content.getvalue()
+
+
+def whole_text(file: File) -> str:
+    """Likewise as a text, whose lines end with LF."""
+    text = b"".join(_as_utf8(file, iter([whole(file)]))).decode("utf-8-sig")
+    return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
 def _line_start(stream: IO[bytes], offset: int) -> int:
@@ -151,7 +218,7 @@ def _line_start(stream: IO[bytes], offset: int) -> int:
 
 
 def _chunks(file: File, start: int, end: int | None, size: int) -> Iterator[bytes]:
-    with _unpacked(file) as stream:
+    with unpacked(file) as stream:
         left = 1 << 62
         if start or end is not None:
             last = file.size if end is None else _line_start(stream, end)

@@ -5,12 +5,26 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from .columns import Columns, Wanted, choose, known_ends, positions, shown
-from .headers import Table, check_second_header, table_of
+from .columns import Columns, Wanted, choose, known_ends, listed, positions, weight_name
+from .headers import Table, check_second_header, table_of, title_notes
 from .layout import BLANKS, INTEGER, MISSING, NUMBER, RESPELLED, Layout, Options
 from .limits import COUNTED_EDGES_MIN, UNIX_TIMES
-from .sample import ATTRIBUTES, Line, Row, commonest, delimiter_of, is_header, is_remark, split
+from .matrices import is_matrix, layout_of_matrix
+from .sample import (
+    ATTRIBUTES,
+    Line,
+    Row,
+    commonest,
+    decimal_of,
+    delimiter_of,
+    is_header,
+    is_remark,
+    said_delimiter,
+    split,
+    unclear_comment,
+)
 from .sources import File
+from .unused import unused_columns
 
 
 def _cells(rows: list[Row], column: int) -> list[str]:
@@ -38,12 +52,6 @@ def _check_remarks(file: File, remarks: list[Line], body: list[Row]) -> None:
         words = line.text.split()
         if len(words) == len(body[0].cells) and ids.intersection(words[:2]) and line.number < body[0].number:
             raise file.error(line.number, unclear_comment(line.text))
-
-
-def unclear_comment(text: str) -> str:
-    """The cause for a line that may be a comment."""
-    mark = text.lstrip()[0]
-    return f'{shown(text)} may be a comment or an edge. Say which, with comments="{mark}" or comments=""'
 
 
 def _has_only_notes(table: Table, filled: int) -> bool:
@@ -100,25 +108,33 @@ def _columns(file: File, table: Table, filled: int, options: Options) -> Columns
     )
 
 
-def _decimal(weights: list[str], delimiter: str) -> str:
-    """A comma, if it cannot be one between thousands."""
-    has_fraction = any(re.fullmatch(r"[+-]?(\d*,(\d\d?|\d{4,})|0,\d+)([eE].*)?", cell) for cell in weights)
-    return "," if has_fraction and delimiter != "," and not any("." in cell for cell in weights) else "."
-
-
 def _with_attributes(layout: Layout, lines: list[Line], options: Options) -> Layout:
     """The layout of what `networkx.write_edgelist` writes."""
-    if options.wanted.source is not None or options.wanted.weight not in (None, False, "weight"):
+    given = options.wanted.weight
+    if options.wanted.source is not None or type(given) is int:
         raise layout.file.error(lines[0].number, "in an edge list of networkx, the columns cannot be chosen")
-    is_weighted = options.wanted.weight is not False and any("'weight': " in line.text for line in lines)
+    values: dict[str, list[str]] = {}
+    for line in lines:
+        for key, value in re.findall(r"(?:\{|, )'([^']*)': (?:np\.\w+\()?([^,})]*)", line.text):
+            values.setdefault(key, []).append(value)
+    name, names = str(given or "weight"), list(values)
+    if name not in (*names, "weight"):
+        cause = f"weight={name!r} names no attribute of the first edges. They have {listed(names) or 'none'}"
+        raise layout.file.error(lines[0].number, cause)
+    is_weighted = bool(given) or (given is None and name in names)
+    used = [at for at, one in enumerate(names) if is_weighted and one == name]
+    notes = unused_columns(
+        names, used, options.wanted, lambda at: values[names[at]], layout.file.name, "edge attribute"
+    )
     width = 3 if is_weighted else 2
     return replace(
         layout, columns=Columns(0, 1, 2 if is_weighted else None), width=width, filled=width,
-        skip=lines[0].number - 1, has_attributes=True, quotes=False,
+        skip=lines[0].number - 1, has_attributes=True, quotes=False, weight_name=name, notes=notes,
+        refuses_weights=given is None and not is_weighted,
     )  # fmt: skip
 
 
-def _with_ids(layout: Layout, ids: list[str]) -> Layout:
+def with_ids(layout: Layout, ids: list[str]) -> Layout:
     """The layout with what the first ids show."""
     if not ids:
         return layout
@@ -128,7 +144,7 @@ def _with_ids(layout: Layout, ids: list[str]) -> Layout:
     names = [layout.names[end] for end in layout.columns[:2] if end is not None] if layout.names else []
     return replace(
         layout,
-        refuses_missing=bool(present) and all(map(INTEGER.fullmatch, present)),
+        refuses_missing=2 * len(set(present)) >= len(set(ids)) and all(map(INTEGER.fullmatch, present)),
         refuses_header=bool(names) and set(names).isdisjoint(ids),
         ids=layout.ids or ("integer" if are_floats else None),
         has_integers=are_floats or all(map(INTEGER.fullmatch, ids)),
@@ -161,9 +177,7 @@ def _possible_count(body: list[Row]) -> int | None:
 def layout_of_table(file: File, lines: list[Line], options: Options) -> Layout:
     """The layout of a file that begins with these lines."""
     layout = Layout(file, "table", comments=options.comments, quotes=options.quotes, ids=options.ids)
-    # Excel reads the delimiter from such a line.
-    if lines and (said := re.fullmatch(r'"?sep=([,;|\t])"?[,;|\t]*', lines[0].text, re.IGNORECASE)):
-        options, lines = replace(options, delimiter=options.delimiter or said[1]), lines[1:]
+    options, lines = said_delimiter(options, lines)
     remarks = [line for line in lines if is_remark(line.text, options.comments)]
     lines = [line for line in lines if not is_remark(line.text, options.comments)]
     if lines and all(ATTRIBUTES.search(line.text) for line in lines):
@@ -171,6 +185,8 @@ def layout_of_table(file: File, lines: list[Line], options: Options) -> Layout:
     delimiter, rows = delimiter_of(file, lines, options)
     if not rows:
         return layout
+    if is_matrix(file, rows, options):
+        return layout_of_matrix(file, rows, delimiter, options)
     header = _commented_header(remarks, rows, delimiter, options)
     table = Table(header, rows) if header else table_of(file, rows, replace(options, delimiter=delimiter))
     header, body = table
@@ -192,10 +208,19 @@ def layout_of_table(file: File, lines: list[Line], options: Options) -> Layout:
     layout = replace(
         layout, columns=columns, names=header and tuple(header.cells[:filled]), delimiter=delimiter,
         skip=header.number if header else body[0].number - 1, width=width, filled=filled,
-        decimal=options.decimal or _decimal(weights, delimiter),
+        decimal=options.decimal or decimal_of(weights, delimiter),
     )  # fmt: skip
     if header:
         layout = _with_direction(layout, plain)
     elif options.header is None:
         layout = replace(layout, possible_count=_possible_count(body))
-    return _with_ids(layout, _cells(plain, columns.source) + _cells(plain, columns.target))
+    says_direction = layout.directed is not None or layout.mixed_line
+    used = [*columns, *(positions("Type", layout.names or ()) if says_direction else ())]
+    names = layout.names or range(filled)
+    layout = replace(
+        layout,
+        weight_name=weight_name(options.wanted, layout.names, columns),
+        notes=title_notes(file, [row for row in rows if row.number < (header or body[0]).number])
+        + unused_columns(names, used, options.wanted, lambda at: _cells(plain, at), file.name),
+    )
+    return with_ids(layout, _cells(plain, columns.source) + _cells(plain, columns.target))

@@ -37,7 +37,7 @@ def texts_of(parts: list[bytes]) -> pa.Array:
     return pa.Array.from_buffers(pa.large_string(), len(parts), buffers)
 
 
-def _parts(texts: pa.Array) -> tuple[NDArray[np.int64], NDArray[np.uint8]]:
+def parts_of(texts: pa.Array) -> tuple[NDArray[np.int64], NDArray[np.uint8]]:
     """Where each text begins and ends, and the bytes of all."""
     _, offsets, data = texts.buffers()
     bounds = np.frombuffer(offsets, np.int64, len(texts) + 1, texts.offset * 8)
@@ -46,7 +46,7 @@ def _parts(texts: pa.Array) -> tuple[NDArray[np.int64], NDArray[np.uint8]]:
 
 def _natural_numbers(texts: pa.Array) -> pa.Array | None:
     """The common case, without a regular expression: only digits, and no zeros in front."""
-    _, data = _parts(texts)
+    _, data = parts_of(texts)
     if not len(data) or data.max() > ord("9") or data.min() < ord("0"):
         return None
     try:
@@ -62,7 +62,7 @@ def _natural_numbers(texts: pa.Array) -> pa.Array | None:
 
 
 def _trimmed(texts: pa.Array, role: str) -> pa.Array:
-    _, data = _parts(texts)
+    _, data = parts_of(texts)
     least, most = (int(data.min()), int(data.max())) if len(data) else (0, 0)
     if most > 127:
         try:
@@ -76,7 +76,7 @@ def _trimmed(texts: pa.Array, role: str) -> pa.Array:
         raise BadValue(row_of_nul, f"the {role} {shown(texts[row_of_nul].as_py())} has a NUL byte")
     if least <= ord(" ") or most > 127:
         texts = pc.utf8_trim(texts, PADDING)
-    lengths = np.diff(_parts(texts)[0])
+    lengths = np.diff(parts_of(texts)[0])
     if not lengths.all():
         raise BadValue(int(lengths.argmin()), f"the {role} is missing")
     return texts
@@ -91,6 +91,11 @@ def _in_64_bits(texts: pa.Array) -> pa.Array | None:
 
 def _all_match(texts: pa.Array, pattern: str) -> bool:
     return all(pc.all(pc.match_substring_regex(part, pattern)).as_py() for part in (texts[:8], texts))
+
+
+def plain_integers(texts: pa.Array) -> pa.Array | None:
+    """Integers, if they would be written as these texts again."""
+    return _in_64_bits(texts) if _all_match(texts, _PLAIN_INTEGER) else None
 
 
 def _may_be_rounded(value: Decimal) -> bool:
@@ -125,7 +130,7 @@ def integers_in(texts: pa.Array, role: str) -> pa.Array:
 
 def _composed(texts: pa.Array) -> pa.Array:
     """The texts in NFC: an accent may be a character of its own in one row, and not in another."""
-    if _parts(texts)[1].max() < 128:
+    if parts_of(texts)[1].max() < 128:
         return texts
     words: list[str] = texts.to_pylist()
     if unicodedata.is_normalized("NFC", "\n".join(words)):
@@ -140,7 +145,7 @@ def ids_in(texts: pa.Array, role: str, layout: Layout) -> pa.Array:
     texts = _trimmed(texts, role)
     if layout.ids is not None:
         return texts if layout.ids == "text" else integers_in(texts, role)
-    if _all_match(texts, _PLAIN_INTEGER) and (integers := _in_64_bits(texts)) is not None:
+    if (integers := plain_integers(texts)) is not None:
         return integers
     if layout.refuses_missing and (row := first_true(pc.match_substring_regex(texts, MISSING))) is not None:
         cause = f"the {role} {shown(texts[row].as_py())} stands among integers, and may be a missing value"
@@ -177,7 +182,7 @@ def weights_in(texts: pa.Array, decimal: str) -> Floats:
         with contextlib.suppress(pa.ArrowInvalid, UnicodeError):
             return finite(values_of(texts.cast(pa.float64())))
     texts = _trimmed(texts, "weight")
-    if decimal == "." or ord(".") not in _parts(texts)[1]:
+    if decimal == "." or ord(".") not in parts_of(texts)[1]:
         with contextlib.suppress(pa.ArrowInvalid):
             return finite(values_of(pc.replace_substring(texts, decimal, ".").cast(pa.float64())))
     raise _not_a_number(texts, decimal)

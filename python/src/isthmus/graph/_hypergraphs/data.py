@@ -19,6 +19,7 @@ from .._files.numbering import number
 from .._files.typed import BadValue, ids_of
 from .._ids import Ids
 from .._kernels.hypergraphs import incidence_rows
+from .._notes import Note
 
 Kind = Literal["edges", "nodes"]
 Direction = Literal["head", "tail"]
@@ -49,6 +50,7 @@ class Details:
     network_type: str = "undirected"
     #: The JSON text of an object.
     metadata: str | None = None
+    notes: tuple[Note, ...] = ()
 
 
 @dataclass(frozen=True, eq=False)

@@ -3,11 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import csv
-import itertools
-import lzma
 import re
-from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
@@ -15,17 +11,18 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from .._data import Counts
-from .._files.columns import Wanted, shown
-from .._files.layout import NUMBER, Layout, Options
+from .._files.columns import Wanted
+from .._files.layout import INTEGER, MARKS, NUMBER, Layout, Options
 from .._files.limits import SAMPLE_ROWS, TITLE_ROWS_MAX
-from .._files.sample import PADDING, first_lines, is_remark, reader
-from .._files.sources import File, blocks, lines_of, open_raw
-from .._files.tables import layout_of_table, unclear_comment
+from .._files.parquet import whole_table
+from .._files.records import check_encoding, texts_in
+from .._files.sample import first_lines
+from .._files.sources import File, unpacked
+from .._files.tables import layout_of_table
 from .._files.typed import BadValue
-from .._files.words import ids_in, texts_of, weights_in
+from .._files.words import ids_in, weights_in
 from .._ids import column
-from . import hif, limits, tables
+from . import hif, tables
 from .data import HypergraphData, assemble
 from .tables import INTEGER_MARK, NAMES, Roles
 
@@ -42,15 +39,8 @@ def read_hif(file: File) -> HypergraphData:
     if file.is_parquet:
         raise file.error(None, "this is Parquet, not JSON. Read it with from_incidences")
     # `blocks` limits the length of a line, and a document is often a single one.
-    with open_raw(file) as raw:
-        content = raw.read()
-    try:
-        if file.compression == "xz":
-            content = lzma.decompress(content)
-        elif file.compression:
-            content = pa.CompressedInputStream(pa.BufferReader(content), file.compression).read()
-    except (OSError, lzma.LZMAError) as error:
-        raise file.error(None, f"the {file.compression} data is damaged or cut off: {error}") from None
+    with unpacked(file) as stream:
+        content = stream.read()
     return hif.parse(content, file.name)
 
 
@@ -74,52 +64,15 @@ def _layout(file: File, roles: Roles, options: Options) -> Layout:
     )
 
 
-def _rows(layout: Layout) -> Iterator[tuple[int, list[str]]]:
-    """The rows below the header, each with its line."""
-    file, filled = layout.file, layout.filled
-    texts = itertools.chain.from_iterable(map(lines_of, blocks(file)))
-    rows = reader(itertools.islice(texts, layout.skip, None), layout.delimiter, layout.quotes, strict=True)
-    header, end = list(layout.names or ()), layout.skip
-    try:
-        for raw in rows:
-            line, end = end + 1, layout.skip + rows.line_num  # type: ignore[attr-defined]
-            cells = [cell.strip(PADDING) for cell in raw]
-            if not any(cells) or cells[:filled] == header:
-                continue
-            fits = len(cells) >= filled and not any(cells[filled:])
-            if is_remark(cells[0], layout.comments):
-                if fits and layout.comments is None and all(cells[end] for end in layout.columns[:2]):
-                    raise file.error(line, unclear_comment(layout.delimiter.join(cells)))
-            elif fits:
-                yield line, cells
-            else:
-                raise file.error(line, f"{shown(layout.delimiter.join(raw))} does not have {filled} fields")
-    except csv.Error as error:
-        raise file.error(end + 1, f"the quotes of this row are wrong ({error})") from None
-
-
-def _texts(layout: Layout) -> tuple[Counts, list[pa.Array]]:
-    """The line of each row, and the columns. An empty field is null."""
-    rows, lines = _rows(layout), [np.empty(0, np.int64)]
-    parts: list[list[pa.Array]] = [[] for _ in range(layout.filled)]
-    while batch := list(itertools.islice(rows, limits.ROWS_PER_BATCH)):
-        lines.append(np.array([line for line, _ in batch], np.int64))
-        for place, part in enumerate(parts):
-            part.append(texts_of([cells[place].encode(errors="surrogateescape") for _, cells in batch]))
-    whole = [pa.concat_arrays(part or [texts_of([])]) for part in parts]
-    given = [pc.binary_length(texts).to_numpy() > 0 for texts in whole]
-    return np.concatenate(lines), [
-        texts.take(column(np.arange(len(texts)), is_given))
-        for texts, is_given in zip(whole, given, strict=True)
-    ]
-
-
 def _ids(texts: pa.Array, role: str, layout: Layout) -> pa.Array:
     """Unlike the two ends of a graph's edges, edges and nodes may have different kinds of ids."""
     sample = [value.decode("latin-1") for value in texts[:SAMPLE_ROWS].view(pa.large_binary()).to_pylist()]
     numbers = [NUMBER.fullmatch(cell) is not None for cell in sample]
     kind = None if layout.ids == "integer" and not any(numbers) else layout.ids
-    return ids_in(texts, role, replace(layout, ids=kind, has_numbers=all(numbers)))
+    are_integers = any(numbers) and all(INTEGER.fullmatch(cell) or cell in MARKS for cell in sample)
+    return ids_in(
+        texts, role, replace(layout, ids=kind, has_numbers=all(numbers), refuses_missing=are_integers)
+    )
 
 
 def _typed(texts: pa.Array, role: str | None, layout: Layout) -> pa.Array:
@@ -134,7 +87,7 @@ def _typed(texts: pa.Array, role: str | None, layout: Layout) -> pa.Array:
         elif role == "weight":
             values = column(weights_in(values, layout.decimal))
         else:
-            _check_encoding(values)
+            check_encoding(values)
     except BadValue as error:
         raise BadValue(int(np.flatnonzero(is_given)[error.row or 0]), error.cause) from None
     for pattern, kind in _NUMBERS.items() if role is None else ():
@@ -145,16 +98,6 @@ def _typed(texts: pa.Array, role: str | None, layout: Layout) -> pa.Array:
     return values.take(column(np.cumsum(is_given) - 1, is_given))
 
 
-def _check_encoding(texts: pa.Array) -> None:
-    try:
-        texts.validate(full=True)
-    except pa.ArrowInvalid:
-        for row, value in enumerate(texts.view(pa.large_binary()).to_pylist()):
-            if value.decode(errors="replace").encode() != value:
-                advice = 'Pass the encoding, such as encoding="cp1252"'
-                raise BadValue(row, f"{shown(value)[1:]} is not UTF-8. {advice}") from None
-
-
 def _read_text(file: File, roles: Roles, options: Options) -> HypergraphData:
     layout = _layout(file, roles, options)
     # Columns without names are no attributes.
@@ -163,7 +106,7 @@ def _read_text(file: File, roles: Roles, options: Options) -> HypergraphData:
         chosen, further = tables.chosen_columns(roles, names)
     except ValueError as error:
         raise file.error(layout.skip or None, str(error)) from None
-    lines, columns = _texts(layout)
+    lines, columns = texts_in(layout)
     try:
         for role, place in (*chosen.items(), *((None, place) for place in further)):
             is_marked = role is not None and role + INTEGER_MARK in chosen
@@ -171,21 +114,20 @@ def _read_text(file: File, roles: Roles, options: Options) -> HypergraphData:
                 columns[place] = _typed(
                     columns[place], role, replace(layout, ids="text") if is_marked else layout
                 )
-        return assemble(*tables.records_of(names, columns, {}, roles))
+        titles = tuple(note for note in layout.notes if note.place != file.name)
+        origin = tables.Origin(
+            file.name, lambda row: f"{file.unit} {lines[row]}", options.ids is None, file.notes + titles
+        )
+        return assemble(*tables.records_of(names, columns, {}, roles, origin))
     except BadValue as error:
         raise file.error(None if error.row is None else int(lines[error.row]), error.cause) from None
 
 
-def _read_parquet(file: File, roles: Roles) -> HypergraphData:
-    import pyarrow.parquet as pq
-
-    with open_raw(file) as raw:
-        try:
-            table = pq.ParquetFile(raw, page_checksum_verification=True).read(use_threads=False)
-        except (pa.ArrowException, OSError) as error:
-            raise file.error(None, f"the Parquet data is damaged or cut off: {error}") from None
+def _read_parquet(file: File, roles: Roles, options: Options) -> HypergraphData:
+    table = whole_table(file)
     try:
-        return assemble(*tables.records_of(*tables.columns_of(table), roles))
+        origin = tables.Origin(file.name, lambda row: f"row {row + 1}", options.ids is None, file.notes)
+        return assemble(*tables.records_of(*tables.columns_of(table), roles, origin))
     except BadValue as error:
         raise file.error(None if error.row is None else error.row + 1, error.cause) from None
     except ValueError as error:
@@ -194,4 +136,4 @@ def _read_parquet(file: File, roles: Roles) -> HypergraphData:
 
 def read_table(file: File, roles: Roles, options: Options) -> HypergraphData:
     """The hypergraph of a table in text or in Parquet."""
-    return _read_parquet(file, roles) if file.is_parquet else _read_text(file, roles, options)
+    return _read_parquet(file, roles, options) if file.is_parquet else _read_text(file, roles, options)

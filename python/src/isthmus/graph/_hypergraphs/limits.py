@@ -8,5 +8,3 @@ from typing import Final
 STEPS_PER_RANGE: Final = 1 << 22
 #: Each task clears a counter for every edge, and one task joins the rows of all.
 RANGES_MAX: Final = 128
-#: The rows of a text file that are Python objects at one time.
-ROWS_PER_BATCH: Final = 1 << 16

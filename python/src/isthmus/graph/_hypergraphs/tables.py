@@ -6,9 +6,9 @@ import json
 import math
 import numbers
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 import pyarrow as pa
@@ -16,10 +16,14 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from .._data import Floats
-from .._files.columns import positions, shown
+from .._files.columns import Wanted, positions, shown
 from .._files.limits import EXACT_FLOAT_MAX
+from .._files.shapes import first_values
+from .._files.strays import stray_notes
 from .._files.typed import BadValue, first_true, weights_of
+from .._files.unused import unused_columns
 from .._ids import column
+from .._notes import Note
 from .data import DIRECTIONS, NETWORK_TYPES, Details, HypergraphData, Mentions, mentions
 from .hif import as_json, encoded
 
@@ -68,6 +72,16 @@ class Roles:
         if given is not None:
             return _position(role, given, names)
         return next((_position(role, name, names) for name in NAMES[role] if positions(name, names)), None)
+
+
+class Origin(NamedTuple):
+    """Where a table comes from, for the notes on it."""
+
+    place: str = ""
+    where: Callable[[int], str] = "position {}".format
+    #: False if the user has said of which kind the ids are.
+    doubts_ids: bool = True
+    notes: tuple[Note, ...] = ()
 
 
 def _position(role: str, given: str | int, names: Sequence[str]) -> int:
@@ -260,8 +274,21 @@ def _header(schema: Mapping[bytes, bytes], has_directions: bool) -> dict[str, An
     }
 
 
+def _strays(found: Mentions, origin: Origin) -> list[Note]:
+    """Integers beside texts, as HIF allows them, are meant so."""
+    if not origin.doubts_ids or found.ids.ascending is None:
+        return []
+    return stray_notes(
+        [found.ids.ascending], lambda at: origin.where(int((found.numbers == at).argmax())), origin.place
+    )
+
+
 def records_of(
-    names: Sequence[str], columns: Sequence[Column], schema: Mapping[bytes, bytes], roles: Roles
+    names: Sequence[str],
+    columns: Sequence[Column],
+    schema: Mapping[bytes, bytes],
+    roles: Roles,
+    origin: Origin,
 ) -> tuple[Mentions, Mentions, Details]:
     """The records of a table. Raises `BadValue` with the row, or `ValueError` for unclear columns."""
     chosen, further = chosen_columns(roles, names)
@@ -273,11 +300,17 @@ def records_of(
     if len(empty := np.flatnonzero((edges.numbers < 0) & (nodes.numbers < 0))):
         raise BadValue(int(empty[0]), "both the edge and the node are missing")
     is_incidence = (edges.numbers >= 0) & (nodes.numbers >= 0)
+    is_decided = roles.weight is not None or roles.attributes is not None
+    unused = unused_columns(
+        names, [*chosen.values(), *further], Wanted(weight=False if is_decided else None),
+        lambda at: first_values(columns[at]), origin.place,
+    )  # fmt: skip
     details = Details(
         weights=_weights(found["weight"]) if "weight" in found else None,
         directions=_directions(found["direction"], is_incidence) if "direction" in found else None,
         attrs=_attrs(found["attrs"]) if "attrs" in found else None,
         columns=others,
+        notes=(*origin.notes, *unused, *_strays(edges, origin), *_strays(nodes, origin)),
         **_header(schema, "direction" in found),
     )
     return edges, nodes, details

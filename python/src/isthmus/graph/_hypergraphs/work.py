@@ -16,6 +16,7 @@ from .._ids import Ids
 from .._kernels import hypergraphs
 from .._kernels.building import Repeats, build
 from .._kernels.library import EdgeError
+from .._notes import Note
 from . import limits
 from .data import DIRECTIONS, Direction, HypergraphData, Kind
 
@@ -32,13 +33,14 @@ class Facts(NamedTuple):
     metadata: str | None
     #: The kinds whose ids Arrow cannot hold.
     labelled: list[Kind]
+    notes: tuple[Note, ...]
 
 
 def facts(data: HypergraphData) -> Facts:
     """See `Facts`."""
     sizes = data.edges.ids.count, data.nodes.ids.count, len(data.members.targets)
     labelled = [kind for kind in get_args(Kind) if ids(data, kind).labels is not None]
-    return Facts(*sizes, data.details.network_type, data.details.metadata, labelled)
+    return Facts(*sizes, data.details.network_type, data.details.metadata, labelled, data.details.notes)
 
 
 def ids(data: HypergraphData, kind: Kind) -> Ids:

@@ -43,13 +43,16 @@ def build(
     """`forward` and `backward` of the graph with these edges between the nodes 0 to n - 1.
 
     An edge that is given several times is kept once; in an undirected graph, its reverse is a repeat too.
-    Different weights raise `RepeatedEdge` unless `repeats` has a rule for them. "sum" also adds equal ones.
+    Different weights raise `RepeatedEdge` unless `repeats` has a rule for them. "sum" also adds equal ones,
+    and counts the repeats if there are no weights.
     A weight that is not finite raises `EdgeError`. Arrays of int32 and float64 are not copied.
     """
     if repeats not in _REPEATS:
         raise ValueError(f'repeats must be "sum", "min", "max", "first" or "last", not {repeats!r}')
     if not 0 <= n <= NODES_MAX:
         raise ValueError(f"a graph can have 0 to {NODES_MAX} nodes, not {n}")
+    if weights is None and repeats == "sum":
+        weights = np.ones(np.shape(sources))
     edges = edge_arrays(sources, targets, weights)
     forward = _room(n, len(edges[0]) * (1 if directed else 2), weights is not None)
     (used,) = call("build", *edges, bool(directed), _REPEATS.index(repeats), Out(forward), long=True)

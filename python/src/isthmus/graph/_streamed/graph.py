@@ -55,6 +55,8 @@ class StreamedGraph:
         self.weighted = weighted
         #: The size of the edges in the object stores.
         self.nbytes: int = nbytes
+        #: What its reader has not used, or has doubts about.
+        self.notes: tuple[str, ...] = ()
         self._ids, self._stripes = ids, stripes
 
     def __repr__(self) -> str:

@@ -9,14 +9,15 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from .._clients import resolve
-from .._files.assembly import stored_ids, with_ids
-from .._files.columns import Wanted
+from .._files.assembly import repeat_notes, stored_ids, with_ids
+from .._files.columns import Wanted, listed
 from .._files.layout import Options
-from .._files.loading import Loader, Request, load_nodes, located, stopping
+from .._files.loading import Loader, Request, doubt_notes, load_nodes, located, stopping
 from .._files.numbering import Edges
 from .._files.plans import Path, Plan, check_count
 from .._ids import Ids
 from .._kernels.library import EdgeError, RepeatedEdge
+from .._notes import Note, announced
 from .._tasks.progress import Bar
 from .._tasks.stored import view_for
 from . import limits, steps
@@ -40,30 +41,30 @@ def _census(view: TaskView, parts: list[Future[Edges]]) -> Future[steps.Census]:
     return future
 
 
-def _sorted(client: Client, plan: Plan, request: Request, room: int, bar: Bar) -> tuple[Sorter, Any]:
+def _sorted(client: Client, plan: Plan, nodes: Any, room: int, bar: Bar) -> tuple[Sorter, steps.Census]:
     """A sorter with all edges, and the ids. The parts of the files are freed when this returns."""
     view, size = view_for(client, "scan"), min(room // limits.BLOCKS_PER_STORE, limits.BLOCK_BYTES_MAX)
     # A line of text takes about as much room as its edge does in one direction.
     text = size // 2 if plan.is_symmetric else size
     files = Loader(client, text, max(text // limits.EDGE_BYTES, 1), True, bar).load(plan)
-    parts: list[Any] = [*itertools.chain(*files), load_nodes(client, plan, request.nodes)]
+    parts: list[Any] = [*itertools.chain(*files), load_nodes(client, plan, nodes)]
     with stopping() as futures:
         futures.append(census := _census(view, parts))
-        ids, counts = bar.result(census)
+        ids, counts, _ = found = bar.result(census)
     remaining = iter(counts)
     for layout, file in zip(plan.layouts, files, strict=True):
         check_count(layout, sum(itertools.islice(remaining, len(file))))
     sorter = Sorter(view, len(ids), size, room, plan.repeats)
     for part in parts[:-1]:
         sorter.add(view.submit(steps.renumbered, part, census, plan.is_symmetric))
-    return sorter, ids
+    return sorter, found
 
 
-def _scanned(client: Client, request: Request, progress: bool | None) -> StreamedGraph:
+def _scanned(client: Client, request: Request, progress: bool | None) -> tuple[StreamedGraph, list[Note]]:
     room = min(store.memory_max for store in client.memory() if store.memory_max)
-    plan, view = request.plan(client), view_for(client, "scan")
+    (plan, known), view = request.plan(client), view_for(client, "scan")
     with contextlib.closing(Bar("read", "pieces", None, progress)) as bar:
-        sorter, ids = _sorted(client, plan, request, room, bar)
+        sorter, (ids, counts, doubts) = _sorted(client, plan, known.table["id"].combine_chunks(), room, bar)
     try:
         with contextlib.closing(Bar("sort", "nodes", len(ids), progress)) as bar:
             stripes = sorter.stripes(bar)
@@ -74,10 +75,16 @@ def _scanned(client: Client, request: Request, progress: bool | None) -> Streame
             raise
         named = with_ids(error, ids)
         raise located(client, plan, named) if isinstance(named, RepeatedEdge) else named from None
-    weighted = any(layout.columns.weight is not None for layout in plan.layouts)
-    return StreamedGraph(
+    weighted = plan.repeats == "sum" or any(layout.columns.weight is not None for layout in plan.layouts)
+    entries, loops, _ = map(sum, zip(*facts, strict=True))
+    repeats = sum(counts) - ((entries + loops) // 2 if plan.is_symmetric else entries)
+    notes = [*known.notes, *doubt_notes(client, plan, doubts), *repeat_notes(repeats, plan.repeats)]
+    if names := known.table.column_names[1:]:
+        notes.append(Note(f"a streamed graph has no attributes, so these are not used: {listed(names)}"))
+    graph = StreamedGraph(
         client, Ids(len(ids), stored_ids(ids)), stripes, facts, directed=plan.directed, weighted=weighted
     )
+    return graph, notes
 
 
 def scan(
@@ -87,7 +94,7 @@ def scan(
     target: str | int | None = None,
     weight: str | int | bool | None = None,
     directed: bool | None = None,
-    nodes: Iterable[Any] | Path | None = None,
+    nodes: Any = None,
     repeats: Repeats | None = None,
     progress: bool | None = None,
     client: Client | None = None,
@@ -101,4 +108,6 @@ def scan(
     if unknown := options.keys() - {field.name for field in dataclasses.fields(Options)[1:]}:
         raise TypeError(f"scan() got an unexpected keyword argument {min(unknown)!r}")
     request = Request.of(paths, Options(Wanted(source, target, weight), **options), directed, nodes, repeats)
-    return _scanned(resolve(client), request, progress)
+    graph, notes = _scanned(resolve(client), request, progress)
+    graph.notes = announced(notes)
+    return graph

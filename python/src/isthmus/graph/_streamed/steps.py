@@ -10,7 +10,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from .._data import Counts, Csr, Floats, Nodes
+from .._data import Counts, Csr, Floats, Nodes, Span
 from .._files.numbering import Edges, is_text, number, values_of
 from .._ids import column
 from .._kernels import blocks, building
@@ -53,16 +53,19 @@ class Census(NamedTuple):
 
     ids: pa.Array
     counts: list[int]
+    doubts: tuple[Span, ...]
 
 
 def census(part: Edges) -> Census:
     """That of one part."""
-    return Census(part.ids, [len(part.sources)])
+    return Census(part.ids, [len(part.sources)], part.doubts)
 
 
 def joined(first: Census, second: Census) -> Census:
     """That of two together."""
-    return Census(number([first.ids, second.ids])[0], first.counts + second.counts)
+    return Census(
+        number([first.ids, second.ids])[0], first.counts + second.counts, first.doubts + second.doubts
+    )
 
 
 def _positions(some: pa.Array, ascending: pa.Array) -> Nodes:

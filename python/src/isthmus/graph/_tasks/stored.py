@@ -46,6 +46,9 @@ class Stored:
         self.client, self.data, self.labels = client, data, labels
         #: What the weights were called where they came from. Whoever makes the graph sets it.
         self.weight_name: Any = "weight"
+        #: The column `id` and the attributes of the nodes, and what the reader has said. It sets them.
+        self.attributes: Any = None
+        self.notes: tuple[str, ...] = ()
         self._views: dict[str, TaskView] = {}
         with self._stopping([data]):
             self.facts: work.Facts = self.run(Job("facts", progress=False), work.facts)
@@ -93,6 +96,7 @@ class Stored:
         """The graph that a function makes from this one. It stays in the cluster."""
         made = Stored(self.client, self._view(title).submit(function, self.data, *arguments), self.labels)
         made.weight_name = self.weight_name
+        made.attributes = self.attributes
         return made
 
     def run(self, job: Job, function: Callable[..., T], /, *arguments: Any, **options: Any) -> T:

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from .._data import Counts, Floats, GraphData, Nodes
+from .._data import Counts, Floats, GraphData, Nodes, Reading
 from .._kernels import building, centrality, cohesion, paths
 from .._kernels.library import EdgeError
 
@@ -23,12 +23,13 @@ class Facts(NamedTuple):
     directed: bool
     weighted: bool
     has_ids: bool
+    reading: Reading
 
 
 def facts(graph: GraphData) -> Facts:
     """See `Facts`."""
     sizes = graph.node_count, building.edge_count(graph), len(graph.forward.targets)
-    return Facts(*sizes, graph.directed, graph.weighted, graph.ids is not None)
+    return Facts(*sizes, graph.directed, graph.weighted, graph.ids is not None, graph.reading)
 
 
 def ids(graph: GraphData) -> Any:

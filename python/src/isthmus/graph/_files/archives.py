@@ -1,0 +1,146 @@
+"""Finds the table in a zip archive or a workbook. "data.zip/edges.csv" and "book.xlsx/Edges" name one."""
+
+from __future__ import annotations
+
+import contextlib
+import csv
+import datetime as dt
+import io
+import os
+import re
+import warnings
+import zipfile
+from collections.abc import Iterator
+from importlib import import_module
+from pathlib import Path
+from typing import IO, Any, Final
+
+from .columns import listed, shown
+from .errors import GraphFileError
+from .limits import DOCUMENT_BYTES_MAX, SHEET_ROWS_MAX
+
+#: What comes with a table, and is none.
+_EXTRAS: Final = re.compile(
+    r"(^|/)(\.[^./]|_|(read_?me|licen[cs]e|copying|citation)(\.|$))|\.(md|pdf|html?|png|jpe?g|bib)$",
+    re.IGNORECASE,
+)
+TOO_LARGE: Final = (
+    f"it has more than {DOCUMENT_BYTES_MAX >> 20} MiB when unpacked, and would have to be read as a whole. "
+    "Save its table as CSV or Parquet"
+)
+
+
+def library(name: str) -> Any:
+    """A module that only some formats need."""
+    try:
+        return import_module(name)
+    except ModuleNotFoundError as error:
+        raise ModuleNotFoundError(
+            f"this format needs {error.name}, which is not installed: pip install 'isthmus[graph]'",
+            name=error.name,
+        ) from None
+
+
+def split_path(name: str) -> tuple[str, str | None]:
+    """The path of a file, and the name of a member or a sheet if the path leads into an archive."""
+    if not os.path.exists(name):
+        for outer in Path(name).parents:
+            if os.path.isfile(outer) and zipfile.is_zipfile(outer):
+                return str(outer), str(Path(name).relative_to(outer))
+    return name, None
+
+
+def _chosen(name: str, wanted: str | None, tables: list[str], noun: str) -> str:
+    if wanted is None and len(tables) == 1:
+        return tables[0]
+    if not tables:
+        raise GraphFileError(name, None, f"it has no {noun} with a table")
+    if wanted is not None:
+        raise GraphFileError(name, None, f"there is no {noun} {shown(wanted)}, only {listed(tables)}")
+    likely = next((one for one in tables if re.search("edge|link", one, re.IGNORECASE)), tables[0])
+    cause = f"it has the {noun}s {listed(tables)}. Choose one, with a path such as {f'{name}/{likely}'!r}"
+    raise GraphFileError(name, None, cause)
+
+
+def _check_packing(name: str, member: zipfile.ZipInfo) -> None:
+    # zipfile unpacks the other methods without any bound on memory.
+    if member.flag_bits & 1 or member.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
+        cause = f"{shown(member.filename)} has a password, or is not packed with deflate. Unpack it"
+        raise GraphFileError(name, None, cause)
+
+
+def member_of(name: str, raw: IO[bytes], wanted: str | None) -> tuple[str | None, list[str]]:
+    """The member to read, and those that were passed over. None if the archive is a workbook."""
+    try:
+        with zipfile.ZipFile(raw) as archive:
+            members = {one.filename: one for one in archive.infolist() if not one.filename.endswith("/")}
+    except (zipfile.BadZipFile, NotImplementedError, ValueError, OSError) as error:
+        raise GraphFileError(name, None, f"the zip data is damaged or cut off: {error}") from None
+    if "xl/workbook.xml" in members:
+        for member in members.values():
+            _check_packing(name, member)
+        # zipfile reads no more of a member than the size that it declares.
+        if sum(member.file_size for member in members.values()) > DOCUMENT_BYTES_MAX:
+            raise GraphFileError(name, None, TOO_LARGE)
+        return None, []
+    if members.keys() & {"mimetype", "[Content_Types].xml"}:
+        raise GraphFileError(name, None, "this is an office document, but not xlsx. Save it as xlsx or CSV")
+    tables = [one for one in members if not _EXTRAS.search(one)]
+    found = wanted if wanted in members else _chosen(name, wanted, tables, "file")
+    _check_packing(name, members[found])
+    return found, [one for one in members if one != found and wanted is None]
+
+
+def _text(value: object) -> str:
+    if isinstance(value, float) and value.is_integer():
+        value = int(value)
+    if isinstance(value, int) and abs(value) >= 10**15:
+        # Excel keeps 15 digits. As an id, this spelling is refused as one that may have lost some.
+        return f"{value:.14e}"
+    if isinstance(value, dt.datetime) and value.time() == dt.time():
+        value = value.date()
+    return "" if value is None else str(value)
+
+
+def _rows(name: str, sheet: Any) -> Iterator[list[str]]:
+    # Some programs write a wrong size, and the rows beyond it would be left out.
+    sheet.reset_dimensions()
+    size = 0
+    for count, values in enumerate(sheet.iter_rows(values_only=True)):
+        cells = list(map(_text, values))
+        size += len(cells) + sum(map(len, cells))
+        if size > DOCUMENT_BYTES_MAX:
+            raise GraphFileError(name, None, TOO_LARGE)
+        if count == SHEET_ROWS_MAX:
+            raise GraphFileError(name, None, f"a sheet can have up to {SHEET_ROWS_MAX:,} rows")
+        while cells and not cells[-1]:
+            cells.pop()
+        yield cells
+
+
+def sheet_of(name: str, raw: IO[bytes], wanted: str | None) -> bytes:
+    """A sheet as text between tabs, so that the rules for titles, headers and ids are those of CSV."""
+    library("defusedxml")  # with it, openpyxl refuses entities
+    load = library("openpyxl").load_workbook
+    try:
+        with warnings.catch_warnings():
+            # They are about styles and other things that would be lost if the workbook were saved.
+            warnings.filterwarnings("ignore", module="openpyxl")
+            with contextlib.closing(load(raw, read_only=True, data_only=True, keep_links=False)) as book:
+                sheets = {sheet.title: sheet for sheet in book.worksheets}
+                filled = [title for title, sheet in sheets.items() if any(_rows(name, sheet))]
+                title = wanted if wanted in sheets else _chosen(name, wanted, filled, "sheet")
+                rows = list(_rows(name, sheets[title]))
+    except (GraphFileError, MemoryError):
+        raise
+    except Exception as error:
+        raise GraphFileError(name, None, f"the workbook is damaged: {error.__cause__ or error}") from None
+    width = max(map(len, rows), default=0)
+    if width * sum(map(bool, rows)) > DOCUMENT_BYTES_MAX:
+        raise GraphFileError(name, None, TOO_LARGE)
+    margin = min((next(at for at, cell in enumerate(row) if cell) for row in rows if row), default=0)
+    text = io.StringIO()
+    csv.writer(text, delimiter="\t").writerows(
+        row and row[margin:] + [""] * (width - len(row)) for row in rows
+    )
+    return text.getvalue().encode()

@@ -1,0 +1,182 @@
+"""Recognises and reads adjacency matrices in text, with or without the names of their nodes."""
+
+from __future__ import annotations
+
+import csv
+import itertools
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+import numpy as np
+import pyarrow as pa
+
+from .._ids import column
+from .columns import known_ends, shown
+from .converted import declared_ids, layout_of_rows
+from .layout import NUMBER, Layout, Options
+from .limits import MATRIX_WIDTH_MIN, SAMPLE_ROWS, TITLE_ROWS_MAX
+from .numbering import Rows
+from .records import check_encoding, named_table
+from .sample import PADDING, Row, decimal_of, is_remark, reader
+from .sources import File, blocks, lines_of
+from .typed import BadValue
+from .words import texts_of, weights_in
+
+_ADVICE: Final = 'If it is one, pass format="matrix"; if each row is an edge, source=0 and target=1'
+
+
+class _Shape(NamedTuple):
+    #: The names of the columns of numbers.
+    names: list[str] | None
+    has_labels: bool
+    body: list[Row]
+    #: The number of those columns.
+    width: int
+
+    def entries(self, cells: list[str]) -> list[str]:
+        return [cell or "0" for cell in cells[self.has_labels : self.has_labels + self.width]]
+
+
+def _has_same_names(names: list[str], body: list[Row]) -> bool:
+    labels = [row.cells[0] for row in body]
+    if len(labels) < min(len(names), SAMPLE_ROWS - TITLE_ROWS_MAX) or len(set(names)) < len(names):
+        return False
+    return len(set(labels)) == len(labels) and set(labels) <= set(names)
+
+
+def _shape(rows: list[Row], header: bool | None) -> _Shape:
+    wide = max(row.filled for row in rows)
+    # Titles are words that leave the rest of their row empty.
+    while rows[1:] and rows[0].filled < wide - 1 and not NUMBER.fullmatch(rows[0].cells[0]):
+        rows = rows[1:]
+    first, body = rows[0].cells[: rows[0].filled], rows[1:]
+    has_labels = any(row.cells[0] and not NUMBER.fullmatch(row.cells[0]) for row in body)
+    # R writes nothing above the labels, not even a delimiter.
+    names = first[1:] if len(first) == wide else first
+    has_corner = len(first) < wide or not NUMBER.fullmatch(first[0])
+    if header is not False and body and (has_corner or header) and _has_same_names(names, body):
+        return _Shape(names, True, body, len(names))
+    if header is None:
+        is_counted = len(rows) != wide and first in ([str(n + one) for n in range(wide)] for one in (0, 1))
+        has_words = not all(NUMBER.fullmatch(cell or "0") for cell in first[1:])
+        header = is_counted or has_words or (has_labels and not first[0])
+    if not header:
+        return _Shape(None, has_labels, rows, wide - has_labels)
+    has_labels |= not first[0] or len(first) < wide
+    return _Shape(names if has_labels else first, has_labels, body, wide - has_labels)
+
+
+def resembles_matrix(rows: Sequence[Sequence[object]], is_all: bool = True) -> bool:
+    """Whether rows of equally many numbers are more like a matrix than like edges with further columns."""
+    try:
+        values = np.array(rows, np.float64)
+        count, width = values.shape
+    except (ValueError, TypeError, OverflowError):
+        return False
+    is_binary = bool(np.isin(values, (0, 1)).all())
+    if count != width and (is_all or count > width):
+        return is_binary and min(count, width) > 3
+    is_symmetric = width > 3 and np.array_equal(values[:, :count], values[:, :count].T)
+    return width > 2 and (
+        is_binary or is_symmetric or width >= MATRIX_WIDTH_MIN or not values.diagonal().any()
+    )
+
+
+def is_matrix(file: File, rows: list[Row], options: Options) -> bool:
+    """True if rows and columns have the same names. Raises an error if only the numbers suggest a matrix."""
+    if options.format is not None or options.wanted.source is not None or options.wanted.weight:
+        return options.format == "matrix"
+    shape = _shape(rows, options.header)
+    numbers = [[cell.replace(",", ".") for cell in shape.entries(row.cells)] for row in shape.body]
+    if shape.names and shape.width > 1 and shape.has_labels and _has_same_names(shape.names, shape.body):
+        # pandas also numbers the rows and the columns of two or three edges alike.
+        has_words = not all(map(NUMBER.fullmatch, shape.names)) and any(map(NUMBER.fullmatch, numbers[0]))
+        if shape.width > 3 or has_words or resembles_matrix(numbers):
+            return True
+    if shape.width < MATRIX_WIDTH_MIN and known_ends(shape.names or ()):
+        return False
+    ends = [shape.names[end] for end in known_ends(shape.names) or ()] if shape.names else []
+    # Node1 and Node2 may well be followed by Node3.
+    if (not ends or "1" in ends[0]) and resembles_matrix(numbers, len(rows) < SAMPLE_ROWS - TITLE_ROWS_MAX):
+        raise file.error(
+            rows[0].number, f"this looks like an adjacency matrix with {shape.width} columns. {_ADVICE}"
+        )
+    return False
+
+
+def _rows(file: File, start: int, delimiter: str, options: Options) -> Iterator[Row]:
+    texts = itertools.islice(itertools.chain.from_iterable(map(lines_of, blocks(file))), start - 1, None)
+    rows = reader(
+        ("" if is_remark(text, options.comments) else text for text in texts), delimiter, options.quotes
+    )
+    line = start
+    try:
+        for cells in rows:
+            yield Row(line, [cell.strip(PADDING) for cell in cells])
+            line = start + rows.line_num  # type: ignore[attr-defined]
+    except csv.Error as error:
+        raise file.error(line, f"the quotes of this row are wrong ({error})") from None
+
+
+def _ids(file: File, shape: _Shape, labels: list[str]) -> tuple[list[str], list[str]]:
+    """Those of the rows and of the columns."""
+    if shape.names and shape.has_labels:
+        rows, columns = set(labels), set(shape.names)
+        if rows != columns and rows & columns:
+            raise file.error(
+                None,
+                f"{shown(min(rows ^ columns))} names only a row or only a column. In a matrix, both have the "
+                "same names; or none in common, if there are two kinds of nodes",
+            )
+        return labels, shape.names
+    if len(labels) != shape.width:
+        raise file.error(
+            None,
+            f"the matrix has {len(labels)} rows and {shape.width} columns. If its first row has names, pass "
+            "header=True. For two kinds of nodes, give both the rows and the columns names",
+        )
+    names = shape.names or (labels if shape.has_labels else list(map(str, range(shape.width))))
+    return names, names
+
+
+def layout_of_matrix(file: File, sample: list[Row], delimiter: str, options: Options) -> Layout:
+    """An entry other than 0 is an edge from its row to its column, and its weight unless all are 1."""
+    if options.wanted.source is not None or options.wanted.weight:
+        raise file.error(None, "a matrix has no columns to choose. Leave out source=, target= and weight=")
+    shape = _shape(sample, options.header)
+    if not shape.body or not shape.width:
+        raise file.error(sample[0].number, "the matrix has no numbers")
+    cells = [cell for row in shape.body for cell in shape.entries(row.cells)]
+    decimal, size = options.decimal or decimal_of(cells, delimiter), shape.width + shape.has_labels
+    labels, targets, weights = [], [], []
+    for row in _rows(file, shape.body[0].number, delimiter, options):
+        if not row.filled:
+            continue
+        if not row.filled <= size <= len(row.cells):
+            raise file.error(row.number, f"this row of the matrix has {len(row.cells)} fields, not {size}")
+        try:
+            values = weights_in(
+                texts_of([c.encode(errors="replace") for c in shape.entries(row.cells)]), decimal
+            )
+        except BadValue as error:
+            raise file.error(row.number, f"in this matrix, {error.cause}. No edge is 0 or empty") from None
+        labels.append(row.cells[0])
+        targets.append(np.flatnonzero(values))
+        weights.append(values[targets[-1]])
+    of_rows, of_columns = _ids(file, shape, labels)
+    for side in (of_rows, of_columns):
+        try:
+            check_encoding(texts_of([name.encode(errors="surrogateescape") for name in side]))
+        except BadValue as error:
+            raise file.error(None, error.cause) from None
+        if not all(side):
+            raise file.error(None, "a row or a column of the matrix has no name")
+        declared_ids(file, side, options)
+    places = {name: place for place, name in enumerate(dict.fromkeys(of_rows + of_columns))}
+    ids: pa.Array = declared_ids(file, list(places), options)
+    sources = np.arange(len(labels)).repeat(list(map(len, targets)))
+    ends = np.array([places[name] for name in of_columns])[np.concatenate(targets)]
+    entries = np.concatenate(weights)
+    is_weighted = options.wanted.weight is not False and (entries != 1).any()
+    rows = Rows(ids.take(column(sources)), ids.take(column(ends)), entries if is_weighted else None)
+    return layout_of_rows(file, rows, named_table(ids, []))
