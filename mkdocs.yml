@@ -115,6 +115,7 @@ nav:
       - reference/broker.md
       - reference/cache.md
       - reference/graph-files.md
+      - reference/graph-formats.md
       - reference/grpc.md
       - reference/parity.md
   - Internals:
