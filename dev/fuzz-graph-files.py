@@ -27,6 +27,10 @@ SAMPLES = [
     ("a.txt", b"% asym weighted\n% 2 3 3\n1 2 1.5\n2 3 2\n"),
     ("a.mtx", b"%%MatrixMarket matrix coordinate real skew-symmetric\n3 3 2\n2 1 .5\n3 1 2\n"),
     ("a.graph", b"3 2 1\n2 5\n1 5 3 6\n2 6\n"),
+    ("a.csv", b",a,b,c\na,0,1,2\nb,0,0,.5\nc,1,,0\n"),
+    ("a.net", b'*Vertices 2\n1 "a" .1 .2 box\n2 b\n*Arcs\n1 2 3\n*Edgeslist\n1 2\n*Matrix\n0 1\n1 0\n'),
+    ("a.gml", b'graph [ node [ id 1 label "a" x 2 ] node [ id 2 ]\nedge [ source 1 target 2 weight 3 ] ]'),
+    ("a.graphml", b'<graphml><graph><node id="1"/><edge source="1" target="2"/></graph></graphml>'),
 ]
 INSERTS = [
     *(bytes([byte]) for byte in b'\n\n\r\t  ,,;""##%01-.ex\0\xff\x0b'),

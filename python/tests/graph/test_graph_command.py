@@ -65,6 +65,15 @@ def test_without_an_output_it_shows_a_summary_and_the_top_rows(run):
     assert [row.split()[0] for row in rows.splitlines()] == ["id", "ann", "bob"]
 
 
+def test_it_names_what_is_unused_and_passes_on_attributes(run, tmp_path):
+    (tmp_path / "roads.csv").write_text("from,to,km\n1,2,5\n")
+    (tmp_path / "towns.csv").write_text("name, long;no;degree\nBonn;1;7\nUlm;2;8\n")
+    status, output, errors = run("roads.csv --nodes towns.csv --node-id no --undirected -o -")
+    assert (status, output) == (0, 'id,degree,"name, long",degree_2\n1,1,"Bonn",7\n2,1,"Ulm",8\n')
+    assert errors.startswith("isthmus-graph: note: roads.csv: the column 'km' is numeric, but not used")
+    assert "--weight 'km', or --unweighted" in errors
+
+
 def test_a_failed_write_leaves_the_old_file(run, tmp_path, monkeypatch):
     def fail(_table, stream):
         stream.write(b"half")

@@ -118,8 +118,8 @@ def _rows(name: str, sheet: Any) -> Iterator[list[str]]:
         yield cells
 
 
-def sheet_of(name: str, raw: IO[bytes], wanted: str | None) -> bytes:
-    """A sheet as text between tabs, so that the rules for titles, headers and ids are those of CSV."""
+def sheet_of(name: str, raw: IO[bytes], wanted: str | None) -> tuple[bytes, list[str]]:
+    """A sheet as text between tabs, so that the rules of CSV apply; and the sheets that were passed over."""
     library("defusedxml")  # with it, openpyxl refuses entities
     load = library("openpyxl").load_workbook
     try:
@@ -129,7 +129,10 @@ def sheet_of(name: str, raw: IO[bytes], wanted: str | None) -> bytes:
             with contextlib.closing(load(raw, read_only=True, data_only=True, keep_links=False)) as book:
                 sheets = {sheet.title: sheet for sheet in book.worksheets}
                 filled = [title for title, sheet in sheets.items() if any(_rows(name, sheet))]
-                title = wanted if wanted in sheets else _chosen(name, wanted, filled, "sheet")
+                # A cover sheet has only one cell in each row.
+                tables = [one for one in filled if any(any(row[:-1]) for row in _rows(name, sheets[one]))]
+                choice = filled if wanted or not tables else tables
+                title = wanted if wanted in sheets else _chosen(name, wanted, choice, "sheet")
                 rows = list(_rows(name, sheets[title]))
     except (GraphFileError, MemoryError):
         raise
@@ -143,4 +146,4 @@ def sheet_of(name: str, raw: IO[bytes], wanted: str | None) -> bytes:
     csv.writer(text, delimiter="\t").writerows(
         row and row[margin:] + [""] * (width - len(row)) for row in rows
     )
-    return text.getvalue().encode()
+    return text.getvalue().encode(), [one for one in filled if one != title and wanted is None]

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import csv
 import itertools
+import re
+import unicodedata
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
@@ -44,7 +46,12 @@ def _has_same_names(names: list[str], body: list[Row]) -> bool:
     return len(set(labels)) == len(labels) and set(labels) <= set(names)
 
 
+def _composed(cells: list[str]) -> list[str]:
+    return [unicodedata.normalize("NFC", cell.strip(PADDING)) for cell in cells]
+
+
 def _shape(rows: list[Row], header: bool | None) -> _Shape:
+    rows = [Row(row.number, _composed(row.cells)) for row in rows]
     wide = max(row.filled for row in rows)
     # Titles are words that leave the rest of their row empty.
     while rows[1:] and rows[0].filled < wide - 1 and not NUMBER.fullmatch(rows[0].cells[0]):
@@ -97,7 +104,12 @@ def is_matrix(file: File, rows: list[Row], options: Options) -> bool:
         return False
     ends = [shape.names[end] for end in known_ends(shape.names) or ()] if shape.names else []
     # Node1 and Node2 may well be followed by Node3.
-    if (not ends or "1" in ends[0]) and resembles_matrix(numbers, len(rows) < SAMPLE_ROWS - TITLE_ROWS_MAX):
+    if ends and "1" not in ends[0]:
+        return False
+    # With sums or remarks in the margins, most names are still those of both a row and a column.
+    shared = {row.cells[0] for row in shape.body if shape.has_labels}.intersection(shape.names or ())
+    is_all = len(rows) < SAMPLE_ROWS - TITLE_ROWS_MAX
+    if len(shared) > max(shape.width / 2, 3) or resembles_matrix(numbers, is_all):
         raise file.error(
             rows[0].number, f"this looks like an adjacency matrix with {shape.width} columns. {_ADVICE}"
         )
@@ -112,7 +124,7 @@ def _rows(file: File, start: int, delimiter: str, options: Options) -> Iterator[
     line = start
     try:
         for cells in rows:
-            yield Row(line, [cell.strip(PADDING) for cell in cells])
+            yield Row(line, _composed(cells))
             line = start + rows.line_num  # type: ignore[attr-defined]
     except csv.Error as error:
         raise file.error(line, f"the quotes of this row are wrong ({error})") from None
@@ -152,6 +164,9 @@ def layout_of_matrix(file: File, sample: list[Row], delimiter: str, options: Opt
     for row in _rows(file, shape.body[0].number, delimiter, options):
         if not row.filled:
             continue
+        if re.fullmatch(r"totals?|sum|all", row.cells[0], re.IGNORECASE) and options.ids is None:
+            cause = f'{row.cells[0]!r} may be a row of sums. Remove these, or pass ids="text" if it is a node'
+            raise file.error(row.number, cause)
         if not row.filled <= size <= len(row.cells):
             raise file.error(row.number, f"this row of the matrix has {len(row.cells)} fields, not {size}")
         try:

@@ -47,8 +47,9 @@ def _named_header(rows: list[Row], options: Options, ends: set[str]) -> int | No
         if row.cells[0] in ends or NUMBER.fullmatch(row.cells[0]):
             break
         usual = {cell for cell in row.cells if is_usual_name(cell)} - ends
-        below = {cell for other in rows[place + 1 : place + 2] for cell in other.cells}
-        if row.filled >= filled - 1 and usual - below:
+        # In a list such as "Node A", "Node B", the word is part of each id.
+        is_prefix = len(rows) > 1 and all(other.cells[0] == row.cells[0] for other in rows)
+        if row.filled >= filled - 1 and usual and not is_prefix:
             return place
     return None
 
@@ -103,7 +104,7 @@ def _layout(file: File, options: Options, ends: set[str], edges_have_header: boo
     layout = Layout(file, "table", Columns(0, 0, None), comments=options.comments, quotes=options.quotes)
     delimiter, rows = _rows(file, plain, options, ends) if plain else (",", [])
     if not rows:
-        return layout
+        return replace(layout, notes=(Note("it has no nodes", False, file.name),))
     # NumPy and others write the names as the last comment.
     above = [Line(number, text.lstrip("#% ")) for number, text in lines if number < plain[0].number][-1:]
     if _named_header(rows, options, ends) is None:
@@ -158,6 +159,12 @@ def _of_text(layout: Layout, options: Options, ends: set[str]) -> NodeTable:
         )
         ids = ids_in(ids, "node", layout) if len(ids) else ids
         notes += stray_notes([] if layout.ids else [ids], where, file.name)
+        last = str(ids[-1].as_py()) if len(ids) else ""
+        if re.fullmatch(r"(grand )?(totals?|sum):?", last, re.IGNORECASE) and not (
+            layout.ids or last in ends
+        ):
+            cause = f'{last!r} is taken as a node, but may be a row of sums. Remove it, or pass ids="text"'
+            notes.append(Note(cause, True, file.place(int(lines[-1]))))
         named = list(zip(layout.names or [""] * len(columns), columns, strict=True))
         for place, (name, texts) in enumerate(named):
             if place == chosen:

@@ -92,7 +92,7 @@ def attribute_in(texts: pa.Array, decimal: str | None, delimiter: str) -> tuple[
     if (integers := plain_integers(given)) is not None:
         return values.cast(integers.type), None
     commas = given.filter(pc.match_substring(given, ","))[:SAMPLE_ROWS].to_pylist()
-    point = (decimal or decimal_of(commas, delimiter)) if commas else "."
+    point = (decimal or decimal_of([one for one in commas if "." not in one], delimiter)) if commas else "."
     odd = first_true(pc.invert(pc.match_substring_regex(values, _NUMBER.replace("POINT", f"[{point}]"))))
     if odd is None:
         return pc.replace_substring(values, point, ".").cast(pa.float64()), None

@@ -122,15 +122,15 @@ def _examined(file: File, head: bytes, inner: str | None, encoding: str | None) 
     if compression == "zip":
         with open_raw(file) as raw:
             member, others = member_of(file.name, raw, inner)
-            if member is None:
-                text = sheet_of(file.name, raw, inner)
-                return replace(file, content=text, compression="", delimiter="\t", unit="row")
+            text, others = sheet_of(file.name, raw, inner) if member is None else (None, others)
+        if others:
+            note = Note(f"these parts of it are not used: {listed(others)}", False, file.name)
+            file = replace(file, notes=(*file.notes, note))
+        if member is None:
+            return replace(file, content=text, compression="", delimiter="\t", unit="row")
         if file.member:
             raise file.error(None, "this is an archive inside another. Unpack it")
-        notes = (
-            (Note(f"these files in it are not used: {listed(others)}", False, file.name),) if others else ()
-        )
-        file = replace(file, member=member, notes=notes)
+        file = replace(file, member=member)
     file = replace(file, compression=compression)
     if compression:
         with unpacked(file) as stream:
