@@ -80,7 +80,7 @@ def layout_of_rows(file: File, rows: Rows, nodes: pa.Table, **facts: Any) -> Lay
 
 
 def _flat(values: dict[str, Any], prefix: str = "") -> dict[str, Any]:
-    found = {}
+    found: dict[str, Any] = {}
     for name, value in values.items():
         if isinstance(value, dict):
             found |= _flat(value, f"{prefix}{name}.")

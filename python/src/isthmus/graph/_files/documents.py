@@ -127,7 +127,7 @@ def graphml(file: File) -> Document:
     nodes, edges = _members(file, graph, _GRAPHML)
     directed = graph.get("edgedefault") == "directed"
     inherited = {edge: inner.get("edgedefault") for inner in graph.iter(_GRAPHML + "graph") for edge in inner}
-    said = (edge.attrib.pop("directed", None) or inherited.get(edge) or directed for edge in edges)
+    said = (edge.attrib.pop("directed", "") or inherited.get(edge) or directed for edge in edges)
     arrows = [word in (True, "directed", "true", "1") for word in said]
     unused = _remove(graph, _GRAPHML, "graph", "port", "desc")
     unused = ["the nesting of graphs" if name == "graph" else name for name in unused]
