@@ -12,7 +12,15 @@ import polars as pl
 import pyarrow as pa
 import pytest
 
-from isthmus.graph import GraphFileError, GraphInputWarning, from_edges, from_incidences, read, scan
+from isthmus.graph import (
+    GraphFileError,
+    GraphInputWarning,
+    from_edges,
+    from_incidences,
+    from_networkx,
+    read,
+    scan,
+)
 from isthmus.graph._files import limits
 
 ROADS = "from,to\nBonn,New York\nNew York,Kiel\n"
@@ -126,6 +134,11 @@ def test_the_rest_is_only_noted(graph_of):
     for text in ("'Roads' is taken as a title", "'km', 'name' are not used", "not used (1 in all)"):
         assert text in str(graph.summary())
     assert graph_of("child,parent\n1,NULL\n2,1\n", ids="text").notes == ()
+
+
+def test_from_networkx_names_what_it_leaves_out(cluster):
+    notes = from_networkx(nx.karate_club_graph(), client=cluster).notes
+    assert notes == ("these attributes of the nodes are not used: 'club'",)
 
 
 def test_a_word_in_a_late_piece_has_its_line(graph_of, monkeypatch):

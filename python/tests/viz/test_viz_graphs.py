@@ -44,6 +44,16 @@ def pixels(scene):
     return scene.image(200).tobytes()
 
 
+def test_attributes_are_drawn_by_their_names(client):
+    nodes = {"id": list("dcba"), "team": list("xxyy"), "people": [4, 3, 2, 1]}
+    graph = from_edges([("a", "b")], nodes=nodes, client=client)
+    by_name = viz.graph(graph, SQUARE, color="team", size="people", labels="team", legend=False)
+    given = viz.graph(graph, SQUARE, color=list("yyxx"), size=[1, 2, 3, 4], legend=False)
+    assert pixels(by_name) == pixels(given)
+    with pytest.raises(KeyError, match="only 'team', 'people'"):
+        viz.graph(graph, SQUARE, color="taem")
+
+
 def rows_of(scene):
     return loaded(scene.layers[-1].parts[0]).rows.to_pylist()
 

@@ -189,7 +189,8 @@ def graph(
         positions: the result of `graph.layout()`, a table of `id`, `x` and `y`, a mapping from ids to
             `(x, y)`, or an array in the order of `graph.nodes()`. Default: `graph.layout(seed=seed)`.
         color: a value for each node: a result such as `graph.leiden()` or `graph.pagerank()`, a mapping
-            from ids, or a list in the order of `graph.nodes()`. Nodes without a value are grey.
+            from ids, a list in the order of `graph.nodes()`, or the name of one of `graph.attributes()`.
+            Nodes without a value are grey.
         categorical: whether those values are categories, whose edges get their colours too, or numbers on a
             scale. Default: floats are numbers, and so are the integers of results such as `degrees()`.
         size: a number for each node, given like `color`, to which its area is proportional. On a map, the
@@ -238,7 +239,7 @@ def graph(
     names = nodes.names if labels is None else nodes.labelled(_titled(nodes, "labels", labels)[1])
     rows = pa.table({"id": nodes.names, **given, **_details(nodes, details)})
     is_grouped = values is not None and _is_categorical(
-        values, name if isinstance(color, Result) else None, categorical
+        values, name if isinstance(color, (Result, str)) else None, categorical
     )
     _check_colors(look, has_values=values is not None, is_grouped=is_grouped)
     codes, categories = None, list[Any]()

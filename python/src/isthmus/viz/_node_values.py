@@ -93,6 +93,8 @@ class Nodes:
 
     def columns(self, name: str, given: Any) -> pa.Table:
         """A row for each node. The columns of a result keep their names; any other is called `name`."""
+        if isinstance(given, str) and self.graph.stored.attributes is not None:
+            given = self.graph.attributes(given)
         if isinstance(given, Result):
             return self._of_result(name, given)
         if callable(getattr(given, "items", None)) and not hasattr(given, "columns"):

@@ -17,6 +17,7 @@ from .._clients import resolve
 from .._data import Floats
 from .._ids import column
 from .._kernels.building import Repeats
+from .._notes import GraphInputWarning
 from ..graph import Graph
 from .edges import Edges, store
 
@@ -51,7 +52,14 @@ def from_networkx(
     stored = store(resolve(client), edges, weights, repeats, ids, nodes if ids is None else None)
     if weights is not None:
         stored.weight_name = weight
+    stored.notes = _left_out("nodes", graph.nodes, None) + _left_out("edges", graph.edges, weight)
     return Graph(stored)
+
+
+def _left_out(kind: str, view: Any, used: Any) -> tuple[str, ...]:
+    names = {name for *_, data in itertools.islice(view(data=True), _EDGES_NAMED) for name in data} - {used}
+    listed = ", ".join(sorted(map(repr, names)))
+    return (f"these attributes of the {kind} are not used: {listed}",) if names else ()
 
 
 def _report_missing(graph: Any, weight: Any) -> None:
@@ -65,7 +73,7 @@ def _report_missing(graph: Any, weight: Any) -> None:
     if weight != "weight":
         raise ValueError(problem)
     if found:
-        warnings.warn(problem, stacklevel=3)
+        warnings.warn(problem, GraphInputWarning, stacklevel=3)
 
 
 def _ordered(nodes: list[Any]) -> tuple[list[Any], pa.Array | None]:
