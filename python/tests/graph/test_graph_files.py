@@ -350,14 +350,14 @@ def test_the_client_reads_a_file_that_workers_do_not_have(cluster, tmp_path, mon
 
 
 def test_a_file_that_changes_meanwhile_is_refused(graph_of, tmp_path, monkeypatch):
-    plan_of = loading.plan_of
+    planned = loading.planned
 
     def plan_and_change(*arguments):
-        plan = plan_of(*arguments)
+        plan = planned(*arguments)
         (tmp_path / "edges.csv").write_text("target,source\n1,2\n")
         return plan
 
-    monkeypatch.setattr(loading, "plan_of", plan_and_change)
+    monkeypatch.setattr(loading, "planned", plan_and_change)
     with pytest.raises(OSError, match="it has changed"):
         graph_of(CLEAN)
 

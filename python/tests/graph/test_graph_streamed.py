@@ -48,6 +48,7 @@ def random_text(seed, name):
         (lambda node: 2**63 - 200 + int(node), {"weight": False, "directed": False}),
     ],
 )
+@pytest.mark.filterwarnings("ignore:.*'hub' .line 2. is taken as an id")
 def test_results_agree_for_any_size_of_blocks(cluster, tmp_path, monkeypatch, name, options):
     path, rounds = tmp_path / "edges.csv", {"tolerance": 0, "iterations": 5}
     path.write_text(random_text(1, name))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from numpy.typing import NDArray
@@ -58,15 +58,6 @@ class Csr:
 Span = tuple[str, int, int | None]
 
 
-class Reading(NamedTuple):
-    """What tasks have noticed in the input of a graph."""
-
-    #: The rows that repeat an earlier edge.
-    repeats: int = 0
-    #: The pieces with ids that may be none.
-    doubts: tuple[Span, ...] = ()
-
-
 @dataclass(frozen=True, eq=False)
 class GraphData:
     """A graph with the nodes 0 to n - 1. Its arrays are pickled out of band, so tasks share them."""
@@ -80,7 +71,10 @@ class GraphData:
 
     None if the ids are 0 to n - 1.
     """
-    reading: Reading = Reading()  # noqa: RUF009 - it is immutable
+    repeats: int = 0
+    """The rows of its input that repeat an earlier edge."""
+    doubts: tuple[Span, ...] = ()
+    """The pieces of its files with ids that may be none."""
 
     @property
     def node_count(self) -> int:

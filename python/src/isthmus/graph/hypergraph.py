@@ -81,7 +81,7 @@ class Hypergraph:
     @property
     def notes(self) -> tuple[str, ...]:
         """What its reader has not used, or has doubts about."""
-        return tuple(map(str, self._stored.sizes.notes))
+        return tuple(map(str, self._stored.call("notes", work.notes)))
 
     def __repr__(self) -> str:
         sizes = (
@@ -292,9 +292,9 @@ def from_incidences(
         made = _read(client, files.read_table, examine(os.fspath(incidences), given.encoding), roles, given)
     else:
         try:
-            records = tables.records_of(*tables.columns_of(incidences), roles, tables.Origin())
+            records = tables.records_of(*tables.columns_of(incidences), roles)
         except BadValue as error:
             raise ValueError(str(error)) from None
         made = _made(client, data.assemble, *records)
-    announced(made._stored.sizes.notes)
+    announced(made._stored.call("notes", work.notes))
     return made

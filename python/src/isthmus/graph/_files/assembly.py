@@ -7,7 +7,7 @@ from typing import get_args
 
 import pyarrow as pa
 
-from .._data import GraphData, Reading
+from .._data import GraphData
 from .._kernels.building import Repeats, build, edge_count
 from .._kernels.library import EdgeError
 from .._notes import Note
@@ -45,9 +45,13 @@ def assemble(
         )  # fmt: skip
     except EdgeError as error:
         raise with_ids(error, edges.ids) from None
-    reading = Reading(len(edges.sources) - edge_count(GraphData(forward, backward)), edges.doubts)
+    count = len(edges.sources) - edge_count(GraphData(forward, backward))
     return GraphData(
-        forward, forward if directed and is_symmetric else backward, stored_ids(edges.ids), reading
+        forward,
+        forward if directed and is_symmetric else backward,
+        stored_ids(edges.ids),
+        count,
+        edges.doubts,
     )
 
 

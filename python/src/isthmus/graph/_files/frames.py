@@ -173,6 +173,10 @@ def from_edges(
     )
     stored = Graph.from_future(client, data).stored
     stored.weight_name = name
-    notes += [*of_nodes, *attach(stored, table), *repeat_notes(stored.facts.reading.repeats, repeats)]
+    notes += [
+        *of_nodes,
+        *attach(stored, table),
+        *repeat_notes(len(rows.sources) - stored.facts.edges, repeats),
+    ]
     stored.notes = announced(notes)
     return Graph(stored)

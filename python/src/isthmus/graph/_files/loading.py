@@ -22,7 +22,7 @@ from .node_frames import GivenNodes, given_nodes
 from .nodes import NodeTable
 from .numbering import Edges, numbered
 from .pieces import Piece, edges_in, pieces_of, places_of, read_piece, strays_in
-from .plans import Path, Plan, further_nodes, patterns_of, plan_of
+from .plans import Path, Plan, further_nodes, patterns_of, planned
 
 if TYPE_CHECKING:
     from ...client import Client
@@ -59,12 +59,12 @@ class Request:
         """Looks at the files here. If they are not here, a worker may have them."""
         arguments = self.options, self.directed, self.nodes, self.repeats
         try:
-            return plan_of(self.patterns, *arguments)
+            return planned(self.patterns, *arguments)
         except FileNotFoundError as error:
             if client.control or not all(map(os.path.isabs, self.patterns)):
                 raise
             try:
-                return view_for(client, "read").submit(plan_of, self.patterns, *arguments).result()
+                return view_for(client, "read").submit(planned, self.patterns, *arguments).result()
             except FileNotFoundError:
                 raise FileNotFoundError(
                     error.errno, f"{error.strerror}, here or on a worker", error.filename

@@ -94,7 +94,7 @@ def _check_alike(first: Layout, other: Layout) -> None:
         )
 
 
-def plan_of(
+def planned(
     patterns: Sequence[str],
     options: Options,
     directed: bool | None,
@@ -133,6 +133,24 @@ def plan_of(
     node_files, known = _nodes(layouts, node_names, None if isinstance(nodes, str) else nodes, options)
     layouts = tuple(replace(layout, nodes=None) for layout in layouts)
     return Plan(layouts, node_files, directed, is_undirected or not directed, repeats), known
+
+
+def plan_of(
+    patterns: Sequence[str],
+    options: Options,
+    directed: bool | None,
+    nodes: str | None,
+    repeats: Repeats | None,
+) -> Plan:
+    """`planned` for clients of release 7a726401, which can unpickle neither notes nor tables of nodes."""
+    plan, known = planned(patterns, options, directed, nodes, repeats)
+    if known.table.num_rows:
+        raise ValueError("a table of nodes, or a format that lists them, needs a newer client")
+    layouts, node_files = (
+        tuple(replace(layout, notes=(), file=replace(layout.file, notes=())) for layout in some)
+        for some in (plan.layouts, plan.node_files)
+    )
+    return replace(plan, layouts=layouts, node_files=node_files)
 
 
 def _nodes(

@@ -13,8 +13,9 @@ from .._clients import resolve
 from .._data import GraphData
 from .._kernels.library import RepeatedEdge
 from .._notes import announced
+from .._tasks import work
 from .._tasks.progress import Bar
-from .._tasks.stored import view_for
+from .._tasks.stored import Job, view_for
 from ..graph import Graph
 from . import limits
 from .assembly import assemble, repeat_notes
@@ -134,7 +135,7 @@ def read(
     except RepeatedEdge as error:
         raise located(client, plan, error) from None
     stored.weight_name = next((layout.weight_name for layout in plan.layouts if layout.width), "weight")
-    count, doubts = stored.facts.reading
+    count, doubts = stored.run(Job("notes", progress=False), work.noticed)
     notes = [*known.notes, *doubt_notes(client, plan, doubts), *attach(stored, known.table)]
     stored.notes = announced(notes + repeat_notes(count, repeats))
     return Graph(stored)

@@ -84,6 +84,9 @@ class Origin(NamedTuple):
     notes: tuple[Note, ...] = ()
 
 
+_MEMORY: Final = Origin()
+
+
 def _position(role: str, given: str | int, names: Sequence[str]) -> int:
     found = positions(given, names) if isinstance(given, str) else [given] if given < len(names) else []
     if len(found) != 1:
@@ -288,7 +291,7 @@ def records_of(
     columns: Sequence[Column],
     schema: Mapping[bytes, bytes],
     roles: Roles,
-    origin: Origin,
+    origin: Origin = _MEMORY,
 ) -> tuple[Mentions, Mentions, Details]:
     """The records of a table. Raises `BadValue` with the row, or `ValueError` for unclear columns."""
     chosen, further = chosen_columns(roles, names)

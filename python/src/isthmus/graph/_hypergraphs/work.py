@@ -33,14 +33,18 @@ class Facts(NamedTuple):
     metadata: str | None
     #: The kinds whose ids Arrow cannot hold.
     labelled: list[Kind]
-    notes: tuple[Note, ...]
 
 
 def facts(data: HypergraphData) -> Facts:
     """See `Facts`."""
     sizes = data.edges.ids.count, data.nodes.ids.count, len(data.members.targets)
     labelled = [kind for kind in get_args(Kind) if ids(data, kind).labels is not None]
-    return Facts(*sizes, data.details.network_type, data.details.metadata, labelled, data.details.notes)
+    return Facts(*sizes, data.details.network_type, data.details.metadata, labelled)
+
+
+def notes(data: HypergraphData) -> tuple[Note, ...]:
+    """What its reader has said."""
+    return data.details.notes
 
 
 def ids(data: HypergraphData, kind: Kind) -> Ids:

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from .._clients import resolve
+from .._data import Span
 from .._files.assembly import repeat_notes, stored_ids, with_ids
 from .._files.columns import Wanted, listed
 from .._files.layout import Options
@@ -30,41 +31,47 @@ if TYPE_CHECKING:
     from .._kernels.building import Repeats
 
 
-def _census(view: TaskView, parts: list[Future[Edges]]) -> Future[steps.Census]:
+def _census(view: TaskView, parts: list[Future[Edges]], doubts: list[Future[Any]]) -> Future[steps.Census]:
     """Joins the ids pairwise, so that each is handled only a logarithmic number of times."""
     half = len(parts) // 2
     future: Future[steps.Census] = (
-        view.submit(steps.joined, _census(view, parts[:half]), _census(view, parts[half:]))
+        view.submit(steps.joined, _census(view, parts[:half], doubts), _census(view, parts[half:], doubts))
         if half
         else view.submit(steps.census, parts[0])
     )
+    if not half:
+        # Next to its census, while the part is in memory.
+        doubts.append(view.submit(steps.doubts, parts[0]))
     return future
 
 
-def _sorted(client: Client, plan: Plan, nodes: Any, room: int, bar: Bar) -> tuple[Sorter, steps.Census]:
-    """A sorter with all edges, and the ids. The parts of the files are freed when this returns."""
+def _sorted(
+    client: Client, plan: Plan, nodes: Any, room: int, bar: Bar
+) -> tuple[Sorter, steps.Census, list[Span]]:
+    """A sorter with all edges, the ids, and the doubts. The parts of the files are freed when this returns."""
     view, size = view_for(client, "scan"), min(room // limits.BLOCKS_PER_STORE, limits.BLOCK_BYTES_MAX)
     # A line of text takes about as much room as its edge does in one direction.
     text = size // 2 if plan.is_symmetric else size
     files = Loader(client, text, max(text // limits.EDGE_BYTES, 1), True, bar).load(plan)
     parts: list[Any] = [*itertools.chain(*files), load_nodes(client, plan, nodes)]
     with stopping() as futures:
-        futures.append(census := _census(view, parts))
-        ids, counts, _ = found = bar.result(census)
+        futures.append(census := _census(view, parts, futures))
+        ids, counts = found = bar.result(census)
+        doubts = [span for future in futures[:-1] for span in bar.result(future)]
     remaining = iter(counts)
     for layout, file in zip(plan.layouts, files, strict=True):
         check_count(layout, sum(itertools.islice(remaining, len(file))))
     sorter = Sorter(view, len(ids), size, room, plan.repeats)
     for part in parts[:-1]:
         sorter.add(view.submit(steps.renumbered, part, census, plan.is_symmetric))
-    return sorter, found
+    return sorter, found, doubts
 
 
 def _scanned(client: Client, request: Request, progress: bool | None) -> tuple[StreamedGraph, list[Note]]:
     room = min(store.memory_max for store in client.memory() if store.memory_max)
     (plan, known), view = request.plan(client), view_for(client, "scan")
     with contextlib.closing(Bar("read", "pieces", None, progress)) as bar:
-        sorter, (ids, counts, doubts) = _sorted(client, plan, known.table["id"].combine_chunks(), room, bar)
+        sorter, (ids, counts), doubts = _sorted(client, plan, known.table["id"].combine_chunks(), room, bar)
     try:
         with contextlib.closing(Bar("sort", "nodes", len(ids), progress)) as bar:
             stripes = sorter.stripes(bar)

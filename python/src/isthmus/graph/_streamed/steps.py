@@ -53,19 +53,21 @@ class Census(NamedTuple):
 
     ids: pa.Array
     counts: list[int]
-    doubts: tuple[Span, ...]
 
 
 def census(part: Edges) -> Census:
     """That of one part."""
-    return Census(part.ids, [len(part.sources)], part.doubts)
+    return Census(part.ids, [len(part.sources)])
+
+
+def doubts(part: Edges) -> tuple[Span, ...]:
+    """Its piece, if that has ids that may be none."""
+    return part.doubts
 
 
 def joined(first: Census, second: Census) -> Census:
     """That of two together."""
-    return Census(
-        number([first.ids, second.ids])[0], first.counts + second.counts, first.doubts + second.doubts
-    )
+    return Census(number([first.ids, second.ids])[0], first.counts + second.counts)
 
 
 def _positions(some: pa.Array, ascending: pa.Array) -> Nodes:

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from .._data import Counts, Floats, GraphData, Nodes, Reading
+from .._data import Counts, Floats, GraphData, Nodes, Span
 from .._kernels import building, centrality, cohesion, paths
 from .._kernels.library import EdgeError
 
@@ -23,13 +23,17 @@ class Facts(NamedTuple):
     directed: bool
     weighted: bool
     has_ids: bool
-    reading: Reading
 
 
 def facts(graph: GraphData) -> Facts:
     """See `Facts`."""
     sizes = graph.node_count, building.edge_count(graph), len(graph.forward.targets)
-    return Facts(*sizes, graph.directed, graph.weighted, graph.ids is not None, graph.reading)
+    return Facts(*sizes, graph.directed, graph.weighted, graph.ids is not None)
+
+
+def noticed(graph: GraphData) -> tuple[int, tuple[Span, ...]]:
+    """What the tasks that read it have noticed. Clients of earlier releases know no more `Facts`."""
+    return graph.repeats, graph.doubts
 
 
 def ids(graph: GraphData) -> Any:
