@@ -48,7 +48,7 @@ def _census(view: TaskView, parts: list[Future[Edges]], doubts: list[Future[Any]
 def _sorted(
     client: Client, plan: Plan, nodes: Any, room: int, bar: Bar
 ) -> tuple[Sorter, steps.Census, list[Span]]:
-    """A sorter with all edges, the ids, and the doubts. The parts of the files are freed when this returns."""
+    """A sorter with all edges, the ids, and the doubts. The parts of files are freed when this returns."""
     view, size = view_for(client, "scan"), min(room // limits.BLOCKS_PER_STORE, limits.BLOCK_BYTES_MAX)
     # A line of text takes about as much room as its edge does in one direction.
     text = size // 2 if plan.is_symmetric else size
