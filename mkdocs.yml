@@ -116,6 +116,7 @@ nav:
       - reference/cache.md
       - reference/cached-code.md
       - reference/graph-files.md
+      - reference/graph-formats.md
       - reference/grpc.md
       - reference/parity.md
   - Internals:

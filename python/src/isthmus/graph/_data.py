@@ -54,6 +54,10 @@ class Csr:
         return Csr(self.offsets, self.targets)
 
 
+#: The name of a file, and the start and the end of a piece of it.
+Span = tuple[str, int, int | None]
+
+
 @dataclass(frozen=True, eq=False)
 class GraphData:
     """A graph with the nodes 0 to n - 1. Its arrays are pickled out of band, so tasks share them."""
@@ -67,6 +71,10 @@ class GraphData:
 
     None if the ids are 0 to n - 1.
     """
+    repeats: int = 0
+    """The rows of its input that repeat an earlier edge."""
+    doubts: tuple[Span, ...] = ()
+    """The pieces of its files with ids that may be none."""
 
     @property
     def node_count(self) -> int:

@@ -16,6 +16,7 @@ from .._ids import Ids
 from .._kernels import hypergraphs
 from .._kernels.building import Repeats, build
 from .._kernels.library import EdgeError
+from .._notes import Note
 from . import limits
 from .data import DIRECTIONS, Direction, HypergraphData, Kind
 
@@ -39,6 +40,11 @@ def facts(data: HypergraphData) -> Facts:
     sizes = data.edges.ids.count, data.nodes.ids.count, len(data.members.targets)
     labelled = [kind for kind in get_args(Kind) if ids(data, kind).labels is not None]
     return Facts(*sizes, data.details.network_type, data.details.metadata, labelled)
+
+
+def notes(data: HypergraphData) -> tuple[Note, ...]:
+    """What its reader has said."""
+    return data.details.notes
 
 
 def ids(data: HypergraphData, kind: Kind) -> Ids:

@@ -10,7 +10,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from .._data import Counts, Csr, Floats, Nodes
+from .._data import Counts, Csr, Floats, Nodes, Span
 from .._files.numbering import Edges, is_text, number, values_of
 from .._ids import column
 from .._kernels import blocks, building
@@ -58,6 +58,11 @@ class Census(NamedTuple):
 def census(part: Edges) -> Census:
     """That of one part."""
     return Census(part.ids, [len(part.sources)])
+
+
+def doubts(part: Edges) -> tuple[Span, ...]:
+    """Its piece, if that has ids that may be none."""
+    return part.doubts
 
 
 def joined(first: Census, second: Census) -> Census:
