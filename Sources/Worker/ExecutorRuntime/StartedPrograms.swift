@@ -41,6 +41,13 @@ enum StartedPrograms {
         var isShared: Bool {
             FoundProcess(id)?.arguments.last?.hasPrefix("from multiprocessing.resource_tracker ") == true
         }
+
+        /// `multiprocessing` keeps this one too, and lets it fork the children of all later tasks.
+        func isForkServer(of executor: Int32) -> Bool {
+            guard parent == executor, let arguments = FoundProcess(id)?.arguments else { return false }
+            let code = "from multiprocessing.forkserver "
+            return arguments.contains { $0.hasPrefix(code) || $0.hasPrefix("import sys; " + code) }
+        }
     }
 
     /// The worker gives each executor another value, which its descendants inherit.
@@ -72,6 +79,7 @@ enum StartedPrograms {
             let found = ids().compactMap(Process.init).filter { process in
                 guard isNew(process), !killed.contains(process.id) else { return false }
                 if killed.contains(process.parent) { return !process.isShared }
+                if Process(process.parent)?.isForkServer(of: own) == true { return true }
                 // An orphan.
                 return isOurs(process) && Process(process.parent).map(isOurs) != true
             }
