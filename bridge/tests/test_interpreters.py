@@ -148,7 +148,7 @@ def test_multiprocessing_children_work_and_do_not_need_the_built_in_module(
         import os
 
         with multiprocessing.get_context(method).Pool(2) as pool:
-            return [*pool.map(abs, [-1, -2, -3]), os.getpid() - os.getpid()]
+            return [*pool.map(lambda n: -n, [-1, -2, -3]), os.getpid() - os.getpid()]
 
     outcome = executor.call(children, method)
     assert outcome.status == driver.VALUE, outcome.traceback

@@ -24,7 +24,7 @@ from isthmus_bridge import calls, cancellation, endings, results, state
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.endings import OutcomeError
 from isthmus_bridge.namespaces import loading
-from isthmus_bridge.runtime import client_features, devices, output, stale_imports, task_end
+from isthmus_bridge.runtime import children, client_features, devices, output, stale_imports, task_end
 from isthmus_bridge.runtime.builtin_names import watch
 from isthmus_bridge.runtime.setup import Setups
 from isthmus_bridge.runtime.work import (
@@ -407,6 +407,7 @@ def main() -> None:
         _isthmus.failed(problem)
         os._exit(1)
     cancellation.install()
+    children.adapt()
     os.register_at_fork(after_in_child=_isthmus.detach)
     output.flush_at_line_ends()
     executor = Executor()

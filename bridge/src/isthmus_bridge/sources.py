@@ -11,7 +11,7 @@ from typing import Final
 
 from isthmus_bridge._limits import SOURCE_MODULES_MAX
 
-__all__ = ["included", "load"]
+__all__ = ["included", "is_source", "load"]
 
 _PREFIX: Final = "isthmus_source_"
 
@@ -49,6 +49,11 @@ def load(source: str, name: str) -> ModuleType:
         sys.modules.pop(oldest, None)
     _loaded[title] = module, _opcodes(source, name)
     return module
+
+
+def is_source(module: str) -> bool:
+    """Whether this is the name of such a module, which no other process can import."""
+    return module in _loaded
 
 
 def _opcodes(*arguments: str) -> bytes:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import weakref
 from collections.abc import Callable
 from contextvars import ContextVar
@@ -76,6 +77,12 @@ def _only_open() -> Any:
         raise ClusterError(
             f"no client is current, because {len(found)} are open: close the others, do this inside "
             "`with isthmus.Client():`, or call the method of a client"
+        )
+    if "ISTHMUS_EXECUTOR_LIFE" in os.environ:
+        raise ClusterError(
+            "no client is current, because this code runs on a worker but outside a task: in a child process "
+            "of one (as with n_jobs or num_workers), in an initializer, or in a thread whose task has ended. "
+            "Do this in the task or its threads, or open isthmus.Client(os.environ['ISTHMUS_SCHEDULER']) here"
         )
     raise ClusterError(
         "no client is current: do this inside `with isthmus.Client():`, or after `client = isthmus.Client()`"
