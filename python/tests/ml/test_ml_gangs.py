@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -97,6 +98,21 @@ def test_the_error_of_a_rank_is_raised_and_stops_the_others(client, tmp_path):
 def test_ranks_that_disagree_get_an_error(client, function, words):
     with pytest.raises(RuntimeError, match=words):
         client.gang(function, size=2)
+
+
+def test_a_rank_that_has_returned_hangs_up(client):
+    def wait_for_the_first(rank):
+        if rank.index == 0:
+            server = socket.create_server((rank.host, rank.port))
+            rank.barrier()
+            # Libraries keep their connections in globals too.
+            sys.kept = server.accept()[0]
+            return sys.kept.sendall(b"last words")
+        rank.barrier()
+        raise EOFError(socket.create_connection((rank.host, rank.port)).makefile().read())
+
+    with pytest.raises(EOFError, match=r"(?s)last words.*rank 0 had already returned"):
+        client.gang(wait_for_the_first, size=2)
 
 
 def test_no_rank_starts_until_all_can(client, tmp_path):

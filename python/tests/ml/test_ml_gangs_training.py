@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+from importlib.util import find_spec
 from pathlib import Path
 
 import numpy as np
@@ -15,16 +16,24 @@ import pytest
 
 import isthmus
 
+pytestmark = pytest.mark.needs("namespaces", "iproute2")
+#: The environment of the oldest version has it among its packages instead.
+TORCH = Path(sys.prefix, "torch")
+needs_torch = pytest.mark.needs(*() if find_spec("torch") else ["torch"])
 
-@pytest.mark.needs("namespaces", "iproute2")
-def test_xgboost_goes_on_from_its_checkpoint():
-    # Its ranks listen on all addresses, whatever they are told, so they get a network with only loopback.
+
+def run_apart(check):
+    """The libraries may listen on all addresses, so they get a network with only loopback."""
     apart = ["unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
     # In the namespace each user is root, and would take root's folder for sockets.
     with tempfile.TemporaryDirectory() as runtime:
-        command = [*apart, "env", f"XDG_RUNTIME_DIR={runtime}", sys.executable, __file__]
+        command = [*apart, "env", f"XDG_RUNTIME_DIR={runtime}", sys.executable, __file__, check.__name__]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
+
+
+def test_xgboost_goes_on_from_its_checkpoint():
+    run_apart(check_xgboost)
 
 
 def check_xgboost():
@@ -62,14 +71,21 @@ def check_xgboost():
         np.testing.assert_allclose(model.predict(data), expected, atol=1e-4)
 
 
-@pytest.mark.needs("torch")
+def listening():
+    return {one.laddr.ip for one in psutil.Process().net_connections() if one.status == "LISTEN"}
+
+
+@needs_torch
 def test_pytorch_goes_on_from_its_checkpoint_and_listens_only_on_loopback():
-    folder = Path(sys.prefix, "torch")
+    run_apart(check_pytorch)
+
+
+def check_pytorch():
     random = np.random.default_rng(0)
     rows, targets = random.normal(size=(64, 4)), random.normal(size=(64, 1))
 
     def train(rank):
-        sys.path.append(str(folder))
+        sys.path.append(str(TORCH))
         import torch
 
         torch.distributed.init_process_group("gloo")
@@ -87,18 +103,56 @@ def test_pytorch_goes_on_from_its_checkpoint_and_listens_only_on_loopback():
                 rank.save((step + 1, layer.weight.detach()))
                 if (rank.attempt, step) == (1, 4):
                     os.kill(os.getpid(), signal.SIGKILL)
-        listening = {one.laddr.ip for one in psutil.Process().net_connections() if one.status == "LISTEN"}
-        return done, layer.weight.tolist(), listening
+        return done, layer.weight.tolist(), listening()
 
     with isthmus.Client(slots=2) as client:
         found = client.gang(train, size=2, restarts=1)
     expected = np.zeros((1, 4))
     for _ in range(10):
         expected -= 0.1 * 2 * (rows @ expected.T - targets).T @ rows / len(rows)
-    for done, weight, listening in found:
-        assert (done, listening) == (5, {"127.0.0.1"})
+    for done, weight, addresses in found:
+        assert (done, addresses) == (5, {"127.0.0.1"})
         np.testing.assert_allclose(weight, expected)
 
 
+@needs_torch
+def test_pytorch_meets_at_any_port_loads_in_children_and_misses_a_rank():
+    run_apart(check_uneven_ranks)
+
+
+class Rows:
+    def __init__(self, rank):
+        self.numbers = range(rank.index, 17, rank.size)
+
+    def __len__(self):
+        return len(self.numbers)
+
+    def __getitem__(self, index):
+        return np.float32([self.numbers[index]])
+
+
+def check_uneven_ranks():
+    def train(rank):
+        sys.path.append(str(TORCH))
+        import torch
+
+        os.environ.update(MASTER_ADDR="localhost", MASTER_PORT="12355")
+        torch.distributed.init_process_group("gloo")
+        assert rank.exchange(listening()) == [{"127.0.0.1"}] * 2
+        torch.distributed.destroy_process_group()
+        address = f"tcp://{rank.host}:{rank.port}"
+        torch.distributed.init_process_group("gloo", address, rank=rank.index, world_size=rank.size)
+        assert listening() == {"127.0.0.1"}
+        model = torch.nn.parallel.DistributedDataParallel(torch.nn.Linear(1, 1))
+        children = {} if rank.index else {"num_workers": 1, "multiprocessing_context": "forkserver"}
+        batches = list(torch.utils.data.DataLoader(Rows(rank), 4, **children))
+        assert torch.cat(batches).flatten().tolist() == list(range(rank.index, 17, 2))
+        for batch in batches:
+            model(batch).sum().backward()
+
+    with isthmus.Client(slots=2) as client, pytest.raises(RuntimeError, match="rank 1 had already returned"):
+        client.gang(train, size=2)
+
+
 if __name__ == "__main__":
-    check_xgboost()
+    globals()[sys.argv[1]]()

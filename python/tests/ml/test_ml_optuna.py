@@ -1,10 +1,12 @@
 """Optuna's trials on a real cluster."""
 
+import multiprocessing
 import os
 import signal
 import threading
 import time
 
+import joblib
 import optuna
 import pytest
 from optuna.trial import TrialState
@@ -105,6 +107,53 @@ def test_errors_are_raised_or_caught(optimize, n_jobs):
     assert set(states(study)) == {"FAIL"}
     study = optimize(lambda trial: [1, None][trial.number], 3, n_jobs=n_jobs, catch=IndexError)
     assert states(study) == ["COMPLETE", "FAIL", "FAIL"]
+
+
+@pytest.mark.parametrize("place", ["objective", "callback", "sampler"])
+def test_an_error_of_the_last_trial_is_raised(optimize, place):
+    def check(here, trial):
+        if (here, trial.number) == (place, 2):
+            raise KeyError(place)
+        return 0
+
+    class Sampler(optuna.samplers.RandomSampler):
+        def after_trial(self, study, trial, state, values):
+            check("sampler", trial)
+
+    study, callbacks = optuna.create_study(sampler=Sampler()), [lambda _, trial: check("callback", trial)]
+    with pytest.raises(KeyError, match=place):
+        optimize(lambda trial: check("objective", trial), 3, study=study, n_jobs=2, callbacks=callbacks)
+
+
+@pytest.mark.parametrize("backend", ["threading", "loky", "fork"])
+def test_a_trial_works_in_the_threads_and_children_of_its_task(optimize, backend):
+    def objective(trial):
+        def report(step):
+            trial.report(step + trial.suggest_int("n", 7, 7), step)
+
+        report(0)
+        if backend == "fork":
+            for step in (1, 2):
+                child = multiprocessing.get_context("fork").Process(target=report, args=[step])
+                child.start()
+                child.join()
+        else:
+            joblib.Parallel(2, backend)(map(joblib.delayed(report), (1, 2)))
+        report(3)
+        return 0
+
+    assert optimize(objective, 1).best_trial.intermediate_values == {0: 7, 1: 8, 2: 9, 3: 10}
+
+
+def test_callbacks_belong_to_the_task_that_runs_the_study(cluster):
+    def search():
+        seen = set()
+        callbacks = [lambda *_: seen.add(isthmus.get_task().task_id)]
+        isthmus.ml.optimize(optuna.create_study(), lambda _: 0, 2, n_jobs=2, callbacks=callbacks)
+        return seen
+
+    future = cluster.options(mode="thread", concurrency=2).submit(search)
+    assert future.result(200) == {future.task_id}
 
 
 def test_pruning_causes_no_retry(optimize, cluster):

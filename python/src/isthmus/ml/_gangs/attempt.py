@@ -138,6 +138,10 @@ class Attempt:
         """A lost rank, because its peers then raise errors of their connections; otherwise the first."""
         return min(self.failures.items(), key=lambda failure: not isinstance(failure[1], LOSSES))
 
+    def returned(self) -> list[int]:
+        """The ranks that have a result."""
+        return sorted(self._results)
+
     def stop(self) -> None:
         """End all ranks. Their processes are not used again, whatever a library has left in them."""
         dismiss(self._client, self._actors, self._open)

@@ -16,7 +16,7 @@ from typing import Any
 
 import isthmus
 
-from . import network, torch_store
+from . import limits, network, torch_store
 from .rank import Place, Rank, Verb
 
 
@@ -24,10 +24,11 @@ class GangMember:
     """The client calls these methods in the order in which they stand here."""
 
     _place: Place
+    _store_port: int
     _function: Callable[[], Any]
 
     def __init__(self) -> None:
-        self._requests: SimpleQueue[tuple[Verb, bytes] | None] = SimpleQueue()
+        self._requests: SimpleQueue[tuple[Verb, bytes] | Exception | None] = SimpleQueue()
         self._answers: SimpleQueue[Any] = SimpleQueue()
         self._asking = threading.Lock()
         self._process = os.getpid()
@@ -39,13 +40,14 @@ class GangMember:
     def listen(self, sites: list[network.Site]) -> tuple[str, int, int]:
         """Only for rank 0: its address, the port of PyTorch's store, and a free port."""
         host = network.own_address(sites, 0)
-        store_port = torch_store.listen(host)
+        store_port = torch_store.listen(host, self._requests.put)
         with socket.create_server((host, 0)) as free:
             return host, store_port, free.getsockname()[1]
 
     def join(self, place: Place, sites: list[network.Site], store_port: int) -> None:
         """Set the variables of `torchrun`, before a library is imported that reads them."""
-        self._place = place
+        self._place, self._store_port = place, store_port
+        torch_store.serve_other_ports(store_port)
         variables = {
             "RANK": place.number,
             "WORLD_SIZE": place.size,
@@ -72,15 +74,21 @@ class GangMember:
         """The result of the function."""
         try:
             result = self._function()
-            return asyncio.run(result) if inspect.iscoroutine(result) else result
+            result = asyncio.run(result) if inspect.iscoroutine(result) else result
         finally:
             self._requests.put(None)
+        # Ranks that still wait for this one in a library would do so for ever.
+        threading.Timer(limits.LINGER_SECONDS, network.hang_up, [self._store_port]).start()
+        return result
 
     def request(self, *answer: Any) -> tuple[Verb, bytes] | None:
         """Take the answer to the last request, and wait for the next. None if the function has ended."""
         if answer:
             self._answers.put(answer[0])
-        return self._requests.get()
+        request = self._requests.get()
+        if isinstance(request, Exception):
+            raise request
+        return request
 
     def _ask(self, verb: Verb, data: bytes) -> Any:
         if os.getpid() != self._process:

@@ -37,9 +37,33 @@ def site() -> Site:
         machine = f"{boot} {Path('/proc/self/ns/net').stat().st_ino}"
     except OSError:
         machine = socket.gethostname()
-    addresses = os.environ.get("ISTHMUS_SCHEDULER", "").split(",")
-    schedulers = [one[len("tcp://") :].rpartition(":")[0] for one in addresses if one.startswith("tcp://")]
+    schedulers = [host for host, _, _ in _schedulers()]
     return Site(machine, os.environ.get(HOST_VARIABLE) or _address_towards(schedulers))
+
+
+def _schedulers() -> list[tuple[str, str, str]]:
+    addresses = os.environ.get("ISTHMUS_SCHEDULER", "").split(",")
+    return [one[len("tcp://") :].rpartition(":") for one in addresses if one.startswith("tcp://")]
+
+
+def hang_up(store_port: int) -> None:
+    """End the TCP connections of this process as its exit would. That is how libraries miss a peer.
+
+    The process itself stays, because it may serve the store, and owns what its function has submitted.
+    """
+    kept = {str(store_port), *(port for _, _, port in _schedulers())}
+    # With one, to wrap a socket would make it non-blocking, also for its owner.
+    socket.setdefaulttimeout(None)
+    for path in Path("/proc/self/fd").iterdir():
+        with suppress(OSError):
+            # To close the copy of another file's descriptor would release its locks.
+            if not path.is_socket():
+                continue
+            with socket.socket(fileno=os.dup(int(path.name))) as one:
+                if one.proto != socket.IPPROTO_TCP:
+                    continue
+                if kept.isdisjoint((str(one.getsockname()[1]), str(one.getpeername()[1]))):
+                    one.shutdown(socket.SHUT_RDWR)
 
 
 def own_address(sites: list[Site], index: int) -> str:

@@ -5,9 +5,12 @@ from __future__ import annotations
 import pickle
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
+from importlib import import_module
 from typing import Any, Final, Literal, NamedTuple, TypeVar
 
 import cloudpickle
+
+from isthmus_bridge import oldest
 
 T = TypeVar("T")
 
@@ -87,11 +90,14 @@ class Rank:
         The tracker listens at `host`. The ranks listen on all addresses, for which XGBoost has no setting.
         """
         try:
-            from xgboost import collective, tracker
+            import_module("xgboost")
         except ImportError as error:
             raise ImportError(
                 "Rank.xgboost needs XGBoost on the workers: pip install 'xgboost>=2.1'"
             ) from error
+        oldest.require("xgboost")
+        from xgboost import collective, tracker
+
         served = None
         if self.index == 0:
             served = tracker.RabitTracker(n_workers=self.size, host_ip=self.host, sortby="task")

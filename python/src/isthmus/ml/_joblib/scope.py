@@ -6,6 +6,8 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
+from isthmus_bridge import oldest
+
 if TYPE_CHECKING:
     from isthmus import Client, TaskView
 
@@ -21,6 +23,7 @@ def joblib(
     its workers times the cores of this machine. `config` is passed to `joblib.parallel_config`, for example
     `n_jobs=-1` for calls that give none.
     """
+    oldest.require("joblib")
     try:
         from joblib import parallel_config
     except ImportError as error:

@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import isthmus
+from isthmus_bridge import oldest
 
 from .._views import check_view, estimated_slots
 
@@ -40,11 +41,13 @@ def optimize(
     A trial whose executor or worker is lost runs again with the same parameters. If its task is lost for
     good, the trial fails and the study goes on. No trial is left running when this returns or raises.
     """
+    oldest.require("optuna")
     try:
         import optuna
     except ImportError as error:
         raise ImportError("isthmus.ml.optimize needs Optuna: pip install 'isthmus[optuna]'") from error
     from .switchboard import Switchboard
+    from .threads import InContext, note_errors
 
     if not isinstance(study, optuna.Study):
         raise TypeError(f"study must be an optuna.Study, not {type(study).__name__}")
@@ -59,14 +62,17 @@ def optimize(
     caught = (*(catch if isinstance(catch, Iterable) else [catch]), isthmus.TaskLost)
     with Switchboard(view, objective) as board:
         loop = partial(
-            study.optimize, board.run, n_trials=n_trials, timeout=timeout, n_jobs=jobs, catch=caught,
-            callbacks=None if callbacks is None else list(callbacks), show_progress_bar=show_progress_bar,
-            gc_after_trial=gc_after_trial,
+            study.optimize, n_trials=n_trials, timeout=timeout, n_jobs=jobs, catch=caught,
+            show_progress_bar=show_progress_bar, gc_after_trial=gc_after_trial,
         )  # fmt: skip
         if jobs == 1:
-            loop()
-        else:
-            _run_aside(loop, board.interrupt)
+            loop(board.run, callbacks=list(callbacks or ()))
+            return
+        note_errors()
+        run = InContext(board.run)
+        _run_aside(partial(loop, run, callbacks=list(map(InContext, callbacks or ()))), board.interrupt)
+        if run.errors:
+            raise run.errors[0]
 
 
 def _run_aside(loop: Callable[[], Any], interrupt: Callable[[], None]) -> None:

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import inspect
+import os
 import threading
 import uuid
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import partial
+from functools import cache, partial
 from typing import Any, Final
 
 import optuna
 
 import isthmus
+from isthmus_bridge import oldest
 
 from .messages import Question, Target, pack, pack_error, send_now, unpack
 from .unanswered import lookout
@@ -21,15 +23,32 @@ from .unanswered import lookout
 _OF_A_STUDY: Final = frozenset({"study_name", "sampler", "pruner"})
 
 
+def _client() -> isthmus.Client:
+    """Libraries take a trial along to their child processes, in a callback. No task runs there."""
+    address = os.environ.get("ISTHMUS_SCHEDULER")
+    if isthmus.get_task() is not None or not address:
+        return isthmus.get_client()
+    return _client_of_process(os.getpid(), address)
+
+
+@cache
+def _client_of_process(_: int, address: str) -> isthmus.Client:
+    return isthmus.Client(address, keys=os.environ.get("ISTHMUS_CLIENT_KEY") if "tcp://" in address else None)
+
+
 class Line:
-    """The connection of a task to its trial. Each attempt, and each copy in a subtask, has its own."""
+    """The connection to a trial. Each attempt, and each copy in another process, has its own."""
 
     def __init__(self, board: str, number: int) -> None:
         self.board, self.number = board, number
+        self._begin()
+
+    def _begin(self) -> None:
+        self._pid = os.getpid()
         self._turn = threading.Lock()
         self._asked = 0
-        self._name = f"{board}/{uuid.uuid4().hex}"
-        self._ends: tuple[isthmus.Topic[Any], isthmus.Subscription[Any]] | None = None
+        self._name = f"{self.board}/{uuid.uuid4().hex}"
+        self._ends: tuple[isthmus.Client, isthmus.Topic[Any], isthmus.Subscription[Any]] | None = None
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Line, (self.board, self.number)
@@ -37,17 +56,19 @@ class Line:
     def ask(self, question: Question) -> Any:
         """Return or raise what the real trial or study does."""
         data = pack(question)
+        if self._pid != os.getpid():
+            self._begin()
         with self._turn:
             if self._ends is None:
-                client = isthmus.get_client()
-                self._ends = client.topic(self.board), client.topic(self._name).subscribe("wait")
-            requests, replies = self._ends
+                client = _client()
+                self._ends = client, client.topic(self.board), client.topic(self._name).subscribe("wait")
+            client, requests, replies = self._ends
             self._asked += 1
             sent = requests.publish([self.number, self._name, self._asked, data])
-            send_now(isthmus.get_client())
+            send_now(client)
             if not sent.result():
                 raise self._study_ended()
-            with lookout.calling(partial(self._look, isthmus.get_client(), self._asked)):
+            with lookout.calling(partial(self._look, client, self._asked)):
                 # An earlier question may have been interrupted before its answer.
                 answer = next(answer for asked, answer in replies if asked == self._asked)
         error, value = unpack(answer)
@@ -128,6 +149,7 @@ def _plain(value: Any) -> Any:
 
 def run_trial(objective: Callable[[optuna.Trial], Any], board: str, number: int) -> tuple[str | None, Any]:
     """The message of `TrialPruned` or None, and the value. Pruning is no failure, so it causes no retry."""
+    oldest.require("optuna")
     try:
         value = objective(RemoteTrial(Line(board, number)))
     except optuna.TrialPruned as pruned:

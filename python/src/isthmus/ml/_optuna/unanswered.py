@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -18,6 +19,10 @@ class Lookout:
     """One thread for all questions of the process: a thread for each would cost more than the question."""
 
     def __init__(self) -> None:
+        self._begin()
+        os.register_at_fork(after_in_child=self._begin)
+
+    def _begin(self) -> None:
         self._lock = threading.Lock()
         self._looks: set[Callable[[], None]] = set()
         self._thread: threading.Thread | None = None

@@ -1,0 +1,70 @@
+"""The oldest version of each library that Isthmus works with. `make test-oldest` runs the tests on these."""
+
+from __future__ import annotations
+
+import functools
+import re
+import sys
+from typing import Final
+
+__all__ = ["OLDEST", "TooOld", "numbers", "require"]
+
+OLDEST: Final = {
+    "celery": "5.2.3",
+    "cloudpickle": "3.0",
+    "cmap": "0.7",
+    "dask": "2025.4",
+    "distributed": "2025.4",
+    "joblib": "1.5",
+    "numpy": "1.26",
+    "optuna": "4",
+    "pillow": "10.1",
+    "pyarrow": "16",
+    "pyzmq": "25.1",
+    "ray": "2.52",
+    "redis": "3.5.3",
+    "torch": "2.6",
+    "tqdm": "4.64",
+    "xgboost": "2.1",
+    "xstatic-leaflet": "1.9.3",
+}
+"""By the names that pip knows. A test compares it with `pyproject.toml` and with the manual."""
+
+_MODULES: Final = {"pillow": "PIL", "pyzmq": "zmq"}
+
+
+class TooOld(ImportError, RuntimeError):
+    """A library is older than `OLDEST` allows. For Dask, programs may expect a `RuntimeError`."""
+
+
+def numbers(version: str) -> tuple[int, ...]:
+    """The first three numbers of a version such as `2.6.0+cpu`; zeros for those that it lacks."""
+    found = re.match(r"\d+(\.\d+)*", version)
+    return (*map(int, found[0].split(".") if found else ()), 0, 0, 0)[:3]
+
+
+def require(*libraries: str) -> None:
+    """Raise `TooOld` if one of these is. It imports none, and leaves a missing one to its import."""
+    for library in libraries:
+        found, oldest = _version(library), OLDEST[library]
+        # A build from a checkout without tags calls itself `0+unknown`.
+        if (0, 0, 0) < numbers(found) < numbers(oldest):
+            raise TooOld(
+                f"Isthmus needs {library} {oldest} or later, but {sys.executable} has {library} {found}: "
+                f"pip install '{library}>={oldest}'"
+            )
+
+
+def _version(library: str) -> str:
+    loaded = getattr(sys.modules.get(_MODULES.get(library, library)), "__version__", None)
+    return _installed(library) if loaded is None else str(loaded)
+
+
+@functools.cache
+def _installed(library: str) -> str:
+    from importlib import metadata
+
+    try:
+        return metadata.version(library) or ""
+    except metadata.PackageNotFoundError:
+        return ""
