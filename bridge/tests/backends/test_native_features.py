@@ -50,7 +50,7 @@ def test_a_task_may_start_processes(client: TaskView) -> None:
         import multiprocessing
 
         with multiprocessing.Pool(1) as pool, multiprocessing.get_context("fork").Pool(1) as forked:
-            values = pool.map(abs, [-1, -2]), forked.apply(isthmus.get_task)
+            values = pool.map(lambda n: -n, [-1, -2]), forked.apply(isthmus.get_task)
         return values, multiprocessing.get_start_method() == multiprocessing.get_all_start_methods()[0]
 
     future = client.submit(use_children)
@@ -59,7 +59,7 @@ def test_a_task_may_start_processes(client: TaskView) -> None:
 
 @pytest.mark.engines("celery")
 def test_a_task_may_spawn_processes(client: TaskView) -> None:
-    body = "import multiprocessing as m\nwith m.get_context('spawn').Pool(1) as p: return p.apply(abs, [-1])"
+    body = "import multiprocessing as m\nwith m.get_context('spawn').Pool(1) as p: return p.apply(lambda: 1)"
     assert client.submit(function(body)).result(SECONDS) == 1
 
 

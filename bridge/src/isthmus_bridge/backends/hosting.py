@@ -16,6 +16,7 @@ from types import CodeType
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.engine_calls import ONLY_NATIVE
+from isthmus_bridge.runtime.children import adapt
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -45,6 +46,7 @@ class _Children:
 
     def __enter__(self) -> None:
         with self._lock:
+            adapt()
             self._users += 1
             if self._users == 1:
                 self._exchange()
