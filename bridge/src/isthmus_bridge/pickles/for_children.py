@@ -141,7 +141,7 @@ def _spare(value: Any, entry: _Entry) -> bytes | None:
 def _definition(value: Any, most: int) -> bytes:
     file = _Bounded(most)
     pickler = _Pickler(file)
-    # While a child starts, queues and locks let themselves be pickled, but only its own pickler does it right.
+    # While a child starts, queues and locks can be pickled, but only its own pickler does it right.
     starting = context.get_spawning_popen()
     context.set_spawning_popen(None)
     try:

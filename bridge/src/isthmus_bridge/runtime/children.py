@@ -25,8 +25,9 @@ _HEAP_TYPE: Final = 1 << 9
 
 _PREPARATION: Final = """
 import importlib.util, os, sys
-os.environ.clear()
-os.environ.update(variables)
+if "--multiprocessing-fork" not in sys.argv:
+    os.environ.clear()
+    os.environ.update(variables)
 if "isthmus_bridge" not in sys.modules and os.path.isfile(bridge):
     spec = importlib.util.spec_from_file_location("isthmus_bridge", bridge)
     sys.modules[spec.name] = importlib.util.module_from_spec(spec)

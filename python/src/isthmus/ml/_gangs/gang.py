@@ -100,8 +100,8 @@ class Gang:
             notes.append("its process or worker was lost; gang(..., restarts=N) starts all ranks again")
         elif returned := attempt.returned():
             notes.append(
-                f"rank {returned[0]} had already returned. If this one was waiting for it, give all ranks the "
-                "same number of steps"
+                f"rank {returned[0]} had already returned. If this one was waiting for it, give all ranks "
+                "the same number of steps"
             )
         # This is `add_note`, which Python 3.10 lacks.
         vars(error).setdefault("__notes__", []).extend(notes)

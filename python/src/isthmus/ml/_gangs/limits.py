@@ -18,5 +18,5 @@ FALSE_STARTS_MAX: Final = 3
 CAUSE_SECONDS: Final = 0.5
 #: The default grace of a rank. Most wait in a library for a dead peer, where no exception reaches them.
 GRACE_SECONDS: Final = 0.2
-#: How long a rank keeps its connections after it has returned. Its peers may still be finishing the last step.
+#: How long a rank keeps its connections after it has returned. Its peers may still be in the last step.
 LINGER_SECONDS: Final = 2.0

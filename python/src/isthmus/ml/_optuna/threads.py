@@ -30,7 +30,7 @@ class InContext:
 
 @cache
 def note_errors() -> None:
-    """Wraps the whole thread, because the error may also be that of a callback, the sampler or the storage."""
+    """Wraps the whole thread: the error may also be that of a callback, the sampler or the storage."""
     if oldest.numbers(optuna.__version__) >= _RAISES_ALL_SINCE:
         return
     module: Any = import_module("optuna.study._optimize")
