@@ -39,8 +39,10 @@ def run(*command, folder=None, **environment) -> subprocess.CompletedProcess[str
 
 def test_a_ray_without_tokens_is_not_started(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ray.__version__", "2.51.1")
-    with pytest.raises(BackendError, match=r"Ray 2\.51\.1 has no tokens"):
+    with pytest.raises(BackendError, match=r"needs ray 2\.52 or later, but .* has ray 2\.51\.1"):
         load("ray?slots=1")
+    with pytest.raises(RuntimeError, match="has no tokens"):
+        ray_local.check_release("2.51.1")
     for release in ("2.52.0", "2.100.1", "3.0.0.dev0"):
         ray_local.check_release(release)
 

@@ -6,6 +6,8 @@ import operator
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from isthmus_bridge import oldest
+
 from ._signatures.calls import as_completed
 
 if TYPE_CHECKING:
@@ -16,6 +18,7 @@ T = TypeVar("T")
 
 
 def _bar() -> Any:
+    oldest.require("tqdm")
     try:
         from tqdm.auto import tqdm
     except ImportError:

@@ -20,6 +20,7 @@ from importlib.metadata import entry_points
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import parse_qsl
 
+from isthmus_bridge import oldest
 from isthmus_bridge.backends.base import Backend, BackendError
 from isthmus_bridge.runtime import machine
 
@@ -38,6 +39,7 @@ _BUILTIN = {
     "celery": "pip install 'isthmus[celery]'",
     "futures": "",
 }
+_LIBRARIES = {"dask": ("dask", "distributed"), "ray": ("ray",), "celery": ("celery",)}
 
 
 class Address(NamedTuple):
@@ -121,6 +123,7 @@ def _parse(text: str) -> Address:
 
 def _builtin(address: Address) -> Backend:
     try:
+        oldest.require(*_LIBRARIES.get(address.scheme, ()))
         # Only the adapter imports its engine, because it may have to prepare the environment before.
         made: Backend = importlib.import_module(f"isthmus_bridge.backends.{address.scheme}").make(address)
     except ImportError as error:

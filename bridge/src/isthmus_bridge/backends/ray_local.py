@@ -33,8 +33,7 @@ def check_release(release: str) -> None:
     if tuple(map(int, re.findall(r"\d+", release)[:2])) < TOKENS_SINCE:
         raise RuntimeError(
             f"Ray {release} has no tokens, so its cluster would run code for every user of this machine: "
-            f"pip install 'ray[client]>={'.'.join(map(str, TOKENS_SINCE))}', or start Ray yourself and use "
-            "ray://HOST:PORT"
+            f"pip install 'ray[client]>={'.'.join(map(str, TOKENS_SINCE))}'"
         )
 
 

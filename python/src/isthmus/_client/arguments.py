@@ -11,6 +11,8 @@ from typing import Any, Literal, TypeAlias, get_args
 
 import cloudpickle
 
+from isthmus_bridge import oldest
+
 from .._base import limits
 from .._engine.subtasks import current_attempt
 from .._link.outage import Timeout
@@ -45,6 +47,7 @@ def check_arguments(
     dashboard: object,
 ) -> None:
     """Raise `TypeError` or `ValueError` unless these fit together."""
+    oldest.require("cloudpickle")
     _check_dashboard(dashboard, address)
     if slots is not None and (isinstance(slots, bool) or not isinstance(slots, int)):
         raise TypeError(f"slots is a whole number, not {slots!r}")

@@ -14,6 +14,7 @@ from dataclasses import replace
 from importlib import import_module
 from typing import Any, Final
 
+from isthmus_bridge import oldest
 from isthmus_bridge.graphs import Call, container, evaluate, identity, value_of
 
 from .._base import limits
@@ -333,11 +334,9 @@ def _nodes(run: Run, nodes: list[Node[Any]]) -> list[Future[Any]]:
 def _collections(run: Run, collections: list[Any]) -> list[Future[Any]]:
     """The future of the whole value of each collection."""
     dask: Any = import_module("dask")
+    oldest.require("dask")
 
     def submit(graph: Any, keys: list[Any], **_: Any) -> list[Future[Any]]:
-        if any(isinstance(key, list) for key in keys):
-            # An earlier version leaves it to the caller to put the parts of a collection together.
-            raise RuntimeError(f"compute() with Dask collections needs Dask 2025.4, not {dask.__version__}")
         values = run.submit_all(Plan(Graph(without_files(_mapping(graph), keys)), keys))
         # A key may stand for plain data.
         return [
@@ -361,6 +360,8 @@ def _future(run: Run, value: Any) -> Future[Any]:
 
 def _mapping(graph: Any) -> Mapping[Any, Any]:
     """The nodes of a graph, a Dask collection or a Dask expression."""
+    if hasattr(graph, "__dask_graph__") or type(graph).__module__.startswith("dask"):
+        oldest.require("dask")
     if not isinstance(graph, Mapping) and hasattr(graph, "__dask_graph__"):
         graph = graph.__dask_graph__()
     if hasattr(graph, "to_dict"):

@@ -9,6 +9,8 @@ from functools import cache
 from importlib.resources import files
 from typing import Any, Final, NamedTuple
 
+from isthmus_bridge import oldest
+
 from .._base import limits
 from ..errors import ServiceError
 from .address import Address
@@ -49,6 +51,7 @@ def _library() -> Any:
         raise ImportError(
             "a queue or a topic on Redis needs the package redis: pip install 'isthmus[redis]'", name="redis"
         ) from error
+    oldest.require("redis")
     return redis
 
 

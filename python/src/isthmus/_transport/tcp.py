@@ -9,11 +9,15 @@ from typing import Any, Final
 import zmq
 from zmq.utils.monitor import parse_monitor_message
 
+from isthmus_bridge import oldest
+
 from .._base import limits
 from .._protocol.wire import Bytes
 from ..errors import ClusterError
 from .keys import Keys
 from .pieces import Assembly, split
+
+oldest.require("pyzmq")
 
 _POLLIN: Final = int(zmq.POLLIN)
 _EVENTS: Final = int(zmq.EVENTS)

@@ -9,6 +9,8 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from isthmus_bridge import oldest
+
 if TYPE_CHECKING:
     from ._files.errors import GraphFileError
     from ._files.frames import from_edges
@@ -62,6 +64,7 @@ if not TYPE_CHECKING:  # type checkers would accept any name
     def __getattr__(name: str) -> object:
         if name not in _MODULES:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        oldest.require("numpy", "pyarrow")
         try:
             return getattr(import_module(f".{_MODULES[name]}", __name__), name)
         except ModuleNotFoundError as error:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from isthmus_bridge import oldest
+
 if TYPE_CHECKING:
     from ._graphs import graph
     from ._scenes import lines, points
@@ -26,6 +28,7 @@ if not TYPE_CHECKING:  # type checkers would accept any name
     def __getattr__(name: str) -> object:
         if name not in _MODULES:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        oldest.require(*_PACKAGES.values(), "xstatic-leaflet")
         try:
             return getattr(import_module(f".{_MODULES[name]}", __name__), name)
         except ModuleNotFoundError as error:

@@ -8,6 +8,8 @@ import signal
 import sys
 from concurrent.futures import CancelledError
 
+from isthmus_bridge import oldest
+
 from ...errors import IsthmusError, LimitExceeded
 from .arguments import parse, with_flags
 
@@ -35,6 +37,7 @@ def main(words: list[str] | None = None) -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     expected = (ValueError, KeyError, OSError, ArithmeticError, MemoryError, ModuleNotFoundError)
     try:
+        oldest.require("numpy", "pyarrow")
         from .analysis import analyse
 
         analyse(arguments)
@@ -45,7 +48,7 @@ def main(words: list[str] | None = None) -> int:
         # Python would try again to flush at its exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 128 + signal.SIGPIPE
-    except (*expected, IsthmusError, CancelledError) as error:
+    except (*expected, oldest.TooOld, IsthmusError, CancelledError) as error:
         print(f"isthmus-graph: {_message(error)}", file=sys.stderr)
         return 1
     return 0
