@@ -101,6 +101,7 @@ nav:
       - reference/json.md
       - reference/errors.md
       - reference/limits.md
+      - reference/versions.md
       - reference/metrics.md
       - reference/views.md
       - reference/scaling.md
