@@ -85,6 +85,12 @@ class Pickler(base.Pickler):  # type: ignore[misc]
             return new, (kind,), _state(value), None, None, _set_state
         return reduced
 
+    def _function_reduce(self, function: Any) -> Any:
+        # cloudpickle 3.0 takes `__mp_main__`, another name of the script, for a module that can be imported.
+        if function.__module__ is None and base._whichmodule(function, function.__name__) == "__mp_main__":
+            return self._dynamic_function_reduce(function)
+        return super()._function_reduce(function)
+
     def _identify(self, kind: type) -> None:
         """Called before cloudpickle sees a class."""
 
