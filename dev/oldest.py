@@ -8,7 +8,6 @@ Each integration gets an environment in .venv/oldest with its old libraries. All
 from __future__ import annotations
 
 import argparse
-import os
 import shlex
 import subprocess
 import sys
@@ -50,7 +49,7 @@ INTEGRATIONS = {
         f"python/tests/dask/test_collections.py python/tests/dask/test_dask_shuffle.py {ENGINES} -k dask",
         "pandas==2.2.3",
     ),
-    "celery": Integration("celery redis", f"{ENGINES} -k celery"),
+    "celery": Integration("celery redis", f"{ENGINES} -k celery", "kombu==5.2.3"),
     "ray": Integration("ray", f"{ENGINES} -m starts_ray"),
     "graph-viz": Integration(
         "numpy pyarrow pillow cmap xstatic-leaflet",
@@ -59,6 +58,17 @@ INTEGRATIONS = {
     ),
 }
 
+#: A run whose executors have the new libraries would pass, and show nothing.
+CHECK = """
+import sys, isthmus
+from importlib.metadata import version
+from isthmus_bridge.oldest import OLDEST, numbers
+with isthmus.Client(slots=1) as client:
+    for name in sys.argv[1:]:
+        print("Executors have", name, found := client.submit(version, name).result())
+        assert numbers(found) == numbers(OLDEST[name])
+"""
+
 
 def install(name: str) -> Path | None:
     """The Python of the integration's environment; None if pip has failed."""
@@ -66,25 +76,42 @@ def install(name: str) -> Path | None:
     pins = [f"{library}=={OLDEST[library]}" for library in libraries.split()] + companions.split()
     folder = Path(sys.prefix, "oldest", name)
     python, stamp = folder / "bin/python", folder / ".complete"
-    if stamp.exists() and stamp.read_text().split() == pins:
-        return python
-    print(f"Installing {' '.join(pins)} into {folder}", flush=True)
-    venv.create(folder, clear=True, symlinks=True)
-    # Unlike PYTHONPATH, this also holds for programs that tests start with variables of their own.
     shared = Path(sysconfig.get_path("purelib"))
-    link = folder / shared.relative_to(sys.prefix) / "shared.pth"
-    link.write_text(f"import site; site.addsitedir({str(shared)!r})\n")
-    if subprocess.call([python, "-m", "pip", "install", "-q", "--no-compile", "--no-warn-conflicts", *pins]):
-        return None
-    for program in Path(sys.prefix, "bin").iterdir():
-        if not os.path.lexists(own := folder / "bin" / program.name):
-            own.symlink_to(program)
-    stamp.write_text(" ".join(pins))
+    packages = folder / shared.relative_to(sys.prefix)
+    if not stamp.exists() or stamp.read_text().split() != pins:
+        print(f"Installing {' '.join(pins)} into {folder}", flush=True)
+        venv.create(folder, clear=True, symlinks=True)
+        # pip counts what it finds this way as installed, and never removes it.
+        (packages / "shared.pth").write_text(f"{shared}\n")
+        pip = ["-m", "pip", "install", "-q", "--no-compile", "--no-warn-conflicts"]
+        if subprocess.call([python, *pip, *pins]):
+            return None
+        (packages / "shared.pth").unlink()
+        stamp.write_text(" ".join(pins))
+    link_the_rest(shared, packages)
+    link_the_rest(Path(sys.prefix, "bin"), folder / "bin")
     return python
+
+
+def link_the_rest(shared: Path, own: Path) -> None:
+    """With one folder of packages, no order of the import path can give a process the new libraries."""
+
+    def key(path: Path) -> str:
+        return path.name.lower().partition("-")[0] + "-" if path.suffix == ".dist-info" else path.name
+
+    for path in own.iterdir():
+        if not path.exists():
+            path.unlink()
+    present = {"__pycache__", *map(key, own.iterdir())}
+    for path in shared.iterdir():
+        if key(path) not in present:
+            (own / path.name).symlink_to(path)
 
 
 def passes(name: str, python: Path, more: list[str]) -> bool:
     print(f"Testing {name}", flush=True)
+    if subprocess.call([python, "-c", CHECK, *INTEGRATIONS[name].libraries.split()]):
+        return False
     # Old libraries use what newer ones have deprecated.
     pytest = ["-m", "pytest", "-q", "-p", "no:cacheprovider", "-W", "ignore::DeprecationWarning"]
     return subprocess.call([python, *pytest, *shlex.split(INTEGRATIONS[name].tests), *more], cwd=ROOT) == 0

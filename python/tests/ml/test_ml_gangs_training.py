@@ -24,7 +24,9 @@ needs_torch = pytest.mark.needs(*() if find_spec("torch") else ["torch"])
 
 def run_apart(check):
     """The libraries may listen on all addresses, so they get a network with only loopback."""
-    apart = ["unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+    # The tracker of XGBoost 2.1 does not start without a route.
+    script = 'ip link set lo up && ip route add default dev lo && exec "$@"'
+    apart = ["unshare", "-rn", "sh", "-c", script, "sh"]
     # In the namespace each user is root, and would take root's folder for sockets.
     with tempfile.TemporaryDirectory() as runtime:
         command = [*apart, "env", f"XDG_RUNTIME_DIR={runtime}", sys.executable, __file__, check.__name__]
