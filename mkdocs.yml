@@ -102,6 +102,7 @@ nav:
       - reference/json.md
       - reference/errors.md
       - reference/limits.md
+      - reference/versions.md
       - reference/metrics.md
       - reference/views.md
       - reference/scaling.md
@@ -115,7 +116,9 @@ nav:
       - reference/batches.md
       - reference/broker.md
       - reference/cache.md
+      - reference/cached-code.md
       - reference/graph-files.md
+      - reference/graph-formats.md
       - reference/grpc.md
       - reference/parity.md
   - Internals:

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import pickle
+import time
 import types
 from collections.abc import Callable
 from functools import partial
 from typing import Any
 
 from isthmus_bridge import by_value, graphs, mapped
-from isthmus_bridge.cached import libraries, outlines
-from isthmus_bridge.cached.in_cluster import NAME
-from isthmus_bridge.cached.keys import KeyHasher
+from isthmus_bridge.cached import directory, libraries, outlines
+from isthmus_bridge.cached.in_cluster import NAME, TOKEN
+from isthmus_bridge.cached.roots import RootHasher
 from isthmus_bridge.cached.values import LEAVES, UnhashableError, encoded
 from isthmus_bridge.cached_calls import CachedFunction, Plan, cached
 from isthmus_bridge.results import CACHED
@@ -31,7 +32,8 @@ from .._services.handle import engine_of
 from .._submitter import Submitter
 from ..future import Future, keep
 from ..options import SwiftFunction, TaskOptions
-from .answers import Answered, Answers
+from .answers import Answered, Answers, Lease
+from .groups import group_of
 
 
 class _Session(ServiceMethods):
@@ -47,7 +49,7 @@ class _Session(ServiceMethods):
 class _Known:
     """A wrapped function with a set of options."""
 
-    __slots__ = ("function", "make_task", "number", "options", "watch", "wrapped")
+    __slots__ = ("function", "lease", "make_task", "number", "options", "watch", "wrapped")
 
     def __init__(self, wrapped: CachedFunction, options: OptionSet) -> None:
         self.function = wrapped.function
@@ -59,6 +61,8 @@ class _Known:
         self.watch: Watch | None = None
         #: Set if calls may be answered here.
         self.make_task: Callable[[bytes], Future[Any]] | None = None
+        #: Set if they depend on modules of the user.
+        self.lease: Lease | None = None
 
 
 class CachedCalls:
@@ -70,12 +74,15 @@ class CachedCalls:
         self._known: dict[tuple[int, OptionSet], _Known] = {}
         self._registered = frozenset(registered)
         self._handle = b""
+        self._directories: set[str] = set()
         self._answers: Answers | None = None
 
     def submit(
         self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
     ) -> Future[Any]:
         """Like `Submitter.submit`."""
+        if type(function) is SwiftFunction:
+            return self._submitter.submit(function, args, kwargs, options)
         if self._registered != registered:
             self._registered = frozenset(registered)
             for key in list(self._known):
@@ -98,26 +105,28 @@ class CachedCalls:
             return self._submitter.submit(known.wrapped, args, kwargs, known.options)
         call = known.number, encoded([args, kwargs])
         results = answers.current() if answers.is_in_use and self._engine.ledger.refusal is None else None
-        if results is not None and (pickled := results.get(call)) is not None:
+        pickled = None if results is None else results.get(call)
+        if pickled is not None and (known.lease is None or known.lease.holds()):
             return Answered(self._engine, pickled, known.make_task)
         future = self._submitter.submit(known.wrapped, args, kwargs, known.options)
         if len(call[1]) < limits.INLINE_BYTES_MAX:
-            keep(future, OnHit(CACHED, limits.INLINE_BYTES_MAX, partial(answers.note, results, call)))
+            note = partial(answers.note, results, call, known.lease, time.monotonic())
+            keep(future, OnHit(CACHED, limits.INLINE_BYTES_MAX, note))
         return future
 
     def submit_listing(
         self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
     ) -> Future[Any]:
         """Like `Submitter.submit_listing`."""
-        if function is graphs.identity:
+        if function is graphs.identity or type(function) is SwiftFunction:
             return self._submitter.submit_listing(function, args, kwargs, options)
-        _refuse_swift(function)
+        _refuse_command(function)
         return self.submit(self._submitter.listing(function), args, kwargs, options)
 
     def wrapped(self, function: Any, options: TaskOptions, *, is_whole_task: bool = True) -> CachedFunction:
         """The function with its digest. Raises `TypeError` if it cannot be hashed."""
-        _refuse_swift(function)
-        hasher = KeyHasher()
+        _refuse_command(function)
+        hasher = RootHasher()
         # It may set the globals that the function reads.
         hasher.add([("", function), ("the initializer of the client", self._submitter.initializer)])
         names = {name for name in hasher.names - hasher.assigned if _is_imported(name[0])}
@@ -125,15 +134,52 @@ class CachedCalls:
             hasher.digest(),
             outlines.of_names(names, hasher.libraries),
             tuple(kind for kind in hasher.classes if not by_value.is_importable(kind)),
-            options.cache if isinstance(options.cache, str) else self._handle or self._open(),
+            self._store(options),
             is_whole_task,
             options.mode == "asyncio",
+            group_of(function),
+            options.cache_ttl,
+            bool(options.cache_refresh),
+            tuple(sorted(hasher.uses)),
+            hasher.remarks(),
+            tuple(one for one in hasher.searching() if not _is_imported(one.__globals__.get("__name__"))),
+            hasher.texts(),
         )
         return CachedFunction(function, plan)
 
-    def _open(self) -> bytes:
+    def clear(self, function: Any, options: TaskOptions) -> int:
+        """See `Client.clear_cached`."""
+        if not callable(function):
+            raise TypeError(f"clear_cached takes the function whose results are removed, not {function!r}")
+        group, submitter = group_of(function), self._submitter
+        if isinstance(options.cache, str):
+            where = TaskOptions(
+                backend="native", affinity=options.affinity, anti_affinity=options.anti_affinity
+            )
+            return submitter.submit(
+                directory.clear, (options.cache, group), {}, submitter.options(where)
+            ).result()
+        cache = self._client().cache(NAME)
+        count: int = cache.delete_many(cache.keys(f"{group}/"))
+        cache.delete(TOKEN)
+        return count
+
+    def _store(self, options: TaskOptions) -> str | bytes:
+        if not isinstance(options.cache, str):
+            return self._handle or self._open()
+        if options.cache not in self._directories:
+            self._directories.add(options.cache)
+            # The warning of an executor shows only in the output of its task.
+            if (local := directory.Directory(options.cache)).has_older():
+                local.warn_of_older()
+        return options.cache
+
+    def _client(self) -> Any:
         own = (client for client in _current.task_clients if engine_of(client) is self._engine)
-        client: Any = next(own, None) or _Session(self._engine)
+        return next(own, None) or _Session(self._engine)
+
+    def _open(self) -> bytes:
+        client = self._client()
         self._answers = Answers(client.cache(NAME, timeout=limits.ANSWER_CHECK_SECONDS))
         self._handle = pickle.dumps(client.cache(NAME))
         return self._handle
@@ -148,9 +194,14 @@ class CachedCalls:
         # Most functions that are sent by value are called once, or capture other values each time.
         if is_importable or (before is not None and before.wrapped.plan.digest == known.wrapped.plan.digest):
             self._define(known, is_importable)
-        keeps_tasks = self._engine.ledger.detached
-        if known.number and options.cache is True and options.result in {None, "pickle"} and not keeps_tasks:
+        plan = known.wrapped.plan
+        needs_tasks = self._engine.ledger.detached or plan.ttl or plan.refreshes or plan.searching
+        if known.number and options.cache is True and options.result in {None, "pickle"} and not needs_tasks:
             known.make_task = self._ended_task
+            modules = {
+                name for name, _ in plan.uses or () if name != "__main__" and libraries.version(name) is None
+            }
+            known.lease = Lease(modules) if modules else None
         while len(self._known) >= limits.VALUES_KEPT_MAX:
             self._drop(next(iter(self._known.copy())))
         self._known[key] = known
@@ -189,14 +240,9 @@ class CachedCalls:
         return future
 
 
-def _refuse_swift(function: object) -> None:
+def _refuse_command(function: object) -> None:
     if isinstance(function, Command):
         raise TypeError(f"{function!r} cannot have the option cache, because a program cannot be hashed")
-    if isinstance(function, SwiftFunction):
-        raise TypeError(
-            f"swift({function.name!r}) cannot have the option cache, because compiled code cannot be hashed. "
-            "Use getOrCompute of a cache inside the function"
-        )
 
 
 def _is_imported(module: object) -> bool:

@@ -9,12 +9,15 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from isthmus_bridge import oldest
+
 if TYPE_CHECKING:
     from ._files.errors import GraphFileError
     from ._files.frames import from_edges
     from ._files.reading import read
     from ._networkx.conversion import from_networkx
     from ._nodes import NodeView
+    from ._notes import GraphInputWarning
     from ._results import Result, Table
     from ._streamed.graph import StreamedGraph
     from ._streamed.scanning import scan
@@ -25,6 +28,7 @@ if TYPE_CHECKING:
 __all__ = [
     "Graph",
     "GraphFileError",
+    "GraphInputWarning",
     "Hypergraph",
     "NodeView",
     "Result",
@@ -43,6 +47,7 @@ __all__ = [
 _MODULES = {
     "Graph": "graph",
     "GraphFileError": "_files.errors",
+    "GraphInputWarning": "_notes",
     "Hypergraph": "hypergraph",
     "NodeView": "_nodes",
     "Result": "_results",
@@ -62,6 +67,7 @@ if not TYPE_CHECKING:  # type checkers would accept any name
     def __getattr__(name: str) -> object:
         if name not in _MODULES:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        oldest.require("numpy", "pyarrow")
         try:
             return getattr(import_module(f".{_MODULES[name]}", __name__), name)
         except ModuleNotFoundError as error:
