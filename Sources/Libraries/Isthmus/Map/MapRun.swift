@@ -54,6 +54,8 @@ final class MapRun {
         // The other options apply to single calls, so each call must be a task of its own.
         isChunked =
             options.isIdempotent && options.retries.count == 0 && options.result == .neutral
+            // The name may be that of a registered task, which takes one message for each call.
+            && options.placement.backend != "celery" && options.placement.kind != .background
             && (options.timeout == nil || chunkSize != nil) && !options.isConcurrent
             && function.kind != .command && pool == nil
         var function = function

@@ -102,7 +102,16 @@ extension SchedulerLoop {
         return UInt64(outcome.byteCount(of: value)) > client.valueBytesMax
     }
 
-    /// An outcome with a new number follows.
+    /// An engine has joined. From now on, clients send the calls with its objects there.
+    mutating func announceBackends() {
+        for client in peers.allClients()
+        where client.transport != nil && client.backendsNamed < backends.names.count {
+            client.hasPendingRecords = true
+            markDirty(client)
+            nameBackends(to: client)
+        }
+    }
+
     private func nameBackends(to client: ClientPeer) {
         client.backendsNamed = backends.names.count
         client.link.beginRecord(.backends)

@@ -22,6 +22,7 @@ extension SchedulerLoop {
     /// What the refused task needs, and what the workers have.
     func unservableText(_ requirement: RequirementID) -> String {
         if let since = core.awaySince(requirement) { return absenceText(requirement, since: since) }
+        if let text = enginesOnlyText(requirements[requirement]) { return text }
         let wanted = "it needs a worker with \(requirements.describe(requirements[requirement]))"
         if peers.workerCount == 0 {
             return "\(wanted), and none that is expected has it; ask for less, or announce one that has it "
@@ -43,8 +44,34 @@ extension SchedulerLoop {
         return "\(wanted), and \(missing); \(remedy(requirements[requirement]))"
     }
 
+    /// The cause and the cure if a task needs one of the cluster's own workers, and there are only engines.
+    private func enginesOnlyText(_ requirement: Requirement) -> String? {
+        let workers = peers.allWorkers()
+        let names = Set(workers.map(\.about.backend)).sorted()
+        guard !names.isEmpty, !names.contains("") else { return nil }
+        let cause: String
+        switch (requirement, requirements.base(requirement)) {
+        case (_, .backend): return nil
+        case (.refined(let demand), _) where demand.needsHost:
+            cause = "actors, gangs and tasks with a concurrency need a worker of Isthmus"
+        case (.refined(let demand), _) where demand.isNative:
+            cause = "streams, cached tasks and those for the backend native need a worker of Isthmus"
+        case (_, .pickle(let python)) where !workers.contains { $0.about.python == python }:
+            cause = "it needs Python \(python), which no engine runs"
+        case (_, .pickle), (_, .anyPython):
+            cause =
+                "without the option backend, it needs a worker of Isthmus with "
+                + requirements.describe(requirement)
+        default: cause = "it needs a worker of Isthmus with \(requirements.describe(requirement))"
+        }
+        return "\(cause), and only engines are connected (\(names.joined(separator: ", "))); start a worker "
+            + "with `isthmus worker`, or let Ray or Dask host workers: Client(on=\"ray://HOST:10001\"), "
+            + "Client(on=\"dask://HOST:8786\"), or the providers ray and dask of --autoscale"
+    }
+
     /// What the workers have instead, and how to meet the requirement.
     func remedy(_ requirement: Requirement) -> String {
+        if let text = enginesOnlyText(requirement) { return text }
         switch requirement {
         case .pickle, .anyPython:
             let have = peers.workerCount == 1 ? "it has" : "they have"

@@ -43,7 +43,9 @@ extension SchedulerLoop {
         guard let name = hello.fields["backend"]?.string else { return }
         backends.problems[name] = nil
         guard let problem = hello.fields["unavailable"]?.string else { return }
-        if backends.problems.count < Limits.backendsMax { backends.problems[name] = problem }
+        if backends.problems.count < Limits.backendsMax, name.utf8.count <= Limits.fieldNameBytesMax {
+            backends.problems[name] = problem
+        }
         throw HelloRefusal(
             code: .role, field: "unavailable", message: "the backend \(name) is unavailable: \(problem)")
     }
@@ -65,7 +67,14 @@ extension SchedulerLoop {
                     + "is the limit; restart the scheduler")
         }
         for kind in BackendTable.kinds(suiting: name) { absorb(.backend(.preferred(number, for: kind))) }
+        announceBackends()
         return number
+    }
+
+    /// For the welcome of a client: the engines that have joined, have tried to, or are expected.
+    var engineFields: [Field] {
+        let names = configuration.expectedBackends.union(backends.names.dropFirst() + backends.problems.keys)
+        return names.isEmpty ? [] : [Field("engines", .string(names.sorted().joined(separator: "\n")))]
     }
 
     /// The demand of a task whose backend the scheduler chooses, or that runs on the cluster's own workers.

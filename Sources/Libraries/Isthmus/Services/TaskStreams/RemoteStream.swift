@@ -74,6 +74,8 @@ extension Client {
             neutral: true, asyncio: options.mode == .asyncio)
         var (options, encoder, called) = (options, CallEncoder(function), function)
         options.isStream = true
+        // An engine cannot send items, and a stream that has started there could not be moved.
+        options.placement.backend = options.placement.backend ?? "native"
         // Another attempt could not go on anyway, and the outcome of the lost one says what has happened.
         if !resumes, options.retries.count == 0 { options.isIdempotent = false }
         if function.kind == .python {
