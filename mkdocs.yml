@@ -73,6 +73,7 @@ nav:
       - guides/schedules.md
       - guides/metrics.md
       - guides/backends.md
+      - guides/engine-objects.md
       - guides/own-backend.md
   - Deploy:
       - deploy/cluster.md

@@ -157,6 +157,7 @@ ROWS: dict[str, list[Row]] = {
         Row("a call that is submitted later", "Node", "TaskNode; TaskNode(keywords); TaskNode.argument"),
         Row("options of a node", "", "TaskNode(options)", "Python: the options of `@task`"),
         Row("submitting a graph", "Client.compute; TaskView.compute", "Client.compute; TaskView.compute"),
+        Row("Dask's default scheduler", "Client.as_dask_default; TaskView.as_dask_default", "", _DASK),
         Row(
             "keeping a collection of Dask in the cluster",
             "Client.persist; Client.persist(optimize_graph); TaskView.persist; "

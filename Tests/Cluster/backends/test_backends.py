@@ -150,3 +150,21 @@ def test_the_error_of_a_task_says_why_its_engine_is_unavailable(cluster: Cluster
     eventually(lambda: "is unavailable" in cluster.log("scheduler"), "the backend has reported it")
     error = cluster.client().options(backend="ray").submit(abs, -1).exception(60)
     assert "Ray at 127.0.0.1:1 cannot be reached" in str(error)
+
+
+def test_with_only_engines_a_refusal_names_the_cause_and_the_cure(cluster: Cluster) -> None:
+    cluster.scheduler("--unservable-grace", "0")
+    engine = ("--backend", "futures?slots=1", "--python", sys.executable)
+    cluster.start("engine", "worker", "--connect", cluster.address, *engine)
+    eventually(cluster.nodes, "the engine joins")
+    client = cluster.client()
+    stream = client.stream(lambda: (yield 1))
+    for future, cause in [
+        (client.actor(list).copy(), "actors, gangs and tasks with a concurrency need a worker of Isthmus"),
+        (stream.future, "streams"),
+        (client.options(resources={"gpu": 1}).submit(abs, 1), "without the option backend"),
+    ]:
+        words = str(future.exception(60))
+        assert cause in words
+        assert "only engines are connected (futures)" in words
+        assert 'Client(on="ray://' in words

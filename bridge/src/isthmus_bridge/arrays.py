@@ -31,6 +31,8 @@ more_reducers: Final[list[Callable[[], Reducers]]] = []
 """Functions that give reducers for other libraries. They are asked again after each import."""
 
 _modules: Final = sys.modules
+_imported: Final = _modules.keys()
+_WITH_REDUCERS: Final = ("numpy", "polars", "pyarrow", "distributed", "ray")
 _registered: Final = copyreg.dispatch_table
 
 
@@ -73,7 +75,7 @@ def _tables() -> _Tables:
 
 def dumps(value: Any, buffer_callback: Callable[[pickle.PickleBuffer], Any]) -> bytes:
     """Like `pickle.dumps` with protocol 5, and with the reducers of this module."""
-    if "numpy" not in _modules and "polars" not in _modules and "pyarrow" not in _modules:
+    if _imported.isdisjoint(_WITH_REDUCERS):
         return pickle.dumps(value, 5, buffer_callback=buffer_callback)
     file = io.BytesIO()
     pickler = pickle.Pickler(file, 5, buffer_callback=buffer_callback)

@@ -14,7 +14,17 @@ from typing import TYPE_CHECKING, Any, Final
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-__all__ = ["Call", "KeptPart", "Listing", "container", "evaluate", "identity", "run_node", "value_of"]
+__all__ = [
+    "Call",
+    "KeptPart",
+    "Listing",
+    "container",
+    "evaluate",
+    "identity",
+    "run_node",
+    "taken",
+    "value_of",
+]
 
 
 class Call:
@@ -96,3 +106,11 @@ class KeptPart:
 def value_of(part: Any) -> Any:
     """The value of a `KeptPart`, which may have been pickled since."""
     return part.fetch() if isinstance(part, KeptPart) else part
+
+
+def taken(outcomes: list[tuple[Any, BaseException | None]], index: int) -> Any:
+    """The value of one key of a graph that went to Dask whole. Raises its error."""
+    value, error = outcomes[index]
+    if error is not None:
+        raise error
+    return value

@@ -1,8 +1,8 @@
 """Values that another engine holds, as arguments of calls that run on this engine.
 
-A client replaces the futures of Dask and the object references of Ray among the arguments of a call by a
-`Reference`. Its pickle contains a text, which the backend finds without unpickling the arguments. The backend
-lets the engine provide the value, and the worker puts it in the place of the reference.
+A client pickles a future of Dask or an object reference of Ray in such a call as a *reference*. That contains
+a text, which the backend finds without unpickling the arguments. The backend lets the engine provide the
+value, and the worker puts it in the place of the reference.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
 
 __all__ = [
     "Origin",
-    "Reference",
-    "are_possible",
     "check_result",
     "found",
     "given",
+    "handle_in_ray",
     "keys",
-    "replaced",
+    "origin_of",
+    "reduced",
     "value",
 ]
 
@@ -45,54 +45,25 @@ class Origin(NamedTuple):
     """The `repr` of its key in Dask, or its pickled reference in Ray as hexadecimal digits."""
 
 
-class Reference:
-    """Replaces an object that stands for a value of an engine.
-
-    The engine keeps the value while this exists.
-    """
-
-    __slots__ = ("_kept", "_text")
-
-    def __init__(self, origin: Origin, kept: Any) -> None:
-        self._text = f"isthmus-reference:{json.dumps(origin).encode().hex()};"
-        self._kept = kept
-
-    def __reduce__(self) -> Any:
-        return value, (self._text,)
+def reduced(engine: str, handle: Any) -> tuple[Any, ...]:
+    """How a future of Dask or a reference of Ray is pickled. It must exist until the call has ended."""
+    return value, (f"isthmus-reference:{json.dumps(origin_of(engine, handle)).encode().hex()};",)
 
 
-def replaced(argument: Any, references: list[Reference]) -> Any:
-    """Replace what stands for a value of an engine, also in lists, tuples, sets and dicts.
-
-    Adds the new references to the list. Raises `TypeError` if an object cannot be used by another process.
-    """
-    kind = type(argument)
-    if kind in {list, tuple, set, frozenset}:
-        before = len(references)
-        items = [replaced(item, references) for item in argument]
-        return argument if len(references) == before else kind(items)
-    if kind is dict:
-        before = len(references)
-        items = [replaced(item, references) for item in argument.values()]
-        return argument if len(references) == before else dict(zip(argument, items, strict=True))
-    origin = _origin(argument)
-    if origin is None:
-        return argument
-    references.append(Reference(origin, argument))
-    return references[-1]
+def origin_of(engine: str, handle: Any) -> Origin:
+    """Where the value of a future or a reference is."""
+    if engine == "dask":
+        return Origin("dask", handle.client._scheduler_identity["id"], repr(handle.key))
+    return _origin_in_ray(handle)
 
 
-def are_possible() -> bool:
-    """Whether this process has imported an engine whose objects `replaced` recognises."""
-    return "distributed.client" in sys.modules or "ray" in sys.modules
+def handle_in_ray(origin: Sequence[str]) -> Any:
+    """In a worker of Ray, the reference itself."""
+    import ray
+    from ray._private import worker
 
-
-def _origin(argument: Any) -> Origin | None:
-    future = getattr(sys.modules.get("distributed.client"), "Future", None)
-    if future is not None and isinstance(argument, future):
-        return Origin("dask", argument.client._scheduler_identity["id"], repr(argument.key))
-    reference = getattr(sys.modules.get("ray"), "ObjectRef", None)
-    return _origin_in_ray(argument) if reference is not None and isinstance(argument, reference) else None
+    (key,) = keys({"": origin}, "ray", worker._global_node.cluster_id.hex()).values()
+    return ray.cloudpickle.loads(bytes.fromhex(key))
 
 
 def _origin_in_ray(reference: Any) -> Origin:
@@ -100,10 +71,7 @@ def _origin_in_ray(reference: Any) -> Origin:
     from ray._private import worker
 
     if not worker.global_worker.connected:
-        raise TypeError(
-            f"{reference!r} can only be used through the Ray client that created it: pass its value, "
-            "ray.get(reference), or connect with ray.init(address=...) on a machine of the cluster"
-        )
+        raise TypeError(f"this process is not connected to the Ray that has {reference!r}")
     # Ray would keep a value for ever if its reference was pickled in the usual way.
     context = worker.global_worker.get_serialization_context()
     context.set_in_band_serialization()
@@ -159,7 +127,7 @@ def keys(origins: Mapping[str, Sequence[str]], engine: str, cluster: str) -> dic
         if name == engine and place != cluster:
             raise LookupError(
                 f"an argument is a value of another {engine.capitalize()} cluster than the one that runs the "
-                "task: pass the value itself"
+                'task: pass the value itself, or say backend="native" to have it copied'
             )
         if name == engine:
             own[text] = key
@@ -175,7 +143,7 @@ given = _Given()
 
 
 def value(text: str) -> Any:
-    """Return the value of a reference. A pickled `Reference` calls this when it is unpickled."""
+    """Return the value of a reference. A reference calls this when it is unpickled."""
     if given.values is None or text not in given.values:
         (origin,) = found(text.encode()).values()
         raise LookupError(

@@ -27,6 +27,7 @@ SECONDS = 60.0
 
 # Used for all Ray clusters of the tests. Ray reads these variables when it is imported.
 os.environ |= {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": secrets.token_hex(32), **ray_local.ENVIRONMENT}
+os.environ["RAY_ENABLE_AUTO_CONNECT"] = "0"
 
 
 class Engine:
@@ -215,6 +216,23 @@ app = Celery("shop", broker="redis://127.0.0.1:{port}/0", backend="redis://127.0
 @app.task(name="shop.total", bind=True)
 def total(self, *prices, discount=0):
     return sum(prices) - discount, self.request.id
+
+@app.task(name="shop.add")
+def add(one, other):
+    return one + other
+
+@app.task(name="shop.sum")
+def add_up(numbers):
+    return sum(numbers)
+
+class Noting(app.Task):
+    def on_success(self, value, task_id, args, kwargs):
+        open(args[0], "w").close()
+
+@app.task(name="shop.note", base=Noting, bind=True)
+def note(self, path):
+    if not self.request.retries:
+        raise self.retry(countdown=0)
 
 @app.task(name="shop.mute", ignore_result=True)
 def mute():

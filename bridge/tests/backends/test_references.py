@@ -32,7 +32,7 @@ own = lambda function, *args: ray.remote(function).remote(*args)
 }
 
 PROGRAM = """
-import time
+import functools, time, types, warnings
 import isthmus
 
 def later(value):
@@ -56,13 +56,49 @@ if __name__ == "__main__":
         print(repr(there.submit(abs, own(fail)).exception({seconds})))
         print(client.submit(add, own(later, 5), 6).result({seconds}))
         print(list(there.map(add, [own(later, 1), own(later, 2)], [3, own(later, 4)])))
+        warnings.simplefilter("error", RuntimeWarning)
+        five = own(lambda: 5)
+        tied = client.submit(lambda box: box.value, types.SimpleNamespace(value=five))
+        assert (tied.result({seconds}), tied.outcome.choice) == (5, "requested")
+        assert [client.submit(lambda: five).result({seconds}) for _ in range(3)] == [5] * 3
+        assert list(client.map(functools.partial(pow, five), [1, 2])) == [5, 25]
+        assert list(client.map(str, [1, five, 3])) == ["1", "5", "3"]
+        assert client.get(dict(a=(str, five)), "a") == "5"
+        assert client.put([five]).result({seconds}) == [5]
+        {more}
+        with warnings.catch_warnings(record=True) as told:
+            warnings.simplefilter("always")
+            assert client.enqueue(str, five).result({seconds}) == "5"
+        assert any("because the call outlives it" in str(one.message) for one in told)
 """
+
+MORE = {
+    "dask": """
+variable = distributed.Variable()
+variable.set(3)
+assert client.submit(lambda: variable.get()).result(60) == 3
+""",
+    "ray": """
+assert client.submit(ray.remote(lambda a, b: a + ray.get(b[0])), five, [five]).result(60) == 10
+@ray.remote(num_cpus=0)
+class Shelf:
+    def twice(self, number):
+        return 2 * number
+shelf = Shelf.remote()
+assert client.submit(shelf.twice, five).result(60) == 10
+tied = client.submit(lambda: ray.get(shelf.twice.remote(1)))
+assert (tied.result(60), tied.outcome.choice) == (2, "requested")
+""",
+}
 
 
 @pytest.mark.engines("dask", "ray")
 def test_values_of_the_engine_are_arguments(client: TaskView, engine: Engine, cluster: Cluster) -> None:
     begin = BEGIN[engine.name].format(**vars(engine)).strip().replace("\n", "\n    ")
-    program = PROGRAM.format(begin=begin, address=cluster.address, name=engine.name, seconds=SECONDS)
+    more = MORE[engine.name].strip().replace("\n", "\n        ")
+    program = PROGRAM.format(
+        begin=begin, more=more, address=cluster.address, name=engine.name, seconds=SECONDS
+    )
     path = engine.folder / "program.py"
     path.write_text(program)
     told = subprocess.run(
@@ -83,9 +119,8 @@ def test_values_of_another_cluster_are_refused(client: TaskView) -> None:
 
 
 @pytest.mark.engines("futures")
-def test_values_of_another_engine_are_refused(client: TaskView) -> None:
+def test_values_of_another_engine_are_copied(client: TaskView) -> None:
     import distributed
 
-    with distributed.Client(**SMALL_DASK) as other:
-        error = client.submit(abs, other.submit(abs, -1)).exception(SECONDS)
-    assert "only tasks with the option backend='dask' can use" in str(error)
+    with distributed.Client(**SMALL_DASK) as other, pytest.warns(RuntimeWarning, match="copies it"):
+        assert client.submit(abs, other.submit(int, -1)).result(SECONDS) == 1

@@ -229,11 +229,11 @@ class Ledger:
     # CPython reads the attributes of an object more slowly if it has over 30 of them and no slots.
     __slots__ = (
         "_released_at", "accepted", "attached", "backends", "bytes_finished", "bytes_submitted", "call_back",
-        "calls", "cells", "credit_bytes", "credit_tasks", "detached", "failures", "functions_lock",
+        "calls", "cells", "credit_bytes", "credit_tasks", "detached", "engines", "failures", "functions_lock",
         "given_up", "granted_bytes", "granted_tasks", "has_failed", "has_unfetched", "inner", "labels_tasks",
         "lacking_task", "last_call", "lead_lock", "leaves_tasks", "link_lock", "noted_choices", "outbox_lock",
         "questions", "refusal", "released", "releases_large", "reports", "requests", "returns", "sequence",
-        "services", "session", "table", "upload_bytes", "uploads",
+        "services", "session", "ships_code", "table", "upload_bytes", "uploads",
     )  # fmt: skip
 
     def __init__(self, call_back: Callable[[Any, Callbacks], None], session: int = 0) -> None:
@@ -271,6 +271,9 @@ class Ledger:
         self.labels_tasks = False
         #: The names of the backends by their numbers in outcomes.
         self.backends: dict[int, str] = {0: "native"}
+        #: The engines in the welcome of the scheduler, and whether tasks need files of the client.
+        self.engines: Sequence[str] = ()
+        self.ships_code = False
         #: Outcomes with these values of `choice` are passed to `Fallbacks`.
         self.noted_choices = choices("fallback")
         #: Why no more tasks can be submitted, and whether the session has ended for this reason.

@@ -21,6 +21,7 @@ from ._ledger import set_label
 from ._link.option_sets import OptionSet, option_set, with_name
 from ._pickling.diagnosis import is_out_of_stack, not_serializable, too_large_part, wrapped
 from ._pickling.function_cache import FunctionCache
+from ._pickling.handles import HandleError
 from ._pickling.packing import (
     PROTOCOL,
     Packed,
@@ -35,6 +36,7 @@ from ._pickling.packing import (
 from ._protocol import transfer_records, wire
 from ._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
 from ._task import TaskFunction
+from ._ties.values import submit_tied
 from ._transport.segments import joined, snapshot
 from .errors import LimitExceeded, pickling_error
 from .future import Future, failed, set_limits
@@ -196,8 +198,9 @@ class Submitter:
     ) -> Future[Any]:
         """Handle a call that could not be submitted at the first try."""
         raise_if_from_handler(error)
-        if isinstance(error, StaleNumber):
-            return self._submit_along(function, args, kwargs, options)
+        # After a stale number, another thread has found that the function changed, so the call contains it.
+        if isinstance(error, (StaleNumber, HandleError)):
+            return submit_tied(self._engine, self, (function, args, kwargs), options)
         if isinstance(error, LimitExceeded):
             most = too_large_part(self._engine, function, args, kwargs) if error.size else ""
             raise LimitExceeded(f"{error}{most}", error.size) from None
@@ -225,14 +228,6 @@ class Submitter:
             raise self.refusal()
         if number not in self._outbox.defined:
             raise StaleNumber
-
-    def _submit_along(
-        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
-    ) -> Future[Any]:
-        """Submit a call together with its function. Another thread has found that the function changed."""
-        data, buffers, dependencies = pack(self._engine, (function, args, kwargs), self._snapshot)
-        payload = wire.Payload(wire.PICKLE, data, buffers)
-        return self.add(0, options, wire.KIND_PYTHON, payload, dependencies)
 
     def add(  # noqa: PLR0912, PLR0915 - small tasks come here too, so nothing is moved into calls
         self,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import operator
 import os
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import dask
@@ -14,7 +15,8 @@ import dask.dataframe as dd
 import numpy as np
 import pandas as pd
 import pytest
-from distributed import LocalCluster
+from distributed import LocalCluster, get_worker
+from kit.cluster import eventually
 
 import isthmus
 from isthmus import Client
@@ -93,3 +95,117 @@ def test_other_objects_and_unknown_options_are_refused(cluster: Client) -> None:
         cluster.compute([node, da.ones(1)])  # type: ignore[list-item]
     with pytest.raises(TypeError, match=r"compute\(\) has no option 'beckend'; did you mean 'backend'"):
         cluster.compute(node, beckend="dask")  # type: ignore[call-overload]
+
+
+@pytest.fixture
+def own(engine: LocalCluster) -> Iterator[Any]:
+    """Dask's own client. While it is open, Dask shuffles from peer to peer."""
+    with engine.get_client() as own:
+        yield own
+
+
+def flaky(folder: Path) -> Any:
+    """A function that fails twice."""
+
+    def call(value: Any) -> Any:
+        count = len(os.listdir(folder))
+        (folder / str(count)).touch()
+        if count < 2:
+            raise OSError("not yet")
+        return value
+
+    folder.mkdir()
+    return call
+
+
+@pytest.mark.parametrize("backend", ["native", "dask"])
+def test_annotations_are_honoured(client: Client, backend: str, tmp_path: Path) -> None:
+    view = client.options(backend=backend)
+    ones = da.ones(3)
+    with dask.annotate(retries=2, priority=lambda _: 1e6):
+        late = dask.delayed(flaky(tmp_path / "a"))(3)
+        array = ones.map_blocks(flaky(tmp_path / "b"), meta=np.ones(0))
+        bag = db.from_sequence([3]).map(flaky(tmp_path / "c"))
+    assert [view.compute(one).result(60) for one in (late, (array * 1).sum(), bag.sum())] == [3] * 3
+    assert dask.delayed(flaky(tmp_path / "d"))(3).compute(scheduler=view.get, retries=2) == 3
+    failed, good = view.compute([dask.delayed(flaky(tmp_path / "e"))(late), late])
+    assert (type(failed.exception(60)), good.result(60)) == (OSError, 3)
+    with dask.annotate(resources={"GPU": 1}):
+        greedy = dask.delayed(abs)(1)
+    assert "gpu" in str(view.compute(greedy).exception(60)).lower()
+
+
+def test_a_worker_of_dask_can_be_named(client: Client, cluster: Client, engine: LocalCluster) -> None:
+    for worker in engine.workers.values():
+        with dask.annotate(workers=[worker.worker_address]):
+            place = dask.delayed(os.getpid)()
+        assert place.compute(scheduler=client) == worker.pid
+    with pytest.warns(RuntimeWarning, match="workers has no effect"):
+        place.compute(scheduler=cluster)
+
+
+@pytest.mark.parametrize("backend", ["native", "dask"])
+def test_shuffles_beside_a_client_of_dask(client: Client, own: Any, backend: str) -> None:
+    get = client.options(backend=backend).get
+    rows = pd.DataFrame({"a": np.arange(40) * 7 % 40, "b": np.arange(40) % 2})
+    parts = dd.from_pandas(rows, npartitions=4)
+    for lazy, expected in [
+        (parts.shuffle("b"), rows),
+        (parts.shuffle("b", shuffle_method="disk"), rows),
+        (parts.merge(parts + 1, on="a", broadcast=False), rows.merge(rows + 1, on="a")),
+        (parts.set_index("a", divisions=[0, 9, 39]).partitions[0].reset_index(), rows[rows.a < 9]),
+    ]:
+        found = lazy.compute(scheduler=get)
+        pd.testing.assert_frame_equal(*(one.sort_values("a", ignore_index=True) for one in (found, expected)))
+    numbers = np.arange(36).reshape(6, 6)
+    turned = (da.from_array(numbers, chunks=(2, 6)) + 1).rechunk((5, 2), method="p2p") * 2
+    np.testing.assert_equal(turned.rechunk((1, 6), method="p2p").compute(scheduler=get), 2 * numbers + 2)
+
+
+def test_what_is_persisted_on_dask_has_its_value(client: Client, cluster: Client, own: Any) -> None:
+    array, five = own.persist(da.arange(10, chunks=4)), own.submit(int, 45)
+    sums = [array.sum(), own.persist(frame()).a.sum(), own.persist(db.range(10, 2)).sum()]
+    for total in (*sums, dask.delayed(abs)(five), own.persist(dask.delayed(abs)(45))):
+        assert total.compute(scheduler=client) == 45
+        assert client.compute(total, backend="dask", timeout=60).result(60) == 45
+        with pytest.warns(RuntimeWarning, match="Dask is no backend"):
+            assert total.compute(scheduler=cluster) == 45
+    assert client.persist(array + 1).sum().compute(scheduler=client) == 55
+    assert client.submit(lambda x: x.sum().compute(scheduler="sync"), array).result(60) == 45
+
+
+def test_a_collection_goes_to_dask_whole(client: Client, own: Any) -> None:
+    key = dask.delayed(lambda: get_worker().get_current_task())(dask_key_name="own-key")
+    # More graphs than Dask has threads.
+    assert client.gather([client.compute(key, backend="dask") for _ in range(4)], 60) == ["own-key"] * 4
+    with dask.annotate(workers=["absent"]):
+        future = client.compute(dask.delayed(abs)(1, dask_key_name="waits"))
+
+    def waits() -> Any:
+        return own.run_on_scheduler(lambda dask_scheduler: "waits" in dask_scheduler.tasks)
+
+    eventually(waits, "Dask has the graph")
+    future.cancel(running=True)
+    eventually(lambda: not waits(), "Dask drops it")
+
+
+def test_what_an_engine_cannot_do_runs_natively(client: Client) -> None:
+    view = client.options(kind="dataframe")
+    assert list(view.stream(lambda: (yield 1))) == [1]
+    large = view.submit(np.zeros, 257 << 20, "u1")
+    assert client.options(backend="native").submit(len, large).result(120) == 257 << 20
+    assert large.exception(60) is None
+    assert large.outcome is not None
+    assert large.outcome.backend == "native"
+
+
+def test_a_client_can_be_dasks_default(client: Client) -> None:
+    place = dask.delayed(os.getpid)()
+    native = client.options(backend="native")
+    with Client(slots=1) as other:
+        other.as_dask_default()
+        with native.as_dask_default():
+            assert place.compute() == native.submit(os.getpid).result(60)
+        assert place.persist().compute() == other.submit(os.getpid).result(60)
+    assert dask.config.get("scheduler", None) is None
+    assert place.compute() == os.getpid()

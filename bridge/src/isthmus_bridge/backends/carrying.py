@@ -16,7 +16,7 @@ __all__ = ["Package", "boot_text", "carried"]
 _HERE = Path(__file__).resolve().parent
 _EXECUTOR_MODULES = frozenset({"executor", "state", "builtin_names", "devices"})
 """Modules that only an executor needs."""
-_FOLDERS = ("pickles", "runtime", "shipping", "values")
+_FOLDERS = ("tied", "pickles", "runtime", "shipping", "values")
 _BACKENDS = ("__init__", "base", "capture", "hosting", "kept", "process_settings", "remote", "sessions")
 
 

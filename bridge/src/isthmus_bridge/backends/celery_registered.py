@@ -18,11 +18,9 @@ import collections
 import contextlib
 import functools
 import itertools
-import pickle
 import time
 from typing import TYPE_CHECKING, Any, Protocol
 
-from celery import Task
 from celery.exceptions import (
     Ignore,
     OperationalError,
@@ -32,8 +30,8 @@ from celery.exceptions import (
 )
 from redis import RedisError
 
-from isthmus_bridge import neutral, results
-from isthmus_bridge.backends import base
+from isthmus_bridge import results
+from isthmus_bridge.backends import base, celery_canvas, celery_functions
 from isthmus_bridge.backends.base import Call, CallId, Outcome
 from isthmus_bridge.backends.celery_task import (
     DROPPED,
@@ -45,7 +43,6 @@ from isthmus_bridge.backends.celery_task import (
     exchange_state,
 )
 from isthmus_bridge.backends.grouping import AHEAD_SECONDS
-from isthmus_bridge.calls import NEUTRAL, PICKLE, load_arguments
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
@@ -54,8 +51,6 @@ if TYPE_CHECKING:
 
 __all__ = ["RegisteredTasks"]
 
-_TASK_MARK, _MARK_BYTES = b"_unpickle_task", 256
-"""This text appears in a pickle that begins with a registered task."""
 RATE_SECONDS = 1.0
 """The tasks that ended within this time tell how many the workers will need next."""
 
@@ -112,8 +107,9 @@ class RegisteredTasks:
         self._terminated: set[str] = set()
         self._names: dict[str, str] = {}
         """The name of each call's task."""
-        self._unsent: dict[str, tuple[Any, Any]] = {}
-        """The arguments of the calls that wait for `_send_more`."""
+        self._unsent: dict[str, tuple[Any, Any, Any]] = {}
+        """The signatures and arguments of the calls that wait for `_send_more`."""
+        self._canvases: dict[str, celery_canvas.Canvas] = {}
         self._result_ids: dict[str, str] = {}
         """Where the results are if an `apply_async` has chosen another id."""
         self._retrying = 0
@@ -122,27 +118,21 @@ class RegisteredTasks:
         self._has_imported = False
 
     def submit(self, call: Call) -> bool:
-        """Send a call if its function is a registered task. Returns whether it is."""
-        name, has_callable = None, call.function is None
-        if call.function is not None:
-            codec, data, _ = call.function.definition
-            name = _task_name(codec, bytes(data))
-        elif _TASK_MARK in bytes(memoryview(call.arguments[1])[:_MARK_BYTES]):
-            name = ""
-        if name is None:
+        """Send a call if its function is a registered task or a signature. Returns whether it is."""
+        if not celery_functions.may_be_task(call):
             return False
         key = next(self._ids)
         try:
-            task, args, kwargs = load_arguments(0, call.arguments, call.values, with_callable=has_callable)
+            found = celery_functions.read(call)
         except Exception as error:
             self.calls[key] = call
             self._end(key, _unsendable(call, error))
             return True
-        if has_callable and not isinstance(task, Task):
+        if found is None:
             return False
         self.calls[key] = call
-        self._names[key] = name or task.name  # type: ignore[union-attr]
-        self._unsent[key] = args, kwargs
+        self._names[key] = found[0]["task"]
+        self._unsent[key] = found
         return True
 
     def _send_more(self) -> None:
@@ -156,7 +146,8 @@ class RegisteredTasks:
         for key in list(itertools.islice(self._unsent, max(0, room))):
             call, arguments = self.calls[key], self._unsent.pop(key)
             if is_served:
-                backend.request(self._send, key, call, self._names[key], *arguments)
+                send = self._send_canvas if celery_functions.is_canvas(arguments[0]) else self._send
+                backend.request(send, key, call, *arguments)
             else:
                 self._end(key, _returned(call, "the app has no worker", may_have_run=False))
 
@@ -169,9 +160,9 @@ class RegisteredTasks:
                 self._app.loader.import_default_modules()
         return self._app.tasks.get(name)
 
-    def _problem(self, call: Call, name: str, task: Any) -> str:
+    def _problem(self, call: Call, name: str, task: Any, own: dict[str, Any]) -> str:
         """Why a call is refused; empty if it is not."""
-        if getattr(task, "ignore_result", False):
+        if own.get("ignore_result") or getattr(task, "ignore_result", False):
             return f"the Celery task {name} has ignore_result, so its end would never be known: remove that"
         if not call.is_idempotent and self._backend.workers.may_repeat(name):
             return (
@@ -180,12 +171,36 @@ class RegisteredTasks:
             )
         return ""
 
-    def _send(self, key: str, call: Call, name: str, args: Any, kwargs: Any) -> None:
+    def _send_canvas(self, key: str, call: Call, canvas: Any, args: Any, kwargs: Any) -> None:
+        queue = (self._backend.send_options | call.options.engine()).get("queue")
+        try:
+            if words := celery_canvas.problem(
+                self._app, canvas, self._find, self._backend.route_problem, queue
+            ):
+                self._end(key, Outcome(call.id, base.REFUSED, base.UNSERVABLE, words))
+                return
+            self._canvases[key] = celery_canvas.Canvas(self._app, canvas, args, kwargs, call.options.timeout)
+            self.begun(key)
+        except (OperationalError, RedisError, OSError) as error:
+            self._end(key, _returned(call, f"the broker was lost while the canvas was sent: {error}"))
+            raise
+        except Exception as error:
+            self._end(key, Outcome(call.id, base.EXCEPTION, parts=results.exception_parts(error)))
+
+    def _look_at_canvas(self, key: str, call: Call, canvas: celery_canvas.Canvas) -> None:
+        if (meta := canvas.look()) is not None:
+            self._end(key, _read_outcome(call, meta))
+        elif time.monotonic() > canvas.deadline:
+            self._end(key, Outcome(call.id, base.TIMED_OUT, base.EXECUTION_TIMEOUT))
+            self._backend.request(canvas.revoke)
+
+    def _send(self, key: str, call: Call, signature: Any, args: Any, kwargs: Any) -> None:
+        name, own = signature["task"], signature["options"]
         task = self._find(name)
-        if problem := self._problem(call, name, task):
+        if problem := self._problem(call, name, task, own):
             self._end(key, Outcome(call.id, base.REFUSED, base.UNSERVABLE, problem))
             return
-        how = self._backend.send_options | call.options.engine()
+        how = {"task_id": key} | self._backend.send_options | own | call.options.engine()
         if (timeout := call.options.timeout) is not None:
             how |= {"soft_time_limit": timeout, "time_limit": timeout + call.options.grace}
         # With `task_always_eager`, `apply_async` would run the task in this process.
@@ -195,7 +210,7 @@ class RegisteredTasks:
         try:
             exchange_state(self._backend.store, key, SENT)
             is_stored = True
-            result = send(tuple(args), kwargs, task_id=key, router=router, **how)
+            result = send(tuple(args), kwargs, router=router, **how)
         except _UnreadQueueError as error:
             self._end(key, Outcome(call.id, base.REFUSED, base.UNSERVABLE, str(error)))
         except Exception as error:
@@ -253,14 +268,20 @@ class RegisteredTasks:
 
     def _revoke(self, keys: list[str], terminate: bool) -> None:
         for key in keys:
-            if (call := self.calls.get(key)) is not None and self._withdraw(key):
+            call, canvas = self.calls.get(key), self._canvases.get(key)
+            if call is not None and (self._withdraw(key) if canvas is None else terminate):
                 self._end(key, Outcome(call.id, base.CANCELLED, base.CLIENT_REQUEST))
+                if canvas is not None:
+                    canvas.revoke()
         ids = [self._result_ids.get(key, key) for key in keys]
         self._app.control.revoke(ids, terminate=terminate, signal="SIGTERM")
 
     def look(self) -> None:
         """Ask Redis which tasks have started or ended."""
         store, backend, calls = self._backend.store, self._app.backend, self.calls.copy()
+        for key, canvas in self._canvases.copy().items():
+            if key in calls:
+                self._look_at_canvas(key, calls.pop(key), canvas)
         if not calls:
             return
         places = {
@@ -326,6 +347,7 @@ class RegisteredTasks:
             self._terminated.discard(key)
             self._names.pop(key, None)
             self._unsent.pop(key, None)
+            self._canvases.pop(key, None)
             self._result_ids.pop(key, None)
             if self.calls.pop(key, None) is not None:
                 found.append(outcome)
@@ -349,19 +371,6 @@ def _unsendable(call: Call, error: Exception) -> Outcome:
     words = f"the Celery task cannot be sent with these arguments: {type(error).__name__}: {error}"
     parts = results.exception_parts(error)
     return Outcome(call.id, base.EXCEPTION, base.ARGUMENTS_NOT_LOADABLE, words, parts)
-
-
-@functools.lru_cache(maxsize=1_024)
-def _task_name(codec: int, data: bytes) -> str | None:
-    if codec == NEUTRAL:
-        content = neutral.unpack(memoryview(data))
-        name = content.get("name") if isinstance(content, dict) and "source" not in content else content
-        return name if isinstance(name, str) and ":" not in name else None
-    if codec == PICKLE and _TASK_MARK in data:
-        with contextlib.suppress(Exception):
-            found = pickle.loads(data)
-            return str(found.name) if isinstance(found, Task) else None
-    return None
 
 
 def _status(backend: Any, data: bytes | None) -> str:

@@ -31,6 +31,7 @@ from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.dask_local import CLUSTER_DEFAULTS
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
+from isthmus_bridge.tied.dask_graphs import MARK, is_graph
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
@@ -126,7 +127,7 @@ def plugin(*package):
     return Isthmus()
 
 def run_group(name, data, given, replies, *buffers):
-    from distributed import get_worker
+    from distributed import get_worker, secede
     from distributed.utils import sync
 
     problem = sys.modules["isthmus_boot"].problem
@@ -142,7 +143,9 @@ def run_group(name, data, given, replies, *buffers):
     remote = importlib.import_module("isthmus_bridge.backends.remote")
     if left_out:
         remote.order(name, left_out, ())
-    is_alone = worker.state.nthreads == 1
+    if is_graph := "isthmus_bridge.tied.dask_graphs" in given:
+        secede()
+    is_alone = worker.state.nthreads == 1 and not is_graph
     data, buffers = remote.run(name, (data, list(buffers)), is_alone=is_alone, given=given, replies=replies)
     # Dask can determine the size of a memoryview.
     return data, [memoryview(one) for one in buffers]
@@ -238,6 +241,9 @@ class DaskBackend(GroupingBackend):
             client.register_plugin(
                 _Plugin("exec(text, globals()) or plugin(*package)", text=text, package=tuple(package))
             )
+            # It unpickles the graphs that go to Dask whole, which may name our modules.
+            install = "exec(text, globals()) or (lambda: install(*package))"
+            client.run_on_scheduler(_RemoteExpression(install, text=boot_text(), package=tuple(package)))
             self._threads = sum(client.nthreads().values())
             client.sync(self._count_resources, client)
         except BaseException:
@@ -344,11 +350,14 @@ class DaskBackend(GroupingBackend):
     def _submit(self, group: Group, buffers: list[Any], given: dict[str, Any]) -> None:
         names = self._spelling
         asked = {names[name]: amount for name, amount in group.options.resources if amount and name in names}
+        asked = self._resources | asked
+        if is_graph(group.calls[0]):
+            given, asked = {MARK: asked}, {}
         # Do not use the name as the key: Dask would replace an argument that equals a key by its value.
         group.handle = self._client.submit(
             _RUN, group.name, group.task[0], given, group.replies, *buffers,
             key=f"{group.name}-run", pure=False, retries=0,
-            priority=group.options.priority, resources=self._resources | asked or None,
+            priority=group.options.priority, resources=asked or None,
         )  # fmt: skip
         group.handle.add_done_callback(partial(self._note, group.name))
 

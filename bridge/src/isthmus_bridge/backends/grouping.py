@@ -25,6 +25,7 @@ from isthmus_bridge import references
 from isthmus_bridge.backends import base, kept, remote
 from isthmus_bridge.backends.base import Backend, BackendError, Call, CallId, Health, Outcome
 from isthmus_bridge.backends.group import Group
+from isthmus_bridge.tied.dask_graphs import is_graph
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -293,7 +294,7 @@ class GroupingBackend(Backend):
             self._go(together)
 
     def _group_size(self, call: Call) -> int:
-        if call.id.attempt > 1 or references.found(call.arguments[1]):
+        if call.id.attempt > 1 or references.found(call.arguments[1]) or is_graph(call):
             return 1
         seconds = self._seconds.get(_key(call), AHEAD_SECONDS)
         self._recent = max(1, min(GROUP_CALLS_MAX, int(self.group_seconds / seconds)))

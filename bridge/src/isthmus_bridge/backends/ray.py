@@ -155,7 +155,7 @@ class RayBackend(GroupingBackend):
 
     stops_running = True
     keeps_values = True
-    option_names = ("runtime_env",)
+    option_names = ("runtime_env", "scheduling_strategy")
     # A task that passes Ray's client server costs several times as much as one of a driver.
     group_seconds = 0.2
 

@@ -365,7 +365,8 @@ class _Run:
             parts = results.value_parts(value, work.codec, call)
             references.check_result(value, parts[0][2])
             if any(memoryview(one).nbytes > base.PART_BYTES_MAX for one in (parts[0][2], *parts[0][3])):
-                raise results.TooLargeError(f"its result is too large; {base.TOO_LARGE}")
+                here.limit = f"its result is too large; {base.TOO_LARGE}"
+                raise results.TooLargeError(here.limit)
             return Result(base.VALUE, base.NO_REASON, "", parts + capture.end(), ran)
         except BaseException as error:
             result = _failed(error)

@@ -15,6 +15,7 @@ from isthmus_bridge import actors
 from .._engine.engine import Engine
 from .._services.handle import calls_of, check_integer, check_name, engine_of
 from .._task import TaskFunction
+from .._ties.functions import resolved_class
 from ..errors import ActorExists, TaskRefused
 from ..future import Future
 from ..options import CONCURRENCY_MAX, ActorRole, SwiftFunction, TaskOptions
@@ -69,6 +70,8 @@ class Recipe:
     def __init__(
         self, client: Any, options: TaskOptions, constructor: Callable[..., Any], settings: Settings
     ) -> None:
+        constructor, options, own = resolved_class(constructor, options)
+        settings = Settings(**own | {name: getattr(settings, name) for name in settings.given()})
         if isinstance(constructor, TaskFunction):
             options = constructor.merged_options(options)
             constructor = constructor.__wrapped__  # type: ignore[attr-defined]

@@ -16,8 +16,10 @@ from .._code.shipment import Shipment
 from .._engine.engine import Engine
 from .._link.outage import Timeout
 from .._submitter import Submitter
+from .._ties.values import Tie
 from .._transport.addresses import check_address, search_at
 from .._transport.keys import Keys
+from ..options import TaskOptions
 from .arguments import Durability, introduction
 
 
@@ -50,8 +52,10 @@ def new_session(
     if forward_output:
         engine.when_closed(engine.forward_output())
     shipment.begin(engine)
+    engine.ledger.ships_code = shipment.has_code
     if initializer is not None:
-        submitter.set_up(initializer, initargs)
+        with Tie(engine, TaskOptions(), "an initializer runs everywhere").pickling(warns=False):
+            submitter.set_up(initializer, initargs)
     if shipment.env:
         # Like the initializer, the variables may change results, so they count in the keys of cached tasks.
         submitter.initializer += (sorted(shipment.env.items()),)
@@ -65,6 +69,7 @@ def take_over(engine: Engine, lost: Engine) -> None:
     ledger, old = engine.ledger, lost.ledger
     ledger.reset(old.credit_tasks, old.credit_bytes)
     ledger.services, ledger.labels_tasks = old.services, old.labels_tasks
+    ledger.engines = [*old.engines, *old.backends.values()]
     engine.outbox.forgets_options = lost.outbox.forgets_options
     # The next `flush` must not report that all tasks were accepted.
     ledger.lacking_task = old.lacking_task

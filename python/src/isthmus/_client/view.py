@@ -9,8 +9,6 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Se
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from isthmus_bridge.references import Reference, are_possible, replaced
-
 from .._base import limits
 from .._base.durations import Duration, in_seconds
 from .._base.results import AsyncResults
@@ -30,8 +28,9 @@ from .._requests.put import put
 from .._signatures.calls import Calls
 from .._submitter import Submitter, makes_cached_calls
 from .._task import Node, TaskFunction, TaskMethod
+from .._ties.functions import ORDINARY, find, resolved
 from ..errors import ClusterError
-from ..future import Future, keep, set_limits
+from ..future import Future, set_limits
 from ..options import SwiftFunction, TaskOptions
 
 if TYPE_CHECKING:
@@ -85,8 +84,6 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
     _option_set: OptionSet = DEFAULTS
     #: The options `timeout` and `deadline`, if one of them is set.
     _time_limits: Limits | None = None
-    #: Whether the tasks run on another engine, which may already have values of their arguments.
-    _has_backend = False
     #: See `TaskOptions.is_plain`.
     _is_plain = True
     #: The number of slots of an embedded cluster; None if it is not known.
@@ -103,9 +100,9 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
 
             `fn` can be anything that pickle or cloudpickle supports, including lambdas and closures, or
             `swift(name)`. A future of this client among the arguments, at any depth, represents its value:
-            the task waits for this value, which does not pass through this process. With the option `backend`
-            the same applies to a future of Dask or an object reference of Ray, if the task runs on the
-            cluster that has the value.
+            the task waits for this value, which does not pass through this process. So does a future of Dask
+            or an object reference of Ray. Like a task or canvas of Celery or a remote function of Ray in the
+            place of `fn`, it ties the call to its engine; see docs/guides/engine-objects.md.
 
             Blocks while the scheduler accepts no more work; use `submit_async` in an event loop. If an
             argument cannot be pickled, the future gets the exception. Raises `LimitExceeded` if the arguments
@@ -113,7 +110,7 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
             `submit` is interrupted, the task is cancelled, because the caller did not receive its future.
             """
             options = self._option_set
-            if self._is_plain and type(fn) is not TaskFunction and type(fn) is not TaskMethod:
+            if self._is_plain and type(fn) in ORDINARY:
                 # Unlike a check, this costs the other calls nothing.
                 try:
                     return self._submitter.submit(fn, args, kwargs, options)
@@ -122,20 +119,16 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
                         raise
             if self._engine.ledger.has_failed:
                 self._leave_parent()
-            found: list[Reference] = []
-            has_options = type(fn) is TaskFunction or type(fn) is TaskMethod
-            if (self._has_backend or has_options) and are_possible() and self._has_engine(fn):
-                args, kwargs = replaced((args, kwargs), found)
-            future: Future[T]
-            if has_options:
-                future = self._submitter.submit_task(fn, args, kwargs, options)
-            else:
-                submitter = self._submitter.cached() if self._task_options.cache else self._submitter
-                future = submitter.submit(fn, args, kwargs, options)
-                if self._time_limits is not None:
-                    set_limits(future, self._time_limits)
-            if found:
-                keep(future, found)
+            if type(fn) not in ORDINARY and find(fn):
+                fn, given = resolved(self._engine, fn, self._task_options)
+                options = self._submitter.options(given)
+            if type(fn) is TaskFunction or type(fn) is TaskMethod:
+                return self._submitter.submit_task(fn, args, kwargs, options)
+            submitter = self._submitter.cached() if options.given.cache else self._submitter
+            future: Future[T] = submitter.submit(fn, args, kwargs, options)
+            time_limits = self._time_limits if options is self._option_set else options.given.time_limits
+            if time_limits is not None:
+                set_limits(future, time_limits)
             return future
 
         async def submit_async(
@@ -209,13 +202,7 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
         self._leave_parent()
         return put(self._engine, self._submitter, value, self._option_set)
 
-    def _has_engine(self, function: object) -> bool:
-        """Whether calls of this function run on another engine."""
-        if isinstance(function, TaskFunction):
-            return function.merged_options(self._task_options).has_engine
-        return self._has_backend
-
-    def get(self, graph: Mapping[Any, Any] | Any, keys: Any, *, callbacks: Any = None, **_: Any) -> Any:
+    def get(self, graph: Mapping[Any, Any] | Any, keys: Any, *, callbacks: Any = None, **how: Any) -> Any:
         """Compute a graph on the cluster, with each node as a task, and return the values of `keys`.
 
         `graph` is a dict in Dask's format, with plain values or with Dask's objects; Dask need not be
@@ -228,11 +215,11 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods):
         `KeyError` is raised.
 
         This is a scheduler function for Dask: `dask.compute(x, scheduler=client.get)`. It is also available
-        as `dask_get`. It calls Dask's callbacks, either the given ones or the active ones. Other arguments,
-        which Dask passes on from `compute`, are ignored.
+        as `dask_get`. It calls Dask's callbacks, either the given ones or the active ones. Of the arguments
+        that Dask passes on from `compute`, those that are annotations, such as `retries`, apply to each node.
         """
         self._leave_parent()
-        return compute(self._engine, self._submitter, self._task_options, graph, keys, callbacks)
+        return compute(self._engine, self._submitter, self._task_options, graph, keys, callbacks, how)
 
     dask_get = get
     put_async = awaitable(put)

@@ -114,10 +114,10 @@ def observed(
     graph: Mapping[Any, Any], wanted: Iterable[Hashable], callbacks: Any
 ) -> Iterator[tuple[Mapping[Any, Any], Observer | None]]:
     """Yield the graph to compute, and an observer for the given or the active callbacks, if there are any."""
-    dask = sys.modules.get("dask.callbacks")
-    if dask is None or not (dask.Callback.active if callbacks is None else callbacks):
+    if not are_active(callbacks):
         yield graph, None
         return
+    dask = sys.modules["dask.callbacks"]
     with dask.local_callbacks(callbacks) as active:
         observer = Observer(graph, wanted, map(dask.normalize_callback, active))
         succeeded = False
@@ -126,3 +126,9 @@ def observed(
             succeeded = True
         finally:
             observer.finish(not succeeded)
+
+
+def are_active(callbacks: Any) -> bool:
+    """Whether `observed` would yield an observer."""
+    dask = sys.modules.get("dask.callbacks")
+    return dask is not None and bool(dask.Callback.active if callbacks is None else callbacks)

@@ -1,4 +1,4 @@
-"""Replaces Dask's shuffle on disk with tasks that pass values.
+"""Replaces Dask's shuffles on disk and between peers with tasks that pass values.
 
 Outside of `distributed`, Dask shuffles through local files. A *store* node creates them, *writers* append to
 them, a *barrier* waits for all writers, and each *reader* then loads one output partition. Workers on other
@@ -31,9 +31,31 @@ _FRAME_WRITER: Final = ("dask.dataframe.dask_expr._shuffle", "DiskShuffle._shuff
 _WRITERS: Final = {("dask.bag.core", "partition"), _FRAME_WRITER}
 #: In both functions, the second argument is the output partition and the last one is the barrier.
 _READERS: Final = {("dask.bag.core", "collect"), ("dask.dataframe.shuffle", "collect")}
+#: The readers of the peer-to-peer shuffle, each with the place of the output partition among its arguments.
+_PEER_READERS: Final = {
+    ("distributed.shuffle._shuffle", "shuffle_unpack"): 1,
+    ("distributed.shuffle._rechunk", "rechunk_unpack"): 1,
+    ("distributed.shuffle._merge", "merge_unpack"): 2,
+}
 
 
-def without_files(nodes: Mapping[Any, Any], wanted: list[Any]) -> Mapping[Any, Any]:
+def barriers(nodes: Mapping[Any, Any]) -> dict[Any, Any]:
+    """Those of the peer-to-peer shuffle, which Dask chooses while a `distributed.Client` is open."""
+    kind = getattr(sys.modules.get("distributed.shuffle._core"), "P2PBarrierTask", None)
+    return {} if kind is None else {key: node for key, node in nodes.items() if type(node) is kind}
+
+
+def without_peers(nodes: Mapping[Any, Any], wanted: list[Any]) -> Mapping[Any, Any]:
+    """A graph with the same values for `wanted` whose shuffles do not need the workers of Dask."""
+    if not barriers(nodes):
+        return nodes
+    dask: Any = sys.modules["dask._task_spec"]
+    graph = _needed(dask, dask.convert_legacy_graph(nodes), wanted)
+    _Rewriter(dask, graph).replace_peers()
+    return _needed(dask, graph, wanted)
+
+
+def without_files(nodes: Mapping[Any, Any], wanted: list[Any], fuses: bool = True) -> Mapping[Any, Any]:
     """A graph with the same values for `wanted` that does not shuffle on disk.
 
     Raises `ValueError` if it has such a shuffle in an unknown form.
@@ -50,7 +72,7 @@ def without_files(nodes: Mapping[Any, Any], wanted: list[Any]) -> Mapping[Any, A
     graph = _needed(dask, graph, wanted)
     for store in stores & graph.keys():
         raise _unknown(store)
-    if any(store[0].startswith(_FRAME_STORE) for store in stores):
+    if fuses and any(store[0].startswith(_FRAME_STORE) for store in stores):
         _fuse(dask, graph, set(wanted), set().union(*shuffles.values()))
     return graph
 
@@ -136,6 +158,41 @@ class _Rewriter:
         for key, partition in readers.items():
             rows = dask.Task(None, shuffle.Store, *shares[partition])
             graph[key] = graph[key].substitute({store: rows, barrier: dask.DataNode(None, None)})
+
+    def replace_peers(self) -> None:
+        """Let the writers of peer-to-peer shuffles return their rows, and the readers depend on those."""
+        from isthmus_bridge.tied import dask_p2p
+
+        dask, graph = self._dask, self._graph
+        found = barriers(graph)
+        readers: dict[Any, dict[Any, set[Any]]] = {barrier: {} for barrier in found}
+        for key, node in graph.items():
+            for barrier in node.dependencies & found.keys():
+                calls = self._calls(node, set(_PEER_READERS))
+                own = [call for call in calls if barrier in call.dependencies]
+                if not own:
+                    raise ValueError(f'the node {key!r} uses the method "p2p" in an unknown way: use "tasks"')
+                readers[barrier][key] = {call.args[_PEER_READERS[_function(call)]] for call in own}
+        specs: dict[Any, dict[str, Any]] = {}
+        rows = {}
+        for barrier, node in found.items():
+            writers = [self._target(one) for one in node.args[1:]]
+            outputs = sorted(set().union(*readers[barrier].values()))
+            shares = self._route(list(map(dask.TaskRef, writers)), outputs)
+            for key, own_outputs in readers[barrier].items():
+                pieces = (piece for output in own_outputs for piece in shares[output])
+                rows[key, barrier] = dask.Task(None, shuffle.Store, *pieces)
+            for key in (*map(self._behind_aliases, writers), *readers[barrier]):
+                specs.setdefault(key, {})[node.spec.id] = node.spec
+        for key, used in specs.items():
+            keys = list(graph[key].dependencies)
+            inputs = [rows[key, one] if one in found else dask.TaskRef(one) for one in keys]
+            graph[key] = dask.Task(key, dask_p2p.run, dask.DataNode(None, graph[key]), used, keys, *inputs)
+
+    def _behind_aliases(self, key: Any) -> Any:
+        while isinstance(self._graph[key], self._dask.Alias):
+            key = self._graph[key].target
+        return key
 
     def _writers(self, store: Any, key: Any) -> Iterator[Any]:
         """The writers that this node is or waits for, in the order of the input partitions."""

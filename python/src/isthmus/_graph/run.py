@@ -8,13 +8,15 @@ interrupted, all unfinished tasks are cancelled.
 
 from __future__ import annotations
 
+import sys
 from collections import deque
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
 from importlib import import_module
 from typing import Any, Final
 
-from isthmus_bridge.graphs import Call, container, evaluate, identity, value_of
+from isthmus_bridge.graphs import Call, container, evaluate, identity, taken, value_of
 
 from .._base import limits
 from .._base.function_names import node_name
@@ -25,12 +27,14 @@ from .._link.option_sets import OptionSet, with_name
 from .._requests.put import put
 from .._submitter import Submitter
 from .._task import Node, TaskFunction
+from .._ties.functions import find, resolved
 from ..future import Future
 from ..options import SwiftFunction, TaskOptions
 from .constants import Constants
-from .dask_callbacks import Observer, observed
+from .dask_annotations import Annotations
+from .dask_callbacks import Observer, are_active, observed
 from .dask_graph import Graph, Invocation
-from .dask_shuffle import without_files
+from .dask_source import Source
 from .nodes import Nodes
 from .parts import Part, as_futures, persist_caller, warn_if_large
 
@@ -113,6 +117,19 @@ class Run:
         #: Notified of each submitted task.
         self.observer: Observer | None = None
         self._failures = engine.ledger.failures
+        self.annotations: Annotations | None = None
+
+    def submit_whole(self, source: Source, form: str) -> Future[Any] | None:
+        """See `Source.submit_whole`."""
+        future = source.submit_whole(self._engine, self._submitter, self._options, form)
+        if future is not None:
+            self._tasks.append(future.sequence)
+        return future
+
+    def nodes_of(self, source: Source) -> Mapping[Any, Any]:
+        """The nodes to submit one by one. Their tasks will get their annotations."""
+        self.annotations = source.annotations or None
+        return source.nodes()
 
     @as_futures()
     def submit_all(self, plan: Plan) -> dict[Any, Any]:
@@ -170,19 +187,26 @@ class Run:
             self._wait_for_room()
         options = self._gathered if gathered else self._inner
         submitter = self._submitter
-        function, args, kwargs = node
+        function, args, kwargs = node = self._apart(node, key)
         if self._constrains_functions and (function is identity or function is container):
             options = self._for_data(gathered)
+        if self.annotations is not None and key is not None:
+            options = submitter.options(options.given.over(self.annotations.options(key)))
         if name := node_name(key, function):
             options = with_name(options, name)
         future: Future[Any]
+        is_foreign = find(function) is not None
         # Swift cannot read pickles.
         if constants and not isinstance(function, SwiftFunction):
             call = constants.replaced(Call(identity, args, kwargs))
             args, kwargs = call.args, call.kwargs
             # The key of a cached task depends on what is its function and what is an argument.
-            function = function if self._options.cache else constants.replaced(function)
-        if function is not node.function or any(type(one) is Call for one in (*args, *kwargs.values())):
+            function = function if self._options.cache or is_foreign else constants.replaced(function)
+        if is_foreign:
+            function, given = resolved(self._engine, function, options.given)
+            calls = submitter.cached() if given.cache else submitter
+            future = calls.submit(function, args, kwargs, submitter.options(given))
+        elif function is not node.function or any(type(one) is Call for one in (*args, *kwargs.values())):
             options = submitter.named(node.function, options)
             future = self._submit_listing(evaluate, (Call(function, args, kwargs),), {}, options)
         elif isinstance(function, TaskFunction):
@@ -199,6 +223,23 @@ class Run:
             return future
         self._tasks.append(future.sequence)
         return future
+
+    def _apart(self, node: Invocation, key: object) -> Invocation:
+        """Submit nested calls first, where the callable of an engine would have no task of its own."""
+        if "ray" not in sys.modules and "celery" not in sys.modules:
+            return node
+        is_foreign = find(node.function) is not None
+
+        def placed(value: Any) -> Any:
+            if type(value) is not Call:
+                return value
+            inner = Invocation(value.function, value.args, value.kwargs)
+            if is_foreign or find(inner.function):
+                return self.submit(inner, False, key)
+            return Call(*self._apart(inner, key))
+
+        kwargs = {name: placed(value) for name, value in node.kwargs.items()}
+        return Invocation(node.function, tuple(map(placed, node.args)), kwargs)
 
     def _for_data(self, gathered: bool) -> OptionSet:
         """The options of a node that only passes values on: it is no coroutine, and may give no bytes."""
@@ -237,6 +278,17 @@ class Run:
             if isinstance(future, Future) and future.has_failed():
                 future.result()
 
+    @contextmanager
+    def cancelling(self) -> Iterator[None]:
+        """Cancel all tasks if the thread that waits for them gets an exception."""
+        try:
+            yield
+        except BaseException as error:
+            waited = self.cancel()
+            if isinstance(error, KeyboardInterrupt):
+                self._engine.cancel_interrupted(waited)
+            raise
+
     def cancel(self) -> list[int]:
         """Cancel all unfinished tasks, including running ones. Returns their sequence numbers."""
         tasks = [task for task in self._tasks if task in self._ledger.table]
@@ -250,7 +302,8 @@ def compute(
     options: TaskOptions,
     graph: Mapping[Any, Any] | Any,
     keys: Any,
-    callbacks: Any = None,
+    callbacks: Any,
+    keywords: Mapping[str, Any],
 ) -> Any:
     """The values of `keys`, nested in the same way, with tuples instead of lists.
 
@@ -258,25 +311,22 @@ def compute(
     """
     wanted = list(_flat(keys))
     persists = persist_caller()
-    with observed(without_files(_mapping(graph), wanted), wanted, callbacks) as (nodes, observer):
-        run = Run(engine, submitter, options)
+    source, run = Source(graph, wanted, keywords), Run(engine, submitter, options)
+    with run.cancelling():
+        if not persists and not are_active(callbacks) and (whole := run.submit_whole(source, "values")):
+            return _nested(keys, dict(zip(wanted, whole.result(), strict=True)))
+    with observed(run.nodes_of(source), wanted, callbacks) as (nodes, observer), run.cancelling():
         run.observer, run.fetches = observer, persists != "direct"
-        try:
-            values = run.submit_all(Plan(Graph(nodes), wanted))
-            if observer is not None:
-                observer.wait()
-            run.wait(values.values())
-            if persists == "direct":
-                return _nested(keys, _lasting(engine, submitter, run, values))
-            results = _nested(keys, values)
-            if persists:
-                warn_if_large(results)
-            return results
-        except BaseException as error:
-            waited = run.cancel()
-            if isinstance(error, KeyboardInterrupt):
-                engine.cancel_interrupted(waited)
-            raise
+        values = run.submit_all(Plan(Graph(nodes), wanted))
+        if observer is not None:
+            observer.wait()
+        run.wait(values.values())
+        if persists == "direct":
+            return _nested(keys, _lasting(engine, submitter, run, values))
+        results = _nested(keys, values)
+        if persists:
+            warn_if_large(results)
+        return results
 
 
 def _lasting(engine: Engine, submitter: Submitter, run: Run, values: Mapping[Any, Any]) -> dict[Any, Any]:
@@ -296,7 +346,7 @@ def persist(
     wanted = list(_flat(keys))
     run = Run(engine, submitter, options, raises=False)
     try:
-        plan = Plan(Graph(without_files(_mapping(graph), wanted)), wanted)
+        plan = Plan(Graph(run.nodes_of(Source(graph, wanted, {}))), wanted)
         plan.gathered.clear()
         futures = run.parts(run.submit_all(plan), is_quiet=True)
     except BaseException:
@@ -338,7 +388,12 @@ def _collections(run: Run, collections: list[Any]) -> list[Future[Any]]:
         if any(isinstance(key, list) for key in keys):
             # An earlier version leaves it to the caller to put the parts of a collection together.
             raise RuntimeError(f"compute() with Dask collections needs Dask 2025.4, not {dask.__version__}")
-        values = run.submit_all(Plan(Graph(without_files(_mapping(graph), keys)), keys))
+        source = Source(graph, keys, {})
+        if whole := run.submit_whole(source, "value" if len(keys) == 1 else "outcomes"):
+            if len(keys) == 1:
+                return [whole]
+            return [run.submit(Invocation(taken, (whole, at), {}), True) for at in range(len(keys))]
+        values = run.submit_all(Plan(Graph(run.nodes_of(source)), keys))
         # A key may stand for plain data.
         return [
             value
@@ -357,17 +412,6 @@ def _future(run: Run, value: Any) -> Future[Any]:
     if isinstance(value, Future):
         return value
     return run.submit(Invocation(identity, (value,), {}), gathered=True)
-
-
-def _mapping(graph: Any) -> Mapping[Any, Any]:
-    """The nodes of a graph, a Dask collection or a Dask expression."""
-    if not isinstance(graph, Mapping) and hasattr(graph, "__dask_graph__"):
-        graph = graph.__dask_graph__()
-    if hasattr(graph, "to_dict"):
-        graph = graph.to_dict()
-    if not isinstance(graph, Mapping):
-        raise TypeError(f"a graph is a dict of keys and nodes, not {type(graph).__name__}")
-    return graph
 
 
 def _flat(keys: Any) -> Iterable[Hashable]:

@@ -28,6 +28,7 @@ from .._engine.engine import Engine
 from .._engine.subtasks import current_attempt
 from .._submitter import Submitter
 from .._task import TaskFunction
+from .._ties.functions import find, resolved
 from ..errors import ExecutorCrashed, LimitExceeded
 from ..future import Future
 from ..options import SwiftFunction, TaskOptions
@@ -378,6 +379,8 @@ def map_chunks(
 ) -> Iterator[Any]:
     """See `Client.map`. The iterator keeps a reference to `view`, so that the client stays open."""
     deadline = None if timeout is None else time.monotonic() + timeout
+    is_foreign = find(function) is not None
+    function, options = resolved(engine, function, options)
     if isinstance(function, TaskFunction):
         options = function.merged_options(options)
         function = function.importable()
@@ -388,7 +391,7 @@ def map_chunks(
             raise ValueError(f"{name} must be >= 1")
     # These options apply to single calls, so each call becomes a task of its own.
     single = options.idempotent is False or options.is_concurrent or getattr(function, "never_chunked", False)
-    single = single or options.retries is not None or options.result is not None
+    single = single or options.retries is not None or options.result is not None or is_foreign
     single = single or (options.timeout is not None and chunksize is None)
     if options.timeout is not None and not single:
         options = replace(options, timeout=options.timeout * (chunksize or 1))

@@ -12,7 +12,6 @@ from functools import partial
 from typing import Any
 
 from isthmus_bridge.chunks import run_chunk
-from isthmus_bridge.references import Reference, are_possible, replaced
 
 from .._base import limits
 from .._base.function_names import function_name
@@ -20,11 +19,13 @@ from .._base.interrupts import raise_if_from_handler
 from .._engine.engine import Engine
 from .._link.option_sets import with_name
 from .._pickling.diagnosis import too_large_calls, wrapped
+from .._pickling.handles import HandleError
 from .._pickling.packing import pack
 from .._protocol import wire
 from .._submitter import Submitter
-from ..errors import LimitExceeded
-from ..future import Future, keep
+from .._ties.values import has_handle, submit_tied
+from ..errors import LimitExceeded, NotSerializable
+from ..future import Future
 from ..options import SwiftFunction, TaskOptions
 from .pace import Chunk, Columns, Pace
 
@@ -44,32 +45,35 @@ class Sender:
         self._engine = engine
         self._submitter = submitter
         self._function = function
-        self._has_engine = options.has_engine
         self._pace = pace
         self._chunked = chunked
         self._options = submitter.options(options)
         self._number = 0
+        #: Whether the function contains an object of an engine, so that each task has to contain it.
+        self._has_handle = False
         name = function_name(function)
         if options.cache:
             function = submitter.cached().wrapped(function, options, is_whole_task=not chunked)
         if not isinstance(function, SwiftFunction):
             self._options = with_name(self._options, f"map({name})" if chunked else name)
-            self._number = submitter.define_value(partial(run_chunk, function) if chunked else function)
+            self._called = partial(run_chunk, function) if chunked else function
+            try:
+                self._number = submitter.define_value(self._called)
+            except NotSerializable:
+                if not has_handle(engine, function):
+                    raise
+                self._has_handle = True
 
     def send(self, columns: Columns) -> Iterator[Chunk]:
         """Submit these calls in as few chunks as possible, and yield each at once."""
-        found: list[Reference] = []
-        sent = replaced(columns, found) if self._has_engine and are_possible() else columns
         try:
-            future = self._submitted(sent)
+            future = self._submitted(columns)
         except LimitExceeded as error:
             calls = list(zip(*columns, strict=True))
             raise too_large_calls(self._engine, self._function, calls, error) from None
         if future is None:
             yield from self.send_halves(columns)
             return
-        if found:
-            keep(future, found)
         # All results will be returned, so request them now. The request is sent with the next frame.
         self._engine.link.unfetched.fetch(future)
         yield Chunk(future, columns, len(columns[0]))
@@ -86,8 +90,14 @@ class Sender:
         args = tuple(columns) if self._chunked else tuple(column[0] for column in columns)
         if isinstance(function, SwiftFunction):
             return submitter.submit_swift(function, args, {}, self._options, late=True, chunked=self._chunked)
+        call: tuple[Any, Any, Any] = self._called, (args,) if self._chunked else args, {}
         try:
-            data, views, futures = pack(self._engine, ((args,) if self._chunked else args, {}), memoryview)
+            data, views, futures = pack(self._engine, call[1:], memoryview)
+        except HandleError:
+            pace.is_single = True
+            if not pace.fixed and len(columns[0]) > 1:
+                return None
+            return submit_tied(self._engine, submitter, call, self._options, late=True)
         except LimitExceeded:
             raise
         except Exception as error:
@@ -98,6 +108,8 @@ class Sender:
         pace.is_single = is_large or bool(futures)
         if pace.is_single and not pace.fixed and len(columns[0]) > 1:
             return None
+        if self._has_handle:
+            return submit_tied(self._engine, submitter, call, self._options, late=True)
         payload = wire.Payload(wire.PICKLE, data, list(map(submitter.keep, views)))
         return submitter.add(self._number, self._options, wire.KIND_PYTHON, payload, futures, late=True)
 

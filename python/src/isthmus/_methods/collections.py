@@ -14,6 +14,7 @@ from .._graph.run import persist
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from contextlib import AbstractContextManager
 
     from typing_extensions import Unpack
 
@@ -45,6 +46,18 @@ class CollectionMethods:
     def _leave_parent(self) -> None:
         """In a forked child, replace the parent's session by a new one, if that is possible."""
         raise NotImplementedError
+
+    def as_dask_default(self) -> AbstractContextManager[None]:
+        """From now on, let Dask's `compute` and `persist` use this client, with the options of this view.
+
+        That holds for all threads until the client ends. In a `with` statement, it holds for the block.
+        """
+        from .._graph.dask_default import Switch, settle
+
+        self._leave_parent()
+        switch = Switch(self, getattr(self, "_client", self))
+        self._engine.when_closed(cast("Callable[[], None]", settle))
+        return switch
 
     def persist(self, collections: T, /, *, optimize_graph: bool = True, **options: Unpack[Options]) -> T:
         """Start to compute a Dask collection, and return an equal one whose parts stay in the cluster.

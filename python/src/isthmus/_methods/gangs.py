@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from .._base.durations import Duration, in_seconds
 from .._base.threaded import awaitable
 from .._task import TaskFunction
+from .._ties.functions import resolved_natively
 from ..options import SwiftFunction, TaskOptions
 
 if TYPE_CHECKING:
@@ -50,7 +51,7 @@ class GangMethods:
         from ..ml._capacity import Demand
         from ..ml._gangs.gang import Gang
 
-        options = self._task_options
+        fn, options = resolved_natively(self._engine, fn, self._task_options)
         if isinstance(fn, TaskFunction):
             options, fn = fn.merged_options(options), fn.__wrapped__  # type: ignore[attr-defined]
         if not callable(fn) or isinstance(fn, SwiftFunction):

@@ -210,6 +210,11 @@ def _receiver() -> mapped.Receiver | None:
 mapped.senders.append(_receiver)
 
 
+def is_packing() -> bool:
+    """Whether this thread is in `pack`."""
+    return _current.client is not None
+
+
 def is_packing_for(client: PickleOwner) -> bool:
     """Whether this thread is making a pickle that may contain futures of this client."""
     return _current.client is client

@@ -11,6 +11,7 @@ from .._base.interrupts import raise_if_from_handler
 from .._engine.engine import Engine
 from .._link.option_sets import OptionSet
 from .._pickling.diagnosis import is_out_of_stack, value_not_serializable
+from .._pickling.handles import HandleError
 from .._pickling.packing import pack, too_large
 from .._protocol import wire
 from .._submitter import Submitter
@@ -26,6 +27,8 @@ def put(engine: Engine, submitter: Submitter, value: T, options: OptionSet) -> F
         packed = pack(engine, value, submitter.keep, is_call=False)
     except LimitExceeded as error:
         raise _too_large(error.size) from None
+    except HandleError:
+        return submitter.submit(calls.put, (value,), {}, options)
     except Exception as error:
         raise_if_from_handler(error)
         if is_out_of_stack(error):

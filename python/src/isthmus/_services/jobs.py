@@ -22,6 +22,8 @@ from .._pickling.packing import Packed, definition_by_name, neutral_arguments, p
 from .._protocol import service_records as records
 from .._protocol import wire
 from .._task import TaskFunction
+from .._ties.functions import resolved
+from .._ties.values import Tie
 from ..errors import LimitExceeded
 from ..options import CONCURRENCY_MAX, SwiftFunction, TaskOptions
 from . import executors
@@ -38,6 +40,7 @@ def describe(
     with_code: bool = True,
 ) -> tuple[dict[str, object], bytes]:
     """The arguments and the payloads of a call that defines a job. `asked` is the user's method."""
+    function, options = resolved(engine, function, TaskOptions().changed(task_options, asked))
     if not callable(function):
         raise TypeError(f"{asked}() needs a function or swift(name), not {function!r}")
     if _is_generator(function):
@@ -45,7 +48,6 @@ def describe(
             f"{asked}() cannot use the generator function {_name_of(function)}: nobody iterates it, so its "
             "body would never run. Pass a function without yield"
         )
-    options = TaskOptions().changed(task_options, asked)
     if isinstance(function, _command.Command):
         _command.check_options(function, options)
         kind, codec, name = wire.KIND_COMMAND, wire.NEUTRAL, function.name
@@ -60,7 +62,10 @@ def describe(
         if isinstance(function, TaskFunction):
             options, function = function.merged_options(options), function.importable()
         options = replace(options, name=options.name or name)
-        parts = _for_python(engine, function, call)
+        tie = Tie(engine, options, "the call outlives it")
+        with tie.pickling():
+            parts = _for_python(engine, function, call)
+        options = tie.options
     if options.cache:
         raise TypeError(f"{asked}() drops the values of its tasks, so it cannot cache them: pass cache=False")
     options = _sharing(function, options, unfinished_max)

@@ -19,6 +19,7 @@ from .._protocol import wire
 from .._services.handle import calls_of
 from .._submitter import Submitter
 from .._task import TaskFunction
+from .._ties.functions import find, resolved
 from ..errors import ResultNotLoadable, TaskLost, ValueLost
 from ..future import Future, set_limits
 from ..options import SwiftFunction, TaskOptions
@@ -210,13 +211,17 @@ def start(
     view: Starter, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Stream[Any]:
     """Submit a task that calls `function` and sends what it yields."""
-    if not callable(function):
+    if not callable(function) and not find(function):
         raise TypeError(f"stream takes a generator function and its arguments, not {function!r}")
     calls = calls_of(view, SERVICE)
     submitter, options = view._submitter, view._task_options
     if isinstance(function, TaskFunction):
         options, function = function.merged_options(options), function.importable()
     _check(options, calls.engine)
+    # An engine cannot send items, and a stream that has started there could not be moved.
+    function, options = resolved(
+        calls.engine, function, replace(options, backend=options.backend or "native")
+    )
     ticket: Ticket = {
         "isthmus.stream": secrets.token_hex(16),
         "resumes": options.idempotent is True,

@@ -1,0 +1,1 @@
+"""Calls that contain an object of Ray, Dask or Celery. `rule` says where they run."""

@@ -1,0 +1,45 @@
+"""Tasks, signatures and canvases of Celery as the functions of calls."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from isthmus_bridge.tied.celery_calls import Message, run_bare, steps
+
+from .._base import limits
+from .._engine.engine import Engine
+from ..options import TaskOptions
+from .rule import obstacle, tied_to, warn
+
+
+def call(
+    engine: Engine, function: Any, args: tuple[Any, ...], kwargs: dict[str, Any], options: TaskOptions
+) -> tuple[Any, TaskOptions]:
+    """See `functions.resolved`. `args` and `kwargs` are those of a `partial`."""
+    is_task = not isinstance(function, dict)
+    is_plain = is_task and not args and not kwargs
+    signature = function.s() if is_task else function
+    name = signature["task"]
+    if name == "celery.chunks":
+        # Its pickle loses its class.
+        signature = signature.group()
+    if not is_plain:
+        options = replace(options, name=options.name or name[: limits.TASK_NAME_CHARACTERS_MAX])
+    why = obstacle(engine, "celery", options)
+    if not why:
+        return function if is_plain else Message(signature, args, kwargs), tied_to("celery", options)
+    if options.backend is None and not obstacle(engine, "celery", TaskOptions()):
+        raise ValueError(
+            f"the Celery task {name} runs on Celery, but {why}: leave the option out, or say "
+            'backend="native" to run only its body'
+        )
+    warn(
+        f"only the body of the Celery task {name} runs, without its retries, signals, time limits and queue, "
+        f'because {why}. With the backend "celery://module:app", it runs as after delay()'
+    )
+    if is_task:
+        return function if is_plain else partial(function, *args, **kwargs), options
+    tasks = {one["task"]: one.type for one in steps(signature)}
+    return partial(run_bare, list(tasks.values()), signature, *args, **kwargs), options

@@ -1,0 +1,168 @@
+"""Applies the rule to the handles of engines that a call contains, while it is pickled."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any
+
+from isthmus_bridge.graphs import identity
+
+from .._base.function_names import function_name
+from .._base.interrupts import raise_if_from_handler
+from .._engine.engine import Engine
+from .._link.option_sets import OptionSet, option_set, with_name
+from .._pickling import handles
+from .._pickling.diagnosis import not_serializable
+from .._pickling.packing import PROTOCOL, pack
+from .._protocol import wire
+from ..errors import LimitExceeded
+from ..future import Future, keep
+from ..options import TaskOptions
+from .rule import obstacle, tied_to, warn
+
+
+class _Reduced:
+    """Is pickled as the function says."""
+
+    def __init__(self, reduce: Callable[[], Any]) -> None:
+        self._make = reduce
+
+    def __reduce__(self) -> Any:
+        return self._make()
+
+
+class Tie:
+    """Decides for one call. `copies` is the reason, if there is one, why no value can stay on its engine."""
+
+    def __init__(self, engine: Engine, options: TaskOptions, copies: str = "") -> None:
+        self._engine, self._copies = engine, copies
+        #: Those of the call, once it is pickled.
+        self.options = options
+        #: Each handle of a value with its pickled form, by its `id`. The engine keeps the value meanwhile.
+        self.kept: dict[int, tuple[Any, Any]] = {}
+        #: Why a value could not be fetched.
+        self.failure: BaseException | None = None
+        self._warnings: set[str] = set()
+        self._is_rays = False
+
+    @contextmanager
+    def pickling(self, *, warns: bool = True) -> Iterator[None]:
+        """Decide about the handles that this thread pickles."""
+        with handles.reduced_by(self._reduce):
+            yield
+        for message in sorted(self._warnings) if warns else ():
+            warn(message)
+
+    def call(self, function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[Any, Any, Any]:
+        """What to pickle. As in Ray, a remote function gets values only for its direct arguments."""
+        self._is_rays = type(function).__module__ == "isthmus_bridge.tied.ray_calls"
+        if not self._is_rays:
+            return function, args, kwargs
+
+        def marked(one: Any) -> Any:
+            is_reference = isinstance(one, sys.modules["ray"].ObjectRef)
+            return _Reduced(partial(self._value, "ray", one)) if is_reference else one
+
+        bare = type(function)(function.func)
+        bare.variables = function.variables
+        named = {name: marked(one) for name, one in (function.keywords | kwargs).items()}
+        return bare, tuple(map(marked, function.args + args)), named
+
+    def _reduce(self, name: str, is_value: bool, handle: Any) -> Any:
+        if is_value:
+            return self._nested(handle) if self._is_rays and name == "ray" else self._value(name, handle)
+        if why := self._tie(name):
+            self._warnings.add(
+                f"a call contains {name.capitalize()}'s {type(handle).__name__}, but runs outside of "
+                f"{name.capitalize()}, because {why}"
+            )
+        return handle.__reduce_ex__(PROTOCOL)
+
+    def _tie(self, name: str) -> str:
+        """Tie the call, or return why that is impossible."""
+        why = obstacle(self._engine, name, self.options)
+        if not why and self.options.backend is None and (self.options.affinity or self.options.anti_affinity):
+            why = "the call asks for labels of workers"
+        if not why:
+            self.options = tied_to(name, self.options)
+        return why
+
+    def _tie_value(self, name: str, handle: Any) -> str:
+        if type(handle).__name__ == "ClientObjectRef":
+            return "only its own client can use a reference of ray://"
+        return self._copies or self._tie(name)
+
+    def _nested(self, handle: Any) -> Any:
+        from isthmus_bridge.references import handle_in_ray, origin_of
+
+        if why := self._tie_value("ray", handle):
+            raise TypeError(
+                f"a remote function gets {handle!r} as a reference, which needs Ray, but {why}: make it an "
+                "argument of its own"
+            )
+        self.kept[-id(handle)] = handle, None
+        return handle_in_ray, (tuple(origin_of("ray", handle)),)
+
+    def _value(self, name: str, handle: Any) -> Any:
+        from isthmus_bridge.references import reduced
+
+        if self.failure is not None:
+            raise self.failure
+        if id(handle) not in self.kept:
+            # `ray.get` would start a cluster.
+            if not (sys.modules["ray"].is_initialized() if name == "ray" else handle.client):
+                raise TypeError(
+                    f"this process is not connected to the {name.capitalize()} that has the value"
+                )
+            why = self._tie_value(name, handle)
+            form = (identity, (self._fetched(name, handle, why),)) if why else reduced(name, handle)
+            self.kept[id(handle)] = handle, form
+        return self.kept[id(handle)][1]
+
+    def _fetched(self, name: str, handle: Any, why: str) -> Any:
+        self._warnings.add(
+            f"this process waits for a value of {name.capitalize()} and copies it, because {why}"
+        )
+        try:
+            return sys.modules["ray"].get(handle) if name == "ray" else handle.result()
+        except Exception as error:
+            raise_if_from_handler(error)
+            self.failure = getattr(error, "cause", error) if name == "ray" else error
+            raise
+
+
+def has_handle(engine: Engine, value: Any) -> bool:
+    """Whether a handle is why this cannot be pickled by itself."""
+    try:
+        pack(engine, value, memoryview)
+    except Exception as error:
+        raise_if_from_handler(error)
+        return isinstance(error, handles.HandleError)
+    return False
+
+
+def submit_tied(
+    engine: Engine, submitter: Any, call: tuple[Any, Any, Any], options: OptionSet, *, late: bool = False
+) -> Future[Any]:
+    """Submit a function with its arguments and keywords, all in one pickle."""
+    tie = Tie(engine, options.given, "the call outlives it" if engine.ledger.detached else "")
+    future: Future[Any]
+    with tie.pickling():
+        try:
+            data, buffers, dependencies = pack(engine, tie.call(*call), submitter.keep)
+        except LimitExceeded:
+            raise
+        except Exception as error:
+            raise_if_from_handler(error)
+            future = submitter.failed(tie.failure or not_serializable(engine, error, *call), late)
+            return future
+    if tie.options is not options.given:
+        options = option_set(tie.options)
+    payload, options = wire.Payload(wire.PICKLE, data, buffers), with_name(options, function_name(call[0]))
+    future = submitter.add(0, options, wire.KIND_PYTHON, payload, dependencies, late)
+    if tie.kept:
+        keep(future, [handle for handle, _ in tie.kept.values()])
+    return future
