@@ -72,7 +72,6 @@ class TaskView(ShippingView):
         self._task_options = options
         self._option_set = client._submitter.options(options)
         self._time_limits, self._is_plain = options.time_limits, options.is_plain
-        self._has_backend = options.has_engine
 
     def options(self, **changes: Unpack[Options]) -> TaskView:
         """A view with additional options. Options of this view stay in effect unless they are given again."""

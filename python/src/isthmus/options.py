@@ -193,7 +193,7 @@ class TaskOptions:
     @property
     def is_plain(self) -> bool:
         """Whether `submit` has nothing to do for these options but to send their number."""
-        return self.time_limits is None and not self.has_engine and not self.cache
+        return self.time_limits is None and not self.cache
 
     @property
     def may_fall_back(self) -> bool:
@@ -216,7 +216,8 @@ class TaskOptions:
             "name": self.name,
             "priority": self.priority,
             "spread": self.spread or None,
-            "backend": self.backend,
+            # Other cached tasks move away from an engine, but this one could not start again.
+            "backend": self.backend or ("native" if self.cache and self.idempotent is False else None),
             "kind": self.kind,
             "fallback": self.fallback,
             "backend_options": self.backend_options,
