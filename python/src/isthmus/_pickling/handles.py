@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from isthmus_bridge import arrays
 
+from ..errors import IsthmusError
 from .packing import PROTOCOL, is_packing
 
 #: Each class with its module, its engine, and whether it stands for a value.
@@ -33,7 +34,7 @@ _CLASSES: Final = (
 )
 
 
-class HandleError(TypeError):
+class HandleError(IsthmusError, TypeError):
     """A call contains an object of an engine."""
 
 

@@ -28,10 +28,10 @@ class _Reduced:
     """Is pickled as the function says."""
 
     def __init__(self, reduce: Callable[[], Any]) -> None:
-        self._make = reduce
+        self._reducer = reduce
 
     def __reduce__(self) -> Any:
-        return self._make()
+        return self._reducer()
 
 
 class Tie:
