@@ -266,9 +266,10 @@ ROWS: dict[str, list[Row]] = {
         Row("copies of a large value", "options(replicas)", "TaskOptions.replicas"),
         Row(
             "cached results",
-            "options(cache)",
-            "",
-            "Compiled code cannot be hashed, so a Swift function calls `getOrCompute` of a cache",
+            "options(cache); options(cache_ttl); options(cache_refresh); "
+            "Client.clear_cached; TaskView.clear_cached",
+            "TaskFunction.cached*; Client.clearCached*",
+            "A Swift client caches Swift functions only",
         ),
         Row("priority", "options(priority)", "TaskOptions.priority"),
         Row("resources", "options(resources)", "TaskOptions.resources; TaskOptions.Resources*"),

@@ -49,13 +49,13 @@ def evaluate(train: Any, features: Any, load: Any, split: dict[str, Any]) -> dic
     return {"accuracy": accuracy_score(true, predicted), "f1": f1_score(true, predicted, average="macro")}
 
 
-def make_pipeline(directory: Path, program: Path) -> isthmus.ml.Pipeline:
+def make_pipeline(directory: Path) -> isthmus.ml.Pipeline:
     pipeline = isthmus.ml.Pipeline(directory)
     pipeline.step(load)
     pipeline.step(images)
     pipeline.step(split)
     histograms = isthmus.swift("edgeHistograms")
-    pipeline.step(histograms, name="features", inputs=["images", "cell", "directions"], files=[program])
+    pipeline.step(histograms, name="features", inputs=["images", "cell", "directions"])
     pipeline.step(search, metrics=True)
     pipeline.step(train)
     pipeline.step(evaluate, metrics=True)
@@ -73,7 +73,7 @@ def main() -> None:
     options = parser.parse_args()
     if not options.program.is_file():
         parser.error(f"there is no {options.program}: build it with `dev/build-products.sh DemoFunctions`")
-    pipeline = make_pipeline(options.directory, options.program)
+    pipeline = make_pipeline(options.directory)
     with isthmus.Client(slots=options.slots, swift=options.program):
         run = pipeline.run(cell=options.cell, directions=options.directions, folds=options.folds)
     print(run, pipeline.table(), f"The graph: {run.folder / 'graph.svg'}", sep="\n\n")

@@ -192,6 +192,14 @@ def test_steps_on_another_engine_are_cached(pipeline):
         assert pipeline.run(size=1, client=client)["train"] == Model(2)
 
 
+def test_a_swift_step_is_cached_by_its_executable(pipeline):
+    pipeline.step(isthmus.swift("draw"), inputs=["weights"])
+    first, again = pipeline.run(weights={}), pipeline.run(weights={})
+    assert (again["draw"], again.steps["draw"].status) == (first["draw"], "cached")
+    pipeline.clear("draw")
+    assert pipeline.run(weights={})["draw"] != first["draw"]
+
+
 def test_a_swift_step_that_failed_is_tried_again(pipeline):
     pipeline.step(isthmus.swift("odd"), inputs=["number"], version=1)
     for _ in range(2):
@@ -316,7 +324,7 @@ def test_a_stopped_run_goes_on_where_it_was(pipeline, tmp_path, sent, status):
         (lambda one: one.step(abs, inputs={"y": "load"}), "has no parameter 'y'"),
         (lambda one: one.step(abs, retrys=1), "retrys"),
         (lambda one: one.step(isthmus.swift("sum"), version=1), "inputs="),
-        (lambda one: one.step(isthmus.swift("sum"), inputs=["load"]), "compiled code cannot be hashed"),
+        (lambda one: one.step(isthmus.command("wc"), name="wc", inputs=["load"]), "program cannot be hashed"),
     ],
 )
 def test_mistakes_are_refused_before_anything_runs(pipeline, action, message):

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
+from isthmus_bridge import oldest
 from isthmus_bridge.graphs import identity, value_of
 
 from .._engine.engine import Engine
@@ -30,6 +31,8 @@ class Source:
     """A graph, a collection or an expression. `keywords` are those of Dask's `compute`."""
 
     def __init__(self, graph: Any, wanted: list[Any], keywords: Mapping[str, Any]) -> None:
+        if hasattr(graph, "__dask_graph__") or type(graph).__module__.startswith("dask"):
+            oldest.require("dask")
         self.annotations = Annotations(graph, keywords)
         self._is_collection = hasattr(graph, "__dask_graph__")
         self._dask: Any = sys.modules.get("dask._task_spec")

@@ -16,6 +16,7 @@ from dataclasses import replace
 from importlib import import_module
 from typing import Any, Final
 
+from isthmus_bridge import oldest
 from isthmus_bridge.graphs import Call, container, evaluate, identity, taken, value_of
 
 from .._base import limits
@@ -383,11 +384,9 @@ def _nodes(run: Run, nodes: list[Node[Any]]) -> list[Future[Any]]:
 def _collections(run: Run, collections: list[Any]) -> list[Future[Any]]:
     """The future of the whole value of each collection."""
     dask: Any = import_module("dask")
+    oldest.require("dask")
 
     def submit(graph: Any, keys: list[Any], **_: Any) -> list[Future[Any]]:
-        if any(isinstance(key, list) for key in keys):
-            # An earlier version leaves it to the caller to put the parts of a collection together.
-            raise RuntimeError(f"compute() with Dask collections needs Dask 2025.4, not {dask.__version__}")
         source = Source(graph, keys, {})
         if whole := run.submit_whole(source, "value" if len(keys) == 1 else "outcomes"):
             if len(keys) == 1:

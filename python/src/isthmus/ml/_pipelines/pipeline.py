@@ -15,6 +15,7 @@ from .driver import Driver, Planned
 from .run import Run
 from .stamps import stamp_of
 from .steps import Step, check_parameters, inputs_of, language, ordered, parameters_of
+from .submitting import clear
 from .table import Table
 
 if TYPE_CHECKING:
@@ -76,8 +77,8 @@ class Pipeline:
                 other names for some of a Python function's parameters.
             metrics: the value is a number, or a dict whose numbers the run records.
             files: files or folders of this machine; the step is computed again when they change.
-            version: the step is computed again when this changes. Compiled code cannot be hashed, so a Swift
-                function or a command needs this, or its executable in `files`.
+            version: the step is computed again when this changes. A command needs this, or its program in
+                `files`. For a Swift function, either counts in place of the executable that runs it.
             settings: all others are task options. With `cache=False`, each run computes the step.
         """
         if function is None:
@@ -96,9 +97,9 @@ class Pipeline:
         if not isinstance(has_metrics, bool):
             raise TypeError(f"metrics of the step {name!r} is True or False, not {has_metrics!r}")
         options = _checked({**self._options, **settings})
-        if options["cache"] and language(function) != "python" and not paths and version is None:
+        if options["cache"] and language(function) == "command" and not paths and version is None:
             raise TypeError(
-                f"the step {name!r} would keep its old values when its code changes, because compiled code "
+                f"the step {name!r} would keep its old values when its code changes, because a program "
                 "cannot be hashed. Give it files=[the path of its executable], or a version= that you change "
                 "with the code, or cache=False"
             )
@@ -143,6 +144,17 @@ class Pipeline:
         client = client or get_client()
         with records.new_folder(self.directory / "runs") as folder:
             return Driver(client, plan, folder).run()
+
+    def clear(self, *names: str, client: Client | None = None) -> None:
+        """Remove the stored values of these steps, or of all, so that the next run computes them.
+
+        That includes other steps with a function of the same name. The records of runs stay.
+        """
+        for name in names:
+            if not isinstance(name, str) or name not in self._steps:
+                raise ValueError(f"there is no step {name!r}; there are {', '.join(self._steps)}")
+        for name in names or self._steps:
+            clear(client or get_client(), self._steps[name])
 
     def runs(self) -> list[Run]:
         """All runs in the directory, oldest first, without their values. This needs no cluster."""
