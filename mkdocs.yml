@@ -74,6 +74,7 @@ nav:
       - guides/metrics.md
       - guides/hosted.md
       - guides/backends.md
+      - guides/engine-objects.md
       - guides/own-backend.md
   - Deploy:
       - deploy/cluster.md
