@@ -85,6 +85,27 @@ class RestoreError(Exception):
     """Something cannot be restored. The message says what."""
 
 
+_keepers: list[Keeper] = []
+
+
+def keep_for_session() -> None:
+    """What the running task has changed so far stays for its session, as if an initializer had done it."""
+    if running := _isthmus.running():
+        _keepers[0].end_setup(running[0])
+        # This records a change, since the one for `max_tasks_per_child` was just forgotten.
+        os.umask(_keepers[0].current.mask)
+
+
+def move_to_new_process(why: str) -> NoReturn:
+    """Give back the running task, which has done nothing yet, and let the worker replace this executor."""
+    try:
+        _retire(why)
+    except RestoreError as request:
+        _isthmus.failed(str(request))
+    while True:
+        signal.pause()
+
+
 class Keeper:
     """Stores the baselines of this process, and restores what tasks have changed."""
 
@@ -98,6 +119,7 @@ class Keeper:
         """The baselines of sessions whose initializers have changed something, and of all tenants."""
         self._is_used_up = False
         """Whether a session's `max_tasks_per_child` has been reached."""
+        _keepers.append(self)
         _limit_recursion()
         _isthmus.watch_state()
 
