@@ -1,7 +1,7 @@
 # The commands for working with this repository. `make` without arguments lists them.
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-tests demo build quick check test test-long docs fuzz simulate soak mutants bench \
-	test-samples setup-bench wheel proto clean
+	test-samples test-celery setup-bench wheel proto clean
 # Swift uses all cores by itself, and tests with real clocks should not compete with a build.
 .NOTPARALLEL:
 
@@ -43,7 +43,10 @@ test-samples: setup-tests ## run the fuzzer and a few mutants briefly, from fixe
 	@dev/fuzz.sh --runs 200000
 	@dev/mutants.sh --sample
 
-test-long: test-samples fuzz soak mutants simulate ## also the four campaigns below, and all of Dask's tests (three hours)
+test-celery: setup-tests build ## run Celery's own integration tests on Isthmus
+	@.venv/bin/python dev/celery_suite/run.py
+
+test-long: test-samples test-celery fuzz soak mutants simulate ## also the four campaigns below, and all of Dask's tests (three hours)
 	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 python/tests/dask/test_dask.py
 
 fuzz: setup-tests ## fuzz each decoder for one minute

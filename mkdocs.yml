@@ -73,6 +73,7 @@ nav:
       - guides/schedules.md
       - guides/metrics.md
       - guides/backends.md
+      - guides/celery.md
       - guides/own-backend.md
   - Deploy:
       - deploy/cluster.md
@@ -111,6 +112,7 @@ nav:
       - reference/swift-signatures.md
       - reference/object-stores.md
       - reference/backends.md
+      - reference/celery.md
       - reference/batches.md
       - reference/broker.md
       - reference/cache.md

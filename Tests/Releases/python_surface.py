@@ -17,7 +17,9 @@ from typing import Any
 
 from pickled_names import NAMED_BY_TEXT, PICKLED
 
-LIBRARIES = dict.fromkeys(["isthmus.graph", "isthmus.metrics", "isthmus.ml", "isthmus.viz"], "")
+LIBRARIES = dict.fromkeys(
+    ["isthmus.celery", "isthmus.graph", "isthmus.metrics", "isthmus.ml", "isthmus.viz"], ""
+)
 
 #: What is public beside the `__all__` of these modules: options, and what a backend of a user builds on.
 PUBLIC = {

@@ -124,6 +124,7 @@ PARTS = [
     Part("durability", "Durable state", 60, ["benchmarks.durability --only speed,size,recovery"]),
     Part("kinds", "Other kinds of tasks", 150, [f"{_KINDS} --rounds 1"], [_KINDS]),
     Part("backends", "Other engines as backends", 75, ["benchmarks --only backends --rounds 1"]),
+    Part("celery", "A Celery application", 90, ["benchmarks.celery_tasks"]),
     Part("failover", "Failover", 70, ["benchmarks.durability --only failover"]),
     # Its figures change only with the protocol, so a run that is cut short loses least by it.
     Part("gossip", "Gossip", 150, ["benchmarks.gossip"]),

@@ -236,7 +236,7 @@ _OF_PARTS = {
 if not TYPE_CHECKING:  # type checkers would accept any name
 
     def __getattr__(name: str) -> object:
-        if name in {"graph", "metrics", "ml", "viz"}:
+        if name in {"celery", "graph", "metrics", "ml", "viz"}:
             return import_module(f".{name}", __name__)
         if name in _OF_PARTS:
             return getattr(import_module(f".{_OF_PARTS[name]}", __name__), name)
