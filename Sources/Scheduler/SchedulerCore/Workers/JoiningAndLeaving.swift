@@ -31,6 +31,16 @@ extension Scheduler {
         return workers.handle(worker)
     }
 
+    /// Whether a task that must not start twice was assigned when its worker had no connection any more.
+    private func isSingleAttemptUnsent(_ task: TaskRow, to worker: WorkerRow) -> Bool {
+        let row = tasks[task]
+        guard !row.flags.contains(.idempotent), !row.isGuest, !shared.isHost(task),
+            attemptsBeforeAdoption[tasks.handle(task)] == nil, let holding = row.phase.holding
+        else { return false }
+        // Within one turn, the order of the two is not known.
+        return holding.since > workers[worker].cutOffAt
+    }
+
     /// Removes a worker that was lost or said goodbye. Its attempts run elsewhere, or end. O(number of its
     /// attempts).
     mutating func closeWorker(
@@ -52,6 +62,8 @@ extension Scheduler {
             if !isOpen(task) {
                 // Its session is closed, and its row will be dropped with the session.
                 tasks.enter(.ready(since: now), task)
+            } else if hadLeft, isSingleAttemptUnsent(task, to: worker) {
+                requeueIfWanted(task, now: now, into: &actions)
             } else if hadLeft {
                 let wasMissed = tasks[task].phase.holding?.since ?? .origin >= workers[worker].cutOffAt
                 lose(
