@@ -27,7 +27,8 @@ def observe(listener, app):
         with listener.accept() as executor:
             kind, value = executor.recv()
             if kind == "received":
-                signals.task_received.send(sender=None, request=Request(kombu.Message(**value), app=app))
+                request = Request(kombu.Message(**value[0]), app=app, body=value[1], decoded=True)
+                signals.task_received.send(sender=None, request=request)
             elif kind == "succeeded":
                 state.successful_requests.add(value)
             else:

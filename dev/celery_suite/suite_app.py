@@ -30,7 +30,7 @@ def tell(kind, value):
 @signals.task_received.connect
 def received(request, **_):
     fields = "body", "headers", "properties", "content_type", "content_encoding", "delivery_info"
-    tell("received", {name: getattr(request.message, name) for name in fields})
+    tell("received", ({name: getattr(request.message, name) for name in fields}, request.body))
 
 
 @signals.task_success.connect

@@ -214,12 +214,15 @@ def test_what_needs_celerys_workers_is_refused_by_name(bakery, shared):
     }.items():
         with pytest.raises(NotSupported, match=name):
             use()
-    for name, value in {"result_backend": "rpc://", "task_protocol": 1}.items():
-        other = Celery(set_as_current=False)
-        install(other, shared.address, import_name=APP)
-        other.conf[name] = value
-        with pytest.raises(NotSupported, match=name):
-            other.send_task("clock")
+    other = Celery(backend="rpc://", set_as_current=False)
+    install(other, shared.address, import_name=APP)
+    with pytest.raises(NotSupported, match="rpc://"):
+        other.send_task("clock")
+
+
+def test_the_first_protocol(bakery, monkeypatch):
+    monkeypatch.setattr(bakery.app.amqp, "create_task_message", bakery.app.amqp.as_task_v1)
+    assert time.time() + 0.2 <= bakery.clock.apply_async(countdown=0.2, compression="zlib").get(PATIENCE)
 
 
 @pytest.mark.parametrize(

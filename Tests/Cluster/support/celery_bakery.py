@@ -89,7 +89,7 @@ def paced():
     return time.time()
 
 
-@task(bind=True)
+@task(bind=True, track_started=True)
 def hold(self):
     """Ends at the note "go"."""
     try:
@@ -103,7 +103,7 @@ def hold(self):
     return "done"
 
 
-@task(bind=True, acks_late=True)
+@task(bind=True, acks_late=True, track_started=True)
 def spin(self):
     """Never releases the GIL."""
     note(self.request.id, "started")

@@ -33,8 +33,6 @@ def check_settings(app: Any) -> None:
     """Refuse an app whose tasks would mean something else."""
     if str(app.backend_cls or app.conf.result_backend).partition(":")[0] == "rpc":
         raise NotSupported("the result_backend rpc:// needs Celery's broker: use Redis, a database or files")
-    if app.conf.task_protocol != 2:
-        raise NotSupported("task_protocol 1 does not work on Isthmus: remove the setting")
     if steps := [step for steps in app.steps.values() for step in steps]:
         raise NotSupported(f"the bootsteps {steps} need Celery's worker: use the signal worker_process_init")
 

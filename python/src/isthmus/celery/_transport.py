@@ -74,7 +74,11 @@ class _Channel(virtual.Channel):  # type: ignore[misc]
         link, headers, properties = self.link, message["headers"], message["properties"]
         body, kind, encoding = message["body"], message["content-type"], message["content-encoding"]
         if "task" not in headers or "id" not in headers:
-            return self._publish_event(exchange, body, kind, encoding)
+            value = kombu.Message(body, content_type=kind, content_encoding=encoding, headers=headers).payload
+            if not isinstance(value, dict) or not value.keys() >= {"task", "id", "args"}:
+                return self._publish_event(exchange, value)
+            # With `task_protocol = 1`, these are in the body.
+            headers = {**headers, **{name: value.get(name) for name in ("task", "id", "eta")}}
         head = {
             "headers": headers,
             "properties": properties,
@@ -90,13 +94,12 @@ class _Channel(virtual.Channel):  # type: ignore[misc]
             link.put(queue, letter, seconds_until(link.app, headers.get("eta")))
         return None
 
-    def _publish_event(self, exchange: str, body: Any, kind: str, encoding: str) -> None:
+    def _publish_event(self, exchange: str, event: Any) -> None:
         if exchange != self.link.app.conf.event_exchange:
             raise NotSupported(
                 "the app's connections carry only tasks and events: send other messages through a "
                 "kombu.Connection of their own, or a queue of Isthmus"
             )
-        event = kombu.serialization.loads(body, kind, encoding, accept=[kind])
         self.link.ask(lambda client: client.topic(exchange).publish(event))
 
     def _bound(self, exchange: str, routing_key: str) -> list[str]:

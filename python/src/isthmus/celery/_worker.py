@@ -23,6 +23,7 @@ from celery.result import denied_join_result
 from celery.utils.imports import symbol_by_name
 from celery.utils.time import rate
 from celery.worker import state
+from celery.worker.strategy import hybrid_to_proto2
 from kombu.serialization import prepare_accept_content
 from kombu.utils import json
 
@@ -150,7 +151,7 @@ class Worker:
             pool["callback"](outcome)
 
     def _trace(self, request: Any) -> tuple[bool, Any, float]:
-        args, kwargs, canvas = request.message.payload
+        args, kwargs, canvas = request.body
         context = {**request.request_dict, "is_eager": False, **(canvas or {})}
         value, failure, seconds, text = trace.trace_task(
             request.task, request.id, args, kwargs, context, app=self.app, hostname=self.hostname
@@ -193,12 +194,17 @@ class Worker:
 
         canvas: dict[str, Any] = {}
         try:
-            canvas = message.payload[2] or {}
+            body = message.payload
+            if isinstance(body, dict):
+                body, message.headers, *_ = hybrid_to_proto2(message, body)
+            canvas = body[2] or {}
             task = self.app.tasks[name]
             _checks.check_task(task)
             self.link.client()
             request = _class_named(task.Request)(
                 message,
+                body=body,
+                decoded=True,
                 on_reject=reject,
                 app=self.app,
                 hostname=self.hostname,
