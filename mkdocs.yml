@@ -75,6 +75,7 @@ nav:
       - guides/hosted.md
       - guides/backends.md
       - guides/engine-objects.md
+      - guides/celery.md
       - guides/own-backend.md
   - Deploy:
       - deploy/cluster.md
@@ -114,6 +115,7 @@ nav:
       - reference/swift-signatures.md
       - reference/object-stores.md
       - reference/backends.md
+      - reference/celery.md
       - reference/batches.md
       - reference/broker.md
       - reference/cache.md
