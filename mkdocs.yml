@@ -72,6 +72,7 @@ nav:
       - guides/coordination.md
       - guides/schedules.md
       - guides/metrics.md
+      - guides/moving.md
       - guides/hosted.md
       - guides/backends.md
       - guides/engine-objects.md
