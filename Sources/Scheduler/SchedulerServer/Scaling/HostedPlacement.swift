@@ -26,7 +26,8 @@ extension PlacementRequest {
             let pools = configuration.expected.filter { $0.poolLabel != nil && $0.labels.contains(label) }
             // A kind is a hint, so it must not lead to workers that would refuse the task.
             let isSuited =
-                backend.isEmpty && BackendTable.kinds(suiting: engine).contains(kind)
+                (backend.isEmpty || backend == BackendTable.native)
+                && BackendTable.kinds(suiting: engine).contains(kind)
                 && base.on(engine) != nil && pools.contains { $0.fits(self) }
             guard isSuited || backend == engine && !pools.isEmpty else { continue }
             var request = self
