@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import argparse
 import shlex
+import signal
 import subprocess
 import sys
 import sysconfig
@@ -52,7 +53,7 @@ INTEGRATIONS = {
     "celery": Integration("celery redis", f"{ENGINES} -k celery", "kombu==5.2.3"),
     "ray": Integration("ray", f"{ENGINES} -m starts_ray"),
     "graph-viz": Integration(
-        "numpy pyarrow pillow cmap xstatic-leaflet",
+        "numpy pyarrow networkx openpyxl defusedxml pillow cmap xstatic-leaflet",
         "python/tests/graph python/tests/viz",
         "pandas==2.2.3 scipy==1.15.3 xarray==2025.6.1",
     ),
@@ -127,6 +128,8 @@ def main() -> int:
         parser.error(f"there is no integration {unknown[0]!r}. These exist: {' '.join(INTEGRATIONS)}")
     if sys.version_info[:2] > PYTHON_MAX:
         parser.error("the old versions need Python 3.10 or 3.11: remove .venv, and set PYTHON=python3.11")
+    # Tests interrupt programs, but a shell ignores that signal for what it runs in the background.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     failed = []
     for name in asked.names or INTEGRATIONS:
         python = install(name)

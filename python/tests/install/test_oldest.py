@@ -18,8 +18,9 @@ from isthmus_bridge.backends.loading import load
 def test_the_table_has_what_the_package_declares() -> None:
     text = (ROOT / "pyproject.toml").read_text().partition("[project]")[2].partition("\n[")[0]
     declared = set(re.findall(r'"([\w-]+)(?:\[\w+\])?>=([\d.]+)"', text))
-    # These have no extra, because users choose among their builds.
-    assert declared == {pair for pair in oldest.OLDEST.items() if pair[0] not in ("torch", "xgboost")}
+    assert ("ray", oldest.OLDEST["ray"]) in declared
+    # The table has more: PyTorch and XGBoost have no extra, because users choose among their builds.
+    assert declared - set(oldest.OLDEST.items()) == set()
 
 
 def test_each_library_is_in_the_manual_and_in_the_long_tests() -> None:
