@@ -83,7 +83,7 @@ SOURCES = {
     "nullable": lambda *_: FRAME.astype({"x": "Float64", "y": "double[pyarrow]", "kind": object}),
     "Polars": lambda *_: pl.from_pandas(FRAME),
     "lazy Polars": lambda *_: pl.from_arrow(arrow(FRAME)).lazy(),
-    "Arrow": lambda parts, *_: pa.concat_tables(map(arrow, parts)),
+    "Arrow": lambda parts, *_: pa.concat_tables(map(arrow, parts), promote_options="default"),
     "Arrow batches": lambda *_: arrow(FRAME).to_batches(700),
     "Arrow stream": lambda *_: arrow(FRAME).to_reader(700),
     "dict": lambda *_: {name: FRAME[name].tolist() for name in FRAME},
