@@ -7,6 +7,8 @@ import re
 import sys
 from typing import Final
 
+from isthmus_bridge.base_error import IsthmusError
+
 __all__ = ["OLDEST", "TooOld", "numbers", "require"]
 
 OLDEST: Final = {
@@ -36,7 +38,7 @@ OLDEST: Final = {
 _MODULES: Final = {"pillow": "PIL", "pyzmq": "zmq"}
 
 
-class TooOld(ImportError, RuntimeError):
+class TooOld(IsthmusError, ImportError, RuntimeError):
     """A library is older than `OLDEST` allows. For Dask, programs may expect a `RuntimeError`."""
 
 
