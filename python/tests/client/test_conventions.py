@@ -35,7 +35,7 @@ WITHOUT_FORM = {
 SIGNALS = """
     ArgumentsError BadLine BadValue CutInQuotes FileNotShared FunctionError LimitError Misfit NotKept
     NotSerializableError OutcomeError RestoreError StaleNumber TaskCancelled TooLargeError UnknownValueError
-    Unwanted Unwatchable WireError Ambiguous TooMuch UnknownCode"""
+    Unwanted Unwatchable WireError Ambiguous TooMuch UnknownCode HostingError"""
 DURATION = re.compile(
     r"(^|_)(timeout|deadline|grace|backoff|delay|lease|ttl|staleness|interval|every|keep)(_|$)|^per$"
 )

@@ -15,6 +15,8 @@ from importlib import import_module
 from pathlib import Path
 from typing import IO, Any, Final
 
+from isthmus_bridge import oldest
+
 from .columns import listed, shown
 from .errors import GraphFileError
 from .limits import DOCUMENT_BYTES_MAX, SHEET_ROWS_MAX
@@ -32,6 +34,7 @@ TOO_LARGE: Final = (
 
 def library(name: str) -> Any:
     """A module that only some formats need."""
+    oldest.require(name.partition(".")[0])
     try:
         return import_module(name)
     except ModuleNotFoundError as error:
