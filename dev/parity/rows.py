@@ -156,6 +156,13 @@ ROWS: dict[str, list[Row]] = {
         Row("a registered Swift function", "swift; SwiftFunction*", "TaskFunction.swift"),
         Row("a program", "command*; Command; Command.*", "TaskFunction.command*"),
         Row("the value of a program", "CommandResult*", "CommandResult*"),
+        Row(
+            "an argument that is sent once with its classes",
+            "Client.put_argument; Client.put_argument_async; "
+            "TaskView.put_argument; TaskView.put_argument_async",
+            "",
+            "Swift sends no classes",
+        ),
         Row("options of a function", "task*; TaskFunction*", "", "Swift has no decorators; use a view"),
         Row("a task as part of an argument", "", "RemoteTask.argument; TaskArgument", _TYPED),
     ],

@@ -25,7 +25,7 @@ from .._methods.gangs import GangMethods
 from .._methods.streams import StreamMethods
 from .._outcomes import Limits
 from .._progress import shown
-from .._requests.put import put
+from .._requests.put import put, put_argument
 from .._signatures.calls import Calls
 from .._submitter import Submitter, makes_cached_calls
 from .._task import Node, TaskFunction, TaskMethod
@@ -203,6 +203,15 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods, C
         self._leave_parent()
         return put(self._engine, self._submitter, value, self._option_set)
 
+    def put_argument(self, value: object, /) -> Any:
+        """Like `put`, for a function or an object that uses classes of a script or notebook.
+
+        A value of `put` does not change a class that an executor knows. This one brings its classes, and the
+        globals of their methods, as they are now. The result is only good as an argument of Python tasks.
+        """
+        self._leave_parent()
+        return put_argument(self._engine, self.put, value)
+
     def get(self, graph: Mapping[Any, Any] | Any, keys: Any, *, callbacks: Any = None, **how: Any) -> Any:
         """Compute a graph on the cluster, with each node as a task, and return the values of `keys`.
 
@@ -224,6 +233,7 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods, C
 
     dask_get = get
     put_async = awaitable(put)
+    put_argument_async = awaitable(put_argument)
     get_async = awaitable(get, waits_for_tasks=True)  # type: ignore[arg-type]
 
     @overload

@@ -7,12 +7,11 @@ is put, and its future takes its place in the calls. Unpickling a call undoes th
 from __future__ import annotations
 
 import copy
-import pickle
 import sys
 import types
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from operator import getitem, is_
+from operator import is_
 from typing import Any, Final
 
 from isthmus_bridge.graphs import Call
@@ -22,6 +21,7 @@ from isthmus_bridge.pickles.pickling import MAIN
 from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._pickling.packing import Dependency, PickledByName, PickleOwner, pack
+from .._requests.put import loaded_with_call
 from .._task import Node
 
 #: Values of these types are small, or stand for other values.
@@ -144,11 +144,7 @@ class Constants:
         elif not any(mark in packed.data for mark in _BY_VALUE):
             self._sent[id(value)] = self._put(value)
         else:
-            # Unlike the pickle of a value, that of a call updates the program's classes and globals.
-            data, buffers, _ = pack(self._client, value, memoryview)
-            future = self._put((data, list(map(pickle.PickleBuffer, buffers))))
-            loads = partial(pickle.loads, buffers=Later(getitem, future, 1))  # type: ignore[arg-type]
-            self._sent[id(value)] = Later(loads, Later(getitem, future, 0))
+            self._sent[id(value)] = loaded_with_call(self._put, pack(self._client, value, memoryview))
 
     def submitted(self, key: Any) -> None:
         """Let the cluster free what no later node needs."""

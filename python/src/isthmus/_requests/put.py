@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
+import pickle
+from collections.abc import Callable
+from functools import partial
+from operator import getitem
+from typing import Any, Final, TypeVar
 
 from isthmus_bridge import calls
 
@@ -12,13 +16,15 @@ from .._engine.engine import Engine
 from .._link.option_sets import OptionSet
 from .._pickling.diagnosis import is_out_of_stack, value_not_serializable
 from .._pickling.handles import HandleError
-from .._pickling.packing import pack, too_large
+from .._pickling.packing import Packed, pack, too_large
 from .._protocol import wire
 from .._submitter import Submitter
 from ..errors import LimitExceeded
 from ..future import Future
 
 T = TypeVar("T")
+
+_CLASS_BY_VALUE: Final = b"isthmus_bridge.classes"
 
 
 def put(engine: Engine, submitter: Submitter, value: T, options: OptionSet) -> Future[T]:
@@ -45,6 +51,34 @@ def put(engine: Engine, submitter: Submitter, value: T, options: OptionSet) -> F
     payload = wire.Payload(wire.PICKLE, packed.data, packed.buffers)
     number = submitter.importable_number(calls.put)
     return submitter.add(number, options, wire.KIND_PYTHON, payload, [], flags=wire.IS_VALUE)
+
+
+def put_argument(engine: Engine, send: Callable[[Any], Future[Any]], value: Any) -> Any:
+    """See `View.put_argument`. `send` puts a value."""
+    try:
+        packed = pack(engine, value, memoryview)
+    except Exception as error:
+        # `put` reports this, with its place.
+        raise_if_from_handler(error)
+    else:
+        if _CLASS_BY_VALUE in packed.data and not packed.dependencies:
+            return loaded_with_call(send, packed)
+    future = send(value)
+    if future.done():
+        future.result()
+    return future
+
+
+def loaded_with_call(send: Callable[[Any], Any], packed: Packed) -> Any:
+    """Put a pickle, and return an argument that loads it.
+
+    Unlike the pickle of a value, that of a call updates the program's classes and globals.
+    """
+    from isthmus_bridge.pickles.later import Later
+
+    future = send((packed.data, list(map(pickle.PickleBuffer, packed.buffers))))
+    loads = partial(pickle.loads, buffers=Later(getitem, future, 1))  # type: ignore[arg-type]
+    return Later(loads, Later(getitem, future, 0))
 
 
 def _too_large(size: int) -> LimitExceeded:

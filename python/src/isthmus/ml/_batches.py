@@ -178,7 +178,7 @@ class _Inference:
 
     def results(self, recipe: tuple[Any, ...], batches: Iterator[Any], most: int | None) -> Generator[Any]:
         most = most or min(self._default_size(), ACTORS_MAX)
-        sent, pending = self._client.put(recipe), self._pending
+        sent, pending = self._client.put_argument(recipe), self._pending
         read, has_more, failure = 0, True, None
         try:
             while pending or has_more:
@@ -211,7 +211,7 @@ class _Inference:
         # One of the stores is the scheduler's own.
         return slots or max(1, len(self._client.memory()) - 1)
 
-    def _add_member(self, recipe: Future[Any]) -> None:
+    def _add_member(self, recipe: object) -> None:
         actor = self._view.actor(BatchModel, recipe, self._method, repeat_calls=True)
         self._members.append(_Member(actor, actor.ready.options(deadline=None, result=None)()))
 

@@ -43,7 +43,7 @@ class Attempt:
         #: The errors by rank, in the order in which they were seen.
         self.failures: dict[int, BaseException] = {}
 
-    def prepare(self, job: list[Future[Any]], number: int) -> None:
+    def prepare(self, job: list[Any], number: int) -> None:
         """Everything that can fail before the function runs, so that all ranks begin it or none."""
         sites, saved = self._sites, self._checkpoints
         host, store_port, port = self._actors[0].listen(sites).result()

@@ -17,7 +17,7 @@ from .attempt import Attempt, Checkpoints
 from .gathering import Gathering
 
 if TYPE_CHECKING:
-    from isthmus import Client, Future
+    from isthmus import Client
 
 #: The options of a view, besides those of `Demand`: for the actors, and for the call of the function.
 _OF_ACTORS: Final = ("spread", "priority", "grace")
@@ -71,9 +71,9 @@ class Gang:
         _check_call(function, args, kwargs)
         # Futures among the arguments get their slots first, and are never computed again behind the ranks.
         once = self._client.options(idempotent=False)
-        job: list[Future[Any]] = [once.put(function), once.put((args, kwargs))]
+        job = [once.put_argument(function), once.put_argument((args, kwargs))]
         for part in job:
-            if (unusable := part.exception()) is not None:
+            if isinstance(part, isthmus.Future) and (unusable := part.exception()) is not None:
                 raise unusable
         options = {"name": getattr(function, "__name__", "gang")} | self._of_runs
         for number in itertools.count(1):
@@ -107,7 +107,7 @@ class Gang:
         vars(error).setdefault("__notes__", []).extend(notes)
         raise error
 
-    def _start(self, job: list[Future[Any]], number: int) -> Attempt:
+    def _start(self, job: list[Any], number: int) -> Attempt:
         false_starts = 0
         while True:
             attempt = None

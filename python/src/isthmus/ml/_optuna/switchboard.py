@@ -37,9 +37,7 @@ class Switchboard:
         self._inboxes: dict[int, queue.SimpleQueue[Any]] = {}
         self._ending: BaseException | None = None
         # With the data that it captures, it is sent once. One that has no pickle fails before any trial.
-        self._objective = view.put(objective)
-        if self._objective.done():
-            self._objective.result()
+        self._objective = view.put_argument(objective)
         self._requests = self._client.topic(self._name).subscribe("wait")
         self._router = threading.Thread(
             target=contextvars.copy_context().run, args=(self._route,), name="isthmus-optuna", daemon=True
