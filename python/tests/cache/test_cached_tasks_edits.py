@@ -288,3 +288,92 @@ def test_tensors_count_by_their_content() -> None:
     # In a process of its own, because PyTorch would add its memory and threads to all later tests.
     environment = os.environ | {"PYTHONPATH": str(Path(sys.prefix, "torch"))}
     subprocess.run(["unshare", "-rn", sys.executable, "-c", TENSORS], env=environment, check=True)
+
+
+def test_a_new_plug_in_counts_even_after_an_old_executor_has_missed_it(project: Project) -> None:
+    names = "[m.name for m in pkgutil.iter_modules([os.path.dirname(__file__)]) if 'edited_plug' in m.name]"
+    project.write("edited_registry", f"import os, pkgutil\nNAMES = {names}")
+    count = script("def f(): return len(__import__('edited_registry').NAMES)")["f"]
+    project.client.restart_executors()
+    assert [project.call(count) for _ in "12"] == [(0, ""), (0, "cached")]
+    project.write("edited_plug", "")
+    assert project.call(count)[0] == 0
+    project.client.restart_executors()
+    assert [project.call(count) for _ in "12"] == [(1, ""), (1, "cached")]
+
+
+NESTED = """
+import importlib, isthmus
+def inner(kind): return importlib.import_module(f"model_{kind}").N
+def outer(): return isthmus.get_client().submit(inner, "a").result()
+with isthmus.Client(slots=2) as client:
+    print(client.options(cache="results").submit(outer).result())
+"""
+
+
+def test_what_a_nested_task_imports_by_a_computed_name_counts(tmp_path: Path) -> None:
+    for number in (1, 20):
+        (tmp_path / "model_a.py").write_text(f"N = {number}")
+        assert int(subprocess.check_output([sys.executable, "-c", NESTED], cwd=tmp_path)) == number
+        assert list(tmp_path.rglob("*.result"))
+
+
+def test_the_docstring_of_a_schema_counts(project: Project) -> None:
+    text = "import pydantic\nclass M(pydantic.BaseModel): '{}'\ndef f(): return M.model_json_schema()"
+    imported = project.load("edited_schema", text.format("old")).f
+    for prompt in ("old", "new"):
+        project.write("edited_schema", text.format(prompt))
+        project.client.restart_executors()
+        for function in (imported, script(text.format(prompt))["f"]):
+            assert project.call(function)[0]["description"] == prompt
+
+
+def test_shipped_files_count_if_the_code_names_them(project: Project, tmp_path: Path) -> None:
+    rate, found = script("def f(): return int(open('./rate.json').read())")["f"], []
+    for name, text in [("rate.json", "19"), ("other.json", ""), ("rate.json", "21")]:
+        (tmp_path / name).write_text(text)
+        with Client(project.client.address, working_dir=tmp_path) as client:
+            found.append(Project(tmp_path, client).call(rate))
+    assert found == [(19, ""), (19, "cached"), (21, "")]
+
+
+def test_a_path_inside_the_value_of_a_step_counts(project: Project, tmp_path: Path) -> None:
+    pipeline, path, found = Pipeline(tmp_path / "pipeline"), tmp_path / "data", []
+    pipeline.step(lambda: argparse.Namespace(path=path), name="settings")
+    pipeline.step(lambda settings: settings.path.read_text(), name="load")
+    for content in ("6", "600", "600"):
+        path.write_text(content)
+        run = pipeline.run(client=project.client)
+        found.append((run["load"], len(run.computed)))
+    assert found == [("6", 2), ("600", 2), ("600", 0)]
+
+
+def test_the_files_of_a_step_may_exist_only_on_the_workers(project: Project, tmp_path: Path) -> None:
+    pipeline, path = Pipeline(tmp_path / "pipeline"), Path("/proc/self/cwd/only-on-workers")
+    pipeline.step(lambda: path.read_text(), name="load", files=[path])
+    (tmp_path / "theirs").mkdir()
+    for content in ("6", "600"):
+        (tmp_path / "theirs" / path.name).write_text(content)
+        with Client(project.client.address, working_dir=tmp_path / "theirs") as client:
+            assert pipeline.run(client=client)["load"] == content
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "class C: __options__ = [{}]\ndef f(): return C.__options__[0]",
+        "class C(p.BaseModel): _n: int = {}\ndef f(): return C()._n",
+        "class C(t.NamedTuple): n: t.Literal[{}]\n"
+        "def f(): return p.TypeAdapter(C).json_schema()['prefixItems'][0]['const']",
+        "class C(p.BaseModel):\n n1: int\n n2: int\n @p.field_validator('n{}')\n def v(cls, n): return 1\n"
+        "def f(): return C(n1=2, n2=2).n1",
+    ],
+)
+def test_all_that_a_class_of_a_script_declares_counts(project: Project, text: str) -> None:
+    found = []
+    for number in (1, 1, 2):
+        names: dict[str, Any] = {"__name__": "__main__"}
+        source = f"import pydantic as p, typing as t\n{text.format(number)}"
+        exec(compile(source, "<cell>", "exec", dont_inherit=True), names)
+        found.append(project.call(names["f"]))
+    assert found == [(1, ""), (1, "cached"), (2, "")]

@@ -43,7 +43,7 @@ class Fingerprint:
         self._count = history.count
         try:
             self._reach = Reach(uses)
-            self.digest = hashlib.sha256(self._reach.digest() + _shipped_data(self._reach.modules)).digest()
+            self.digest = hashlib.sha256(self._reach.digest() + _shipped_data(self._reach)).digest()
         except (SyntaxError, RecursionError, ValueError) as error:
             raise UnknownCode(f"its source cannot be analysed: {error}") from None
         self._watched = self._reach.finder.watched.items()
@@ -133,11 +133,16 @@ def _is_loaded_by_library(path: str) -> bool:
     return importer not in OWN and libraries.version(importer) is not None
 
 
-def _shipped_data(modules: Iterable[str]) -> bytes:
-    """The other files of a shipped package belong to its version."""
+def _shipped_data(reach: Reach) -> bytes:
+    """The other files of a shipped package belong to its version, and so do those that the code names."""
     version = tenants.current.version if tenants.current else None
-    starts = tuple(f"{MODULES}/{name}/" for name in modules if "." not in name)
+    starts = tuple(f"{MODULES}/{name}/" for name in reach.modules if "." not in name)
     files = sorted(version.files.items()) if version else []
+    named = reach.file_names()
     return encoded(
-        [(name, file[0]) for name, file in files if name.startswith(starts) and not _NO_DATA.search(name)]
+        [
+            (name, file[0])
+            for name, file in files
+            if (os.path.basename(name) in named or name.startswith(starts)) and not _NO_DATA.search(name)
+        ]
     )

@@ -21,6 +21,9 @@ DOCSTRINGS: Final = "<docstrings>"
 TEXT: Final = "<text>"
 #: Likewise: other executors may run a part of the call.
 ELSEWHERE: Final = "<elsewhere>"
+#: Likewise: it matters which modules exist, and a text may name a file.
+DISCOVERS: Final = "<discovers>"
+FILE: Final = "<file>"
 
 _OPEN_BUILTINS: Final = frozenset({"eval", "exec", "__import__", "__builtins__"})
 _OPEN_ATTRIBUTES: Final = frozenset(
@@ -33,6 +36,10 @@ _OPEN_FUNCTIONS: Final = re.compile(
     r"|(_?pickle|cloudpickle|dill|joblib|torch)\.(.*\.)?(loads?|Unpickler)|yaml\.(unsafe_|full_)?load"
     r"|.*\.(load_module|import_string|instantiate|read_pickle))(\..*)?"
 )
+_IMPORTING: Final = frozenset(
+    {"__import__", "import_module", "exec_module", "find_spec", "iter_modules", "walk_packages"}
+)
+_FILE: Final = re.compile(r"[^\n]{1,255}\.[A-Za-z]\w{0,9}")
 _DELEGATING: Final = re.compile(r"isthmus\.(.*\.)?(get_client|Client|joblib|ticket)(\..*)?")
 #: These evaluate a text with the variables of their caller.
 EVALUATING_METHODS: Final = frozenset({"query", "eval", "sql", "from_formula"})
@@ -82,6 +89,9 @@ def uses(code: Code, imports: Iterable[Alias], exported: Iterable[str] = ()) -> 
     if maps or not code.attributes.isdisjoint({"submit", "submit_async", "map_async", "delayed"}):
         yield ELSEWHERE, ()
     yield from ((TEXT, (text,)) for text in code.texts if _REFERENCE.fullmatch(text))
+    yield from ((FILE, (text.rpartition("/")[2],)) for text in code.texts if _FILE.fullmatch(text))
+    if not _IMPORTING.isdisjoint([*code.uses, *code.attributes]):
+        yield DISCOVERS, ()
 
 
 def of_library(module: str, chain: Chain) -> list[Use]:

@@ -6,8 +6,10 @@ import functools
 import hashlib
 import importlib.util
 import os
+import pkgutil
 import sys
 import types
+from collections.abc import Iterable
 from importlib.machinery import ModuleSpec, PathFinder
 from typing import Any, NamedTuple
 
@@ -54,6 +56,23 @@ class Finder:
             except OSError as error:
                 raise UnknownCode(f"the module {name} cannot be read: {error}") from None
         return self._found[name]
+
+    def available(self, folders: Iterable[str] = ()) -> set[tuple[str, bool]]:
+        """The modules on the import path and in these folders, apart from installed ones.
+
+        Each comes with whether this process may have searched before it was there.
+        """
+        found = set()
+        for folder in {*_import_path(), *folders}:
+            if is_installed(folder + os.sep) or (folder + os.sep).startswith(STANDARD):
+                continue
+            self.watch(folder)
+            for _, name, is_package in pkgutil.iter_modules([folder]):
+                path = os.path.join(folder, f"{name}/__init__.py" if is_package else f"{name}.py")
+                is_new = (now := stamp(path)) is not None and now[3] >= history.began
+                if name not in OWN:
+                    found.add((name, is_new and path not in history.stamps and not is_shipped(path)))
+        return found
 
     def _by_path(self, name: str) -> Origin | None:
         for path in (os.path.abspath(os.path.join(folder, name)) for folder in _import_path()):

@@ -20,7 +20,7 @@ from isthmus_bridge.cached import bytecode, libraries, tables
 from isthmus_bridge.cached.keys import members, wrapped_by
 from isthmus_bridge.cached.values import LEAVES, Hasher, UnhashableError, encoded
 
-__all__ = ["Outlines", "differences", "of_names"]
+__all__ = ["Outlines", "differences", "digest", "of_names"]
 
 Outlines = tuple[tuple[str, str, bytes], ...]
 """Module, name and outline. Without a name, it is the version of a library."""
@@ -52,7 +52,7 @@ def of_names(names: set[tuple[str, str]], used_libraries: set[str]) -> Outlines:
         value = getattr(sys.modules.get(module), "__dict__", {}).get(name)
         # What is None or empty is usually filled by the tasks.
         if value is not None and not (issubclass(type(value), (dict, list, set, deque)) and not value):
-            found.append((module, name, _digest(value)))
+            found.append((module, name, digest(value)))
     return tuple(found)
 
 
@@ -75,11 +75,12 @@ def _here(module: str, name: str) -> bytes:
         return b""
     first = _first.get((module, name))
     if first is None or first[0] is not value:
-        first = _first[module, name] = value, _digest(value)
+        first = _first[module, name] = value, digest(value)
     return first[1]
 
 
-def _digest(value: Any) -> bytes:
+def digest(value: Any) -> bytes:
+    """The outline of a value."""
     return hashlib.sha256(encoded(_outline(value, PLAIN_DEPTH_MAX, set()))).digest()[:16]
 
 

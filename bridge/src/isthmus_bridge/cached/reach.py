@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import os
 import pkgutil
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
@@ -60,6 +61,11 @@ class Reach:
         return (ELSEWHERE, ()) in self._seen
 
     def _widen(self) -> None:
+        if (mentions.DISCOVERS, ()) in self._seen and (
+            self.delegates or any(module.startswith("multiprocessing") for module, _ in self._seen)
+        ):
+            # What other processes import does not show here.
+            self._due += {(name, ()) for name, _ in self.finder.available()} - self._seen
         for name, origin in self.modules.items():
             if self.is_open and (name, ()) not in self._seen:
                 self._due.append((name, ()))
@@ -73,7 +79,7 @@ class Reach:
     def _use(self, module: str, chain: Chain) -> None:
         if module == TEXT:
             self._due += _referred(chain[0])
-        if module in {ANYTHING, DOCSTRINGS, ELSEWHERE, TEXT}:
+        if module in {ANYTHING, DOCSTRINGS, ELSEWHERE, TEXT, mentions.DISCOVERS, mentions.FILE}:
             return
         origin, is_read = self.finder.find(module), chain[-1:] != IMPORTED
         if origin is None:
@@ -177,9 +183,16 @@ class Reach:
         """The strings in the statements that count."""
         return {text for _, one in self._kept for text in one.code.texts}
 
+    def file_names(self) -> set[str]:
+        """Of the files that the code may name, without their folders."""
+        return {chain[0] for module, chain in self._seen if module == mentions.FILE}
+
     def digest(self) -> bytes:
         """The same in every process that would run the same code."""
         parts: list[Any] = [sorted(self._others.items())]
+        if (mentions.DISCOVERS, ()) in self._seen:
+            folders = (os.path.dirname(one.path) for one in self.modules.values() if one.path)
+            parts.append(sorted(self.finder.available(folders)))
         acting = self._acting()
         for module, origin in sorted(self.modules.items()):
             found = self._summary(module, origin.source, acting) if origin.source else origin.opaque
@@ -205,12 +218,15 @@ class Reach:
     def _summary(self, module: str, source: Source, acting: set[str]) -> list[Any]:
         has_docs = (DOCSTRINGS, ()) in self._seen
         ordered: list[Any] = [source.docstring] if has_docs else []
+        has_schemas = any(name.startswith("pydantic") for name in self._others)
         movable = []
         for one in source.statements:
             imported = [name for name in _imported_by(one) if name in acting]
             ordered += [name for name in imported if name not in ordered]
             if (module, one) in self._kept:
-                part = one.digest, one.docstrings if has_docs else []
+                # An unknown decorator or base may read them, as for the description of a tool.
+                are_read = self._effects.has_any(source, one) or (has_schemas and not one.is_function)
+                part = one.digest, one.docstrings if has_docs or are_read else []
                 # Code that lists globals sees their order, and an imported name may be set again.
                 is_fixed = (module, ()) in self._seen or (
                     acting and set(_imported_by(one)) & self.modules.keys()

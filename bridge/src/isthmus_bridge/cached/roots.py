@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import dataclasses
 import hashlib
+import re
 import types
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
-from isthmus_bridge.cached import bytecode, libraries, mentions
+from isthmus_bridge.cached import bytecode, libraries, mentions, outlines
 from isthmus_bridge.cached.keys import KeyHasher
 from isthmus_bridge.cached.mentions import DOCSTRINGS, Use
 from isthmus_bridge.cached.values import Parts
@@ -15,6 +17,10 @@ from isthmus_bridge.cached.values import Parts
 __all__ = ["RootHasher", "surroundings"]
 
 _READS_HINTS: Final = frozenset({"__annotations__", "get_type_hints", "get_annotations", "annotation"})
+#: Where libraries keep what the body of a class has declared.
+_DECLARATIONS: Final = ("__annotations__", "__private_attributes__", "__attrs_attrs__")
+_DERIVED: Final = ("__pydantic", "__dataclass", "__attrs", "__annotat", "__slotnames", "__static")
+_ADDRESS: Final = re.compile(r" at 0x[0-9a-f]+")
 
 
 class RootHasher(KeyHasher):
@@ -57,12 +63,13 @@ class RootHasher(KeyHasher):
         return super()._function(function)
 
     def remarks(self) -> bytes:
-        """The digest of docstrings and type hints, if the code reads such."""
+        """The digest of docstrings and type hints, if the code reads such, and of what classes declare."""
         codes = (bytecode.read(one.__code__) for one in self.functions)
         names = ["__doc__"] if (DOCSTRINGS, ()) in self.uses else []
         if any(_READS_HINTS & code.attributes or _READS_HINTS.intersection(code.globals) for code in codes):
             names.append("__annotations__")
         found = [_remark(one, name) for name in names for one in (*self.functions, *self.classes)]
+        found += [part for one in self.classes if one.__module__ == "__main__" for part in _declared(one)]
         return hashlib.sha256(ascii(found).encode()).digest() if found else b""
 
     def texts(self) -> tuple[str, ...]:
@@ -80,6 +87,22 @@ def _remark(value: Any, name: str) -> Any:
         return getattr(value, name, None)
     except NameError as error:
         return str(error)
+
+
+def _declared(kind: type) -> Iterator[Any]:
+    """What a `KeyHasher` leaves out of a class. One of a script has no source that would count instead."""
+    shown = [value for name in _DECLARATIONS if (value := _remark(kind, name))]
+    if decorators := getattr(kind, "__pydantic_decorators__", None):
+        groups = (getattr(decorators, field.name) for field in dataclasses.fields(decorators))
+        shown += [kind.__doc__, *(one.info for group in groups for one in group.values())]
+    yield from (_ADDRESS.sub("", repr(value)) for value in shown)
+    for name, value in sorted(vars(kind).items()):
+        if (
+            name.startswith("__")
+            and not name.startswith(_DERIVED)
+            and type(value) in {dict, list, set, tuple}
+        ):
+            yield name, outlines.digest(value)
 
 
 def _searches(code: bytecode.Code) -> bool:

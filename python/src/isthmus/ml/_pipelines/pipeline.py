@@ -15,7 +15,7 @@ from .driver import Driver, Planned
 from .run import Run
 from .stamps import stamp_of
 from .steps import Step, check_parameters, inputs_of, language, ordered, parameters_of
-from .submitting import clear
+from .submitting import clear, require_files
 from .table import Table
 
 if TYPE_CHECKING:
@@ -137,6 +137,7 @@ class Pipeline:
             steps, steps if targets is None else [targets] if isinstance(targets, str) else targets
         ):
             values = parameters_of(step, steps, given)
+            require_files(client, step)
             stamp = stamp_of(step, values.values(), self.directory) if step.options["cache"] else ()
             plan.append(Planned(step, values, stamp))
         if not plan:

@@ -24,7 +24,7 @@ class Files:
     """The files that a step reads. As an argument, they count as the executor of the step sees them."""
 
     def __init__(self, step: Step, parameters: Iterable[Any], own: Path) -> None:
-        self.paths = (*step.files, *_paths(parameters))
+        self.paths = (*step.files, *(one for one in _objects(parameters) if isinstance(one, Path)))
         self._own = own
 
     def states(self) -> tuple[str | None, ...]:
@@ -36,29 +36,25 @@ class Files:
 
 def stamp_of(step: Step, parameters: Iterable[Any], own: Path) -> tuple[Any, ...]:
     """Empty if there is nothing to add. `own` is the pipeline's directory, which each run changes."""
-    for path in step.files:
-        if not path.exists():
-            raise FileNotFoundError(f"the step {step.name!r} depends on {path}, which does not exist")
     states = Files(step, parameters, own).states()
     return () if step.version is None and not states else (step.version, *states)
 
 
 def files_in(value: Any, own: Path) -> tuple[tuple[str | None, ...], bool]:
     """The states of the paths in a step's value, and whether it has a frame that will read files later."""
-    leaves = list(_leaves([value], set()))
+    leaves = _objects([value])
     is_lazy = any(type(leaf).__name__ == "LazyFrame" for leaf in leaves)
     return tuple(_state(leaf, own) for leaf in leaves if isinstance(leaf, Path)), is_lazy
 
 
-def _paths(parameters: Iterable[Any]) -> Iterator[Path]:
+def _objects(values: Iterable[Any]) -> list[Any]:
     """Also those in the attributes of objects, such as settings."""
     seen: set[int] = set()
-    due = list(_leaves(list(parameters), seen))
+    due = list(_leaves(list(values), seen))
     for leaf in due:
-        if isinstance(leaf, Path):
-            yield leaf
-        elif _is_record(leaf):
+        if not isinstance(leaf, Path) and _is_record(leaf):
             due += _leaves([vars(leaf)], seen)
+    return due
 
 
 def _is_record(value: Any) -> bool:

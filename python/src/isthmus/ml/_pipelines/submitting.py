@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import logging
+import os
 from collections.abc import Generator
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from isthmus import Client, Future, TaskFunction, TaskView
+from isthmus import Client, Future, TaskFunction, TaskView, get_client
 from isthmus.options import TaskOptions
 
 from . import tasks
@@ -49,6 +50,7 @@ def perform(
 
     A stored value with paths only holds while these files are as the step has left them.
     """
+    given = stamp
     files = Files(step, [value for value in values.values() if not isinstance(value, Future)], own)
     remote = None
     if files.paths and step.options["cache"]:
@@ -70,8 +72,15 @@ def perform(
     yield [left]
     if not ended.is_cached or (has_value(left) and left.result() == ended.files):
         return ended
-    again = _find_or_compute(client, replace(step, options={**step.options, "cache": False}), stamp, values)
-    return (yield from _with_files(client, step, stamp, own, again))
+    again = replace(step, options={**step.options, "cache_refresh": True})
+    return (yield from perform(client, again, given, values, own))
+
+
+def require_files(client: Client | None, step: Step) -> None:
+    """Each of a step's `files` has to exist, here or on its workers."""
+    for path in step.files if step.options["cache"] else ():
+        if not (path.exists() or _beside(client or get_client(), step).submit(os.path.exists, path).result()):
+            raise FileNotFoundError(f"the step {step.name!r} depends on {path}, which does not exist")
 
 
 def _option(step: Step, name: str) -> Any:
