@@ -136,9 +136,48 @@ def test_the_rest_is_only_noted(graph_of):
     assert graph_of("child,parent\n1,NULL\n2,1\n", ids="text").notes == ()
 
 
-def test_from_networkx_names_what_it_leaves_out(cluster):
-    notes = from_networkx(nx.karate_club_graph(), client=cluster).notes
-    assert notes == ("these attributes of the nodes are not used: 'club'",)
+@pytest.mark.parametrize("ids", [(2, 1, 0), (9, 5, 7), "cab", ((1, 2), "a", 3)])
+def test_from_networkx_keeps_attributes_or_names_them(cluster, ids):
+    a, b, c = ids
+    given = nx.path_graph(ids)
+    given.add_nodes_from([(a, {"age": 3, "mixed": 1, "pos": (0, 1)}), (c, {"club": "x", "mixed": "1"})])
+    graph = from_networkx(given, client=cluster)
+    assert graph.notes == ("these attributes of the nodes are not used: 'mixed', 'pos'",)
+    assert graph.attributes("age").to_dict() == {a: 3, b: None, c: None}
+    assert dict(graph.subgraph([b, c]).to_networkx().nodes) == {b: {}, c: {"club": "x"}}
+
+
+def test_a_lost_direction_is_noted(cluster):
+    assert "directed=False" in from_edges(nx.path_graph(2).edges, client=cluster).notes[0]
+    assert not from_edges(nx.DiGraph([(0, 1)]).edges, client=cluster).notes
+
+
+@pytest.mark.parametrize(("size", "place", "index"), [(3, 3, False), (3, 0, True), (130, 130, True)])
+def test_the_labels_of_a_matrix_may_be_in_any_column(graph_of, size, place, index):
+    ring = nx.cycle_graph([f"n{n}" for n in range(size)], nx.DiGraph)
+    frame = nx.to_pandas_adjacency(ring)
+    frame.insert(place, "name", frame.index)
+    graph = graph_of(frame.reset_index(drop=True).to_csv(index=index))
+    assert set(graph.edges().to_list()) == set(ring.edges)
+
+
+def test_doubts_about_the_columns_of_a_matrix_are_named(graph_of):
+    with warns("not used: 'age'"):
+        assert graph_of("age,name,a,b\n30,a,0,2\n40,b,0,0\n").edges().to_list() == [("a", "b", 2)]
+    with warns("such as '1' and 'X1'"):
+        graph_of(",X1,X2\n1,0,1\n2,1,0\n", format="matrix")
+
+
+def test_equal_rows_have_no_header(graph_of):
+    assert graph_of("ann,bob\n" * 3, repeats="sum").edges().to_list() == [("ann", "bob", 3)]
+
+
+def test_an_index_of_integers_may_have_the_ids(cluster):
+    nodes = pd.DataFrame({"floor": [2, 7], "age": [30, 40]}, index=[1, 2])
+    assert from_edges([(1, 2)], nodes=nodes, client=cluster).attributes("age").to_dict() == {1: 30, 2: 40}
+    assert from_edges([(2, 7)], nodes=nodes, client=cluster).attributes("age").to_dict() == {2: 30, 7: 40}
+    with warns("the index of the table"):
+        from_edges([(0, 1)], nodes=nodes.reset_index(drop=True), client=cluster)
 
 
 def test_a_word_in_a_late_piece_has_its_line(graph_of, monkeypatch):

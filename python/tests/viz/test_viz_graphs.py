@@ -50,6 +50,7 @@ def test_attributes_are_drawn_by_their_names(client):
     by_name = viz.graph(graph, SQUARE, color="team", size="people", labels="team", legend=False)
     given = viz.graph(graph, SQUARE, color=list("yyxx"), size=[1, 2, 3, 4], legend=False)
     assert pixels(by_name) == pixels(given)
+    assert rows_of(viz.graph(graph, SQUARE, details=["team"]))[0]["team"] == "y"
     with pytest.raises(KeyError, match="only 'team', 'people'"):
         viz.graph(graph, SQUARE, color="taem")
 

@@ -111,7 +111,7 @@ def _details(nodes: Nodes, details: Any) -> dict[str, pa.ChunkedArray]:
         details = _by_id(details)
     if isinstance(details, Mapping):
         tables = [_single(str(name), nodes.columns(str(name), one), True) for name, one in details.items()]
-    elif isinstance(details, (list, tuple)) and all(isinstance(one, Result) for one in details):
+    elif isinstance(details, (list, tuple)) and all(isinstance(one, (Result, str)) for one in details):
         tables = [nodes.columns("details", one) for one in details]
     else:
         raise TypeError("details is a list of results, a table, or a dict from names to what color= takes")

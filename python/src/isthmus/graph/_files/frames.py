@@ -113,6 +113,10 @@ def _rows(edges: Any, wanted: Wanted, directed: bool) -> tuple[Rows, str, list[N
         rows = rows._replace(weights=None)
         cause = "the third values are not used, because they count from 0 like the keys of a multigraph"
         notes.append(Note(f"{cause}. Pass weight=2 if they are weights, or weight=False"))
+    is_view = type(edges).__module__.startswith("networkx.")
+    if directed and is_view and type(edges).__name__.startswith(("Edge", "MultiEdge")):
+        cause = "the edges of an undirected graph each lead only one way. For both, pass directed=False"
+        notes.append(Note(cause, False))
     for place in positions("Type", frame.names or ()) if directed else ():
         if any(str(kind).casefold() == "undirected" for kind in first_values(frame.column(place))):
             notes.append(Note("the column Type says Undirected, but is not used. Pass directed=False"))

@@ -78,7 +78,7 @@ def _has_header(file: File, first: Row, body: list[Row], delimiter: str | None) 
         return True  # pandas has written its index
     if _has_placeholders(file, first, body):
         return True
-    if any(numbers[:2]):
+    if any(numbers[:2]) or (body and all(row.cells == first.cells for row in body)):
         return False
     has_numeric_ends = are_numbers(body, 0) and are_numbers(body, 1)
     if any(numbers):

@@ -22,6 +22,14 @@ class GivenNodes(NamedTuple):
     names: list[str] | None
     columns: list[Any]
     node_id: str | int | None
+    #: An index of pandas that has integers and no name. It may have the ids, or only count rows.
+    unnamed: Any = None
+
+    def _is_indexed(self, ends: set[str]) -> bool:
+        """Whether the index has all these ids, and no column does."""
+        return ends <= set(map(str, self.unnamed)) and not any(
+            ends <= {str(one).removesuffix(".0") for one in values} for values in self.columns
+        )
 
     def table(
         self,
@@ -30,6 +38,13 @@ class GivenNodes(NamedTuple):
         place: str = "",
     ) -> NodeTable:
         """`ends` returns some ids of the edges. Raises `ValueError`."""
+        if self.unnamed is not None and self._is_indexed(ends()):
+            found = GivenNodes(["id", *(self.names or ())], [self.unnamed, *self.columns], 0).table(ends)
+            cause = (
+                "the index of the table of nodes gives the ids. Name it id, or choose a column with node_id="
+            )
+            is_count = np.array_equal(self.unnamed, np.arange(len(self.unnamed)))
+            return found._replace(notes=[*found.notes, Note(cause, is_count)])
         if len(self.columns) == 1:
             ids = ids_of(self.columns[id_column(self.names, self.columns, self.node_id, set())], "node")
             name = self.names[0] if self.names and self.node_id is None else "id"
@@ -86,7 +101,10 @@ def given_nodes(nodes: Any, node_id: str | int | None) -> GivenNodes:
         )
     if isinstance(nodes, range):
         nodes = np.arange(nodes.start, nodes.stop, nodes.step)
+    unnamed = None
     if is_table:
+        if hasattr(nodes, "iloc") and nodes.index.name is None and nodes.index.dtype.kind in "iu":
+            unnamed = nodes.index.to_numpy()
         nodes = _with_index(nodes) if hasattr(nodes, "iloc") else nodes
     elif isinstance(nodes, Mapping):
         if not _has_columns(nodes, node_id):
@@ -105,4 +123,6 @@ def given_nodes(nodes: Any, node_id: str | int | None) -> GivenNodes:
     except BadValue as error:
         raise ValueError(f"at position {error.row}, a row of nodes is not like the first one") from None
     columns = list(map(frame.column, range(frame.width)))
-    return GivenNodes(frame.names, columns or [pa.nulls(0)], node_id)
+    is_open = node_id is None and frame.names and not any(map(is_id_name, frame.names))
+    index = unnamed if is_open else None
+    return GivenNodes(frame.names, columns or [pa.nulls(0)], node_id, index)

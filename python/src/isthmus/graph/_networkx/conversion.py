@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import decimal
 import itertools
 import numbers
@@ -34,7 +35,7 @@ def from_networkx(
     Args:
         graph: a `Graph`, `DiGraph`, `MultiGraph` or `MultiDiGraph` of networkx.
         weight: the attribute with the weights, or None. If some edges have it, the others have the weight 1.
-            No other attribute is kept. If none has it, any name but the default raises `ValueError`.
+            Edges keep no other. If none has it, any name but the default raises `ValueError`.
         repeats: what parallel edges with different weights become: "sum", "min", "max", "first" or "last".
         client: the client whose cluster keeps the graph. Default: the current one.
     """
@@ -52,12 +53,29 @@ def from_networkx(
     stored = store(resolve(client), edges, weights, repeats, ids, nodes if ids is None else None)
     if weights is not None:
         stored.weight_name = weight
-    stored.notes = _left_out("nodes", graph.nodes, None) + _left_out("edges", graph.edges, weight)
+    columns, others = _attributes(graph, nodes)
+    if columns:
+        stored.attributes = pa.table({"id": stored.ids.take(), **columns})
+    first = itertools.islice(graph.edges(data=True), _EDGES_NAMED)
+    unused = {name for *_, data in first for name in data} - {weight}
+    stored.notes = _left_out("nodes", others) + _left_out("edges", unused)
     return Graph(stored)
 
 
-def _left_out(kind: str, view: Any, used: Any) -> tuple[str, ...]:
-    names = {name for *_, data in itertools.islice(view(data=True), _EDGES_NAMED) for name in data} - {used}
+def _attributes(graph: Any, nodes: list[Any]) -> tuple[dict[str, pa.Array], set[Any]]:
+    """The attributes of the nodes that a column holds unchanged, and the names of the others."""
+    names = dict.fromkeys(name for _, data in graph.nodes(data=True) for name in data)
+    records, columns = [graph.nodes[node] for node in nodes] if names else [], {}
+    for name in (name for name in names if isinstance(name, str) and name != "id"):
+        values = [record.get(name) for record in records]
+        kinds = set(map(type, values)) - {type(None)}
+        if any(all(issubclass(kind, family) for kind in kinds) for family in (str, _NUMBERS)):
+            with contextlib.suppress(pa.ArrowException, OverflowError, TypeError, UnicodeError):
+                columns[name] = pa.array(values)
+    return columns, names.keys() - columns.keys()
+
+
+def _left_out(kind: str, names: set[Any]) -> tuple[str, ...]:
     listed = ", ".join(sorted(map(repr, names)))
     return (f"these attributes of the {kind} are not used: {listed}",) if names else ()
 
