@@ -11,6 +11,7 @@ import logging
 import os
 import sys
 import threading
+from functools import partial
 from typing import Any
 
 from isthmus_bridge._limits import LOG_BYTES_PER_TASK_MAX
@@ -26,6 +27,7 @@ class _Captured(threading.local):
     """The output of the call that this thread runs, by kind of part; None if it runs none."""
 
     texts: dict[int, list[str]] | None = None
+    last: logging.LogRecord | None = None
 
 
 _captured = _Captured()
@@ -60,13 +62,14 @@ class _Stream:
 
 
 _formatter = logging.Formatter("%(asctime)s %(levelname)s %(name)s: %(message)s")
-_make_record: Any = None
 
 
-def _record(*args: Any, **kwargs: Any) -> logging.LogRecord:
-    record: logging.LogRecord = _make_record(*args, **kwargs)
+def _record(make: Any, /, *args: Any, **kwargs: Any) -> logging.LogRecord:
+    record: logging.LogRecord = make(*args, **kwargs)
     texts = _captured.texts
-    if texts is not None:
+    # If a library has wrapped this factory, as `import ray` does, it is in the chain twice.
+    if texts is not None and record is not _captured.last:
+        _captured.last = record
         try:
             # Format a copy, because formatting modifies the record.
             texts.setdefault(LOG_PART, []).append(_formatter.format(copy.copy(record)) + "\n")
@@ -78,20 +81,19 @@ def _record(*args: Any, **kwargs: Any) -> logging.LogRecord:
 
 def begin() -> None:
     """Start to capture the output of this thread."""
-    global _make_record  # noqa: PLW0603 - one factory per process is what logging has
     if type(sys.stdout) is not _Stream:
         sys.stdout = _Stream(sys.stdout, STDOUT_PART)
     if type(sys.stderr) is not _Stream:
         sys.stderr = _Stream(sys.stderr, STDERR_PART)
-    if logging.getLogRecordFactory() is not _record:
-        _make_record = logging.getLogRecordFactory()
-        logging.setLogRecordFactory(_record)
+    factory = logging.getLogRecordFactory()
+    if getattr(factory, "func", None) is not _record:
+        logging.setLogRecordFactory(partial(_record, factory))
     _captured.texts = {}
 
 
 def end() -> tuple[Part, ...]:
     """Stop capturing, and return the output as parts of the outcome."""
-    texts, _captured.texts = _captured.texts, None
+    texts, _captured.texts, _captured.last = _captured.texts, None, None
     if not texts:
         return ()
     return tuple(
