@@ -279,6 +279,8 @@ START_SECONDS: Final = 30.0
 HOSTED_START_SECONDS: Final = 120.0
 #: The same for a cluster whose log contains an error. What it retries succeeds within this time, or never.
 START_WITH_ERROR_SECONDS: Final = 2.0
+#: How long a submission waits for a value of Ray or Dask before the log says so.
+ENGINE_VALUE_SECONDS: Final = 15.0
 #: How often this log is checked.
 START_LOOK_SECONDS: Final = 0.5
 STOP_SECONDS: Final = 5.0
