@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
 __all__ = [
+    "RAY_STUBS",
     "Origin",
     "check_result",
     "found",
@@ -30,6 +31,8 @@ __all__ = [
     "value",
 ]
 
+RAY_STUBS = "ray.util.client.common"
+"""The module of the handles that a program has after `ray.init("ray://...")`."""
 _TEXT = re.compile(rb"isthmus-reference:[0-9a-f]+;")
 _RAY_CLASS = re.compile(rb"ObjectRef")
 
@@ -68,19 +71,31 @@ def handle_in_ray(origin: Sequence[str]) -> Any:
 
 def _origin_in_ray(reference: Any) -> Origin:
     import ray
-    from ray._private import worker
 
-    if not worker.global_worker.connected:
-        raise TypeError(f"this process is not connected to the Ray that has {reference!r}")
-    # Ray would keep a value for ever if its reference was pickled in the usual way.
-    context = worker.global_worker.get_serialization_context()
-    context.set_in_band_serialization()
-    try:
-        data = ray.cloudpickle.dumps(reference)
-    finally:
-        context.set_out_of_band_serialization()
-        context.get_and_clear_contained_object_refs()
-    return Origin("ray", worker._global_node.cluster_id.hex(), data.hex())
+    # As a local function, it reaches workers of Ray that lack isthmus.
+    def describe(boxed: list[Any]) -> tuple[str, str]:
+        from ray._private import worker
+
+        if not worker.global_worker.connected:
+            raise TypeError(f"this process is not connected to the Ray that has {boxed[0]!r}")
+        # Ray would keep a value for ever if its reference was pickled in the usual way.
+        context = worker.global_worker.get_serialization_context()
+        context.set_in_band_serialization()
+        try:
+            data = ray.cloudpickle.dumps(boxed[0])
+        finally:
+            context.set_out_of_band_serialization()
+            context.get_and_clear_contained_object_refs()
+        return worker._global_node.cluster_id.hex(), data.hex()
+
+    if type(reference).__module__ != RAY_STUBS:
+        return Origin("ray", *describe([reference]))
+    known = vars(reference)
+    if "isthmus_origin" not in known:
+        # Only the cluster has the real handle. In a list, Ray neither waits for its value nor fetches it.
+        answer = ray.remote(num_cpus=0)(describe).remote([reference])
+        known["isthmus_origin"] = ray.get(answer)
+    return Origin("ray", *known["isthmus_origin"])
 
 
 def check_result(result: Any, pickled: Any) -> None:

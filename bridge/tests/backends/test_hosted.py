@@ -21,7 +21,7 @@ from kit.scaling import scaling
 from provider_suite import *  # noqa: F403
 from scaling_tasks import Gate
 
-from isthmus import Client, ClusterError, TaskLost, TaskRefused
+from isthmus import Client, ClusterError, TaskLost, TaskRefused, task
 from isthmus._hosting import node
 
 
@@ -92,6 +92,7 @@ def test_every_feature_runs(host, tmp_path, subtests):
                 use(client, tmp_path)
         for options in ({"backend": host.name, "fallback": False}, {"kind": "ml"}):
             assert client.options(**options).gang(lambda _: os.getppid(), size=1)[0] in host.workers()
+        assert client.options(backend=host.name).submit(task(backend="celery")(abs), -1).result() == 1
         # Half of the machine.
         assert client.options(resources={"memory": 2 * 10**9}).submit(abs, -1).result() == 1
         with pytest.raises(TaskRefused, match="memory"):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import logging
 import os
 import sys
 from functools import partial
@@ -195,3 +196,32 @@ def test_a_remote_function_cannot_start_a_ray(monkeypatch: pytest.MonkeyPatch) -
     hook = importlib.import_module("ray._private.auto_init_hook")
     monkeypatch.setattr(hook, "enable_auto_connect", True)
     assert Body(lambda: hook.enable_auto_connect)() is False
+
+
+@pytest.mark.engines("native")
+def test_the_tasks_of_an_installed_app_are_refused(plain: Client) -> None:
+    app = celery.Celery("installed", set_as_current=False)
+    importlib.import_module("isthmus.celery").install(app, plain.address)
+
+    @app.task(shared=False)  # type: ignore[untyped-decorator]
+    def one() -> int:
+        return 1
+
+    for function in (one, one.s() | one.si(), celery.group(one.s()), celery.chord([one.s()], one.si())):
+        for send in (plain.submit, plain.options(backend="celery").submit, plain.enqueue):
+            with pytest.raises(ValueError, match=r"call its delay\(\)"):
+                send(function)
+
+
+@pytest.mark.engines("futures")
+def test_a_library_may_wrap_the_factory_of_log_records(client: TaskView) -> None:
+    def log() -> None:
+        inner = logging.getLogRecordFactory()
+        logging.setLogRecordFactory(lambda *args, **kwargs: inner(*args, **kwargs))
+        logging.getLogger("shop").warning("sold out")
+
+    # One of the two processes gets a second call.
+    for _ in range(3):
+        future = client.submit(log)
+        assert future.result(SECONDS) is None
+        assert future.output.log.count("sold out") == 1

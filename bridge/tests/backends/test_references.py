@@ -5,10 +5,12 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 import pytest
 from backend_engines import SECONDS
+from kit.cluster import eventually
 
 if TYPE_CHECKING:
     from backend_engines import Engine
@@ -88,13 +90,24 @@ shelf = Shelf.remote()
 assert client.submit(shelf.twice, five).result(60) == 10
 tied = client.submit(lambda: ray.get(shelf.twice.remote(1)))
 assert (tied.result(60), tied.outcome.choice) == (2, "requested")
+tied = client.submit(lambda: ray.get(Shelf.remote().twice.remote(2)))
+assert (tied.result(60), tied.outcome.choice) == (4, "requested")
 """,
 }
 
 
 @pytest.mark.engines("dask", "ray")
 def test_values_of_the_engine_are_arguments(client: TaskView, engine: Engine, cluster: Cluster) -> None:
-    begin = BEGIN[engine.name].format(**vars(engine)).strip().replace("\n", "\n    ")
+    run_program(BEGIN[engine.name], engine, cluster)
+
+
+@pytest.mark.engines("ray")
+def test_values_of_rays_client_are_arguments(client: TaskView, engine: Engine, cluster: Cluster) -> None:
+    run_program(BEGIN["ray"].replace("127.0.0.1:{own_port}", "{address}"), engine, cluster)
+
+
+def run_program(begin: str, engine: Engine, cluster: Cluster) -> None:
+    begin = begin.format(**vars(engine)).strip().replace("\n", "\n    ")
     more = MORE[engine.name].strip().replace("\n", "\n        ")
     program = PROGRAM.format(
         begin=begin, more=more, address=cluster.address, name=engine.name, seconds=SECONDS
@@ -124,3 +137,19 @@ def test_values_of_another_engine_are_copied(client: TaskView) -> None:
 
     with distributed.Client(**SMALL_DASK) as other, pytest.warns(RuntimeWarning, match="copies it"):
         assert client.submit(abs, other.submit(int, -1)).result(SECONDS) == 1
+
+
+@pytest.mark.engines("futures")
+def test_a_long_wait_for_a_value_is_logged(
+    client: TaskView, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    import distributed
+
+    monkeypatch.setattr("isthmus._base.limits.ENGINE_VALUE_SECONDS", 0.01)
+    with distributed.Client(**SMALL_DASK) as other, ThreadPoolExecutor() as threads:
+        stuck = other.submit(abs, -1, resources={"nothing": 1})
+        threads.submit(client.submit, abs, stuck)
+        try:
+            eventually(lambda: "may hold all of its cpus" in caplog.text, "the client warns")
+        finally:
+            stuck.cancel()

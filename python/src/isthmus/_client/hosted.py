@@ -44,7 +44,8 @@ def on_host(options: Mapping[str, Any], host: str | None) -> dict[str, Any]:
     choice = {name: options[name] for name in ("backend", "kind", "fallback") if name in options}
     # Wrong values are still errors.
     TaskOptions().changed(choice)
-    return {**options, **dict.fromkeys(choice)}
+    # A backend that is named here still has precedence over that of a function.
+    return {**options, **dict.fromkeys(choice), **({"backend": "native"} if choice.get("backend") else {})}
 
 
 def repeat_warnings(log: Path, stopped: threading.Event) -> None:

@@ -30,6 +30,10 @@ _CLASSES: Final = (
     ("ray", "ObjectRef", "ray", True),
     ("ray.util.client.common", "ClientObjectRef", "ray", True),
     ("ray.actor", "ActorHandle", "ray", False),
+    ("ray.util.client.common", "ClientActorHandle", "ray", False),
+    ("ray.util.client.common", "ClientRemoteMethod", "ray", False),
+    # Each remote class has a type of its own, but all contain this.
+    ("ray.actor", "_ActorClassMetadata", "ray", False),
     ("ray.remote_function", "RemoteFunction", "ray", False),
 )
 

@@ -26,6 +26,7 @@ _KINDS: Final = {
     ("ray.remote_function", "RemoteFunction"): "function",
     ("ray.actor", "ActorClass"): "class",
     ("ray.actor", "ActorMethod"): "method",
+    ("ray.util.client.common", "ClientRemoteMethod"): "method",
     ("ray.remote_function", "FuncWrapper"): "function",
     ("ray.actor", "ActorOptionWrapper"): "class",
 }

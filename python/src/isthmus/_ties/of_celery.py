@@ -27,6 +27,12 @@ def call(
         signature = signature.group()
     if not is_plain:
         options = replace(options, name=options.name or name[: limits.TASK_NAME_CHARACTERS_MAX])
+    # A task that sent it and waited would hold the slot that it needs.
+    if hasattr(signature.app, "isthmus_link") and options.backend != "native":
+        raise ValueError(
+            f"the app of the Celery task {name} already runs on Isthmus, through isthmus.celery.install: "
+            'call its delay(), or say backend="native" to run only its body'
+        )
     why = obstacle(engine, "celery", options)
     if not why:
         return function if is_plain else Message(signature, args, kwargs), tied_to("celery", options)

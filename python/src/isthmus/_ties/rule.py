@@ -26,7 +26,7 @@ def obstacle(engine: Engine, name: str, options: TaskOptions) -> str:
         # The call waits for it or is refused. The other names may also mean workers that the engine hosts.
         return ""
     if name not in ledger.engines and name not in ledger.backends.values():
-        return f"{name.capitalize()} is no backend of this cluster"
+        return f"{name.capitalize()} is no backend of this cluster (see the option backends)"
     # A registered task of Celery runs the code of its app.
     if ledger.ships_code and name != "celery":
         return "py_modules and working_dir need the workers of Isthmus"

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import logging
 import sys
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -10,6 +12,7 @@ from typing import Any
 
 from isthmus_bridge.graphs import identity
 
+from .._base import limits
 from .._base.function_names import function_name
 from .._base.interrupts import raise_if_from_handler
 from .._engine.engine import Engine
@@ -72,12 +75,20 @@ class Tie:
         return bare, tuple(map(marked, function.args + args)), named
 
     def _reduce(self, name: str, is_value: bool, handle: Any) -> Any:
+        if is_value and self._is_rays and name == "ray":
+            what = "a remote function gets {!r} as a reference"
+            return self._in_ray(handle, what, "make it an argument of its own")
         if is_value:
-            return self._nested(handle) if self._is_rays and name == "ray" else self._value(name, handle)
+            return self._value(name, handle)
+        kind = type(handle).__name__
+        if kind == "ClientRemoteMethod":
+            return getattr, (vars(handle)["_actor_handle"], vars(handle)["_method_name"])
+        if kind == "ClientActorHandle":
+            return self._in_ray(handle, "the call contains {!r}", "call the actor from this program")
         if why := self._tie(name):
             self._warnings.add(
-                f"a call contains {name.capitalize()}'s {type(handle).__name__}, but runs outside of "
-                f"{name.capitalize()}, because {why}"
+                f"a call contains {name.capitalize()}'s {kind.strip('_').removesuffix('Metadata')}, but runs "
+                f"outside of {name.capitalize()}, because {why}"
             )
         return handle.__reduce_ex__(PROTOCOL)
 
@@ -90,19 +101,12 @@ class Tie:
             self.options = tied_to(name, self.options)
         return why
 
-    def _tie_value(self, name: str, handle: Any) -> str:
-        if type(handle).__name__ == "ClientObjectRef":
-            return "only its own client can use a reference of ray://"
-        return self._copies or self._tie(name)
-
-    def _nested(self, handle: Any) -> Any:
+    def _in_ray(self, handle: Any, what: str, cure: str) -> Any:
         from isthmus_bridge.references import handle_in_ray, origin_of
 
-        if why := self._tie_value("ray", handle):
-            raise TypeError(
-                f"a remote function gets {handle!r} as a reference, which needs Ray, but {why}: make it an "
-                "argument of its own"
-            )
+        if why := self._copies or self._tie("ray"):
+            raise TypeError(f"{what.format(handle)}, which needs Ray, but {why}: {cure}")
+        _check_connected("ray", handle)
         self.kept[-id(handle)] = handle, None
         return handle_in_ray, (tuple(origin_of("ray", handle)),)
 
@@ -112,12 +116,8 @@ class Tie:
         if self.failure is not None:
             raise self.failure
         if id(handle) not in self.kept:
-            # `ray.get` would start a cluster.
-            if not (sys.modules["ray"].is_initialized() if name == "ray" else handle.client):
-                raise TypeError(
-                    f"this process is not connected to the {name.capitalize()} that has the value"
-                )
-            why = self._tie_value(name, handle)
+            _check_connected(name, handle)
+            why = self._copies or self._tie(name)
             form = (identity, (self._fetched(name, handle, why),)) if why else reduced(name, handle)
             self.kept[id(handle)] = handle, form
         return self.kept[id(handle)][1]
@@ -126,12 +126,27 @@ class Tie:
         self._warnings.add(
             f"this process waits for a value of {name.capitalize()} and copies it, because {why}"
         )
+        words = (
+            f"a call has waited for {limits.ENGINE_VALUE_SECONDS:g} s for a value of {name.capitalize()}. If "
+            "that engine hosts workers of Isthmus, they may hold all of its cpus: lower the maximum of "
+            "autoscale"
+        )
+        late = threading.Timer(limits.ENGINE_VALUE_SECONDS, logging.getLogger("isthmus").warning, [words])
         try:
+            late.start()
             return sys.modules["ray"].get(handle) if name == "ray" else handle.result()
         except Exception as error:
             raise_if_from_handler(error)
             self.failure = getattr(error, "cause", error) if name == "ray" else error
             raise
+        finally:
+            late.cancel()
+
+
+def _check_connected(name: str, handle: Any) -> None:
+    """Otherwise, a call of Ray would start a cluster."""
+    if not (sys.modules["ray"].is_initialized() if name == "ray" else handle.client):
+        raise TypeError(f"this process is not connected to the {name.capitalize()} that has the value")
 
 
 def has_handle(engine: Engine, value: Any) -> bool:
