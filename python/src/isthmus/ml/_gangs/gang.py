@@ -10,6 +10,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
+from isthmus import Future
+
 from .._capacity import WHOLE, Demand
 from .._crews import LOSSES, check_count
 from . import limits
@@ -73,7 +75,7 @@ class Gang:
         once = self._client.options(idempotent=False)
         job = [once.put_argument(function), once.put_argument((args, kwargs))]
         for part in job:
-            if isinstance(part, isthmus.Future) and (unusable := part.exception()) is not None:
+            if isinstance(part, Future) and (unusable := part.exception()) is not None:
                 raise unusable
         options = {"name": getattr(function, "__name__", "gang")} | self._of_runs
         for number in itertools.count(1):
