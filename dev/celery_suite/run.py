@@ -87,8 +87,11 @@ def main() -> None:
     tests = parser.parse_args().tests
     if not (FOLDER / "t").exists():
         fetch()
-    ours = run("Isthmus", ["-p", "on_a_cluster", "--rerun-except", "NotSupported", *tests])
-    rest = [test for test, outcome in ours.items() if outcome != "passed"]
+    rest = tests
+    # Some tests fail on what earlier ones have left in Redis, so both sides run the rest by themselves.
+    for where in ("Isthmus", "Isthmus again"):
+        ours = run(where, ["-p", "on_a_cluster", "--rerun-except", "NotSupported", *rest]) if rest else {}
+        rest = [test for test, outcome in ours.items() if outcome != "passed"]
     only = [test for test, outcome in (run("Celery", rest) if rest else {}).items() if outcome == "passed"]
     reasons = {test: next((why for part, why in OF_CELERY.items() if part in test), None) for test in only}
     print(f"{len(only)} tests pass only on Celery's worker.")

@@ -25,10 +25,11 @@ def replace_broker(link: Link) -> None:
     """Give the app connections to the cluster. Its settings stay unread, since Django's are not ready yet."""
     app, local = link.app, threading.local()
     transport = type("Transport", (_Transport,), {"link": link})
+    elsewhere = getattr(app, "_connection")  # noqa: B009 - every connection of an app comes from here
 
     def connect(url: str | None = None, *arguments: Any, **options: Any) -> Any:
         if url not in (None, app.conf.broker_read_url, app.conf.broker_write_url):
-            return type(app)._connection(app, url, *arguments, **options)
+            return elsewhere(url, *arguments, **options)
         return kombu.Connection("isthmus", transport=transport)
 
     def producer_or_acquire(producer: Any = None) -> Any:
@@ -74,7 +75,9 @@ class _Channel(virtual.Channel):  # type: ignore[misc]
         link, headers, properties = self.link, message["headers"], message["properties"]
         body, kind, encoding = message["body"], message["content-type"], message["content-encoding"]
         if "task" not in headers or "id" not in headers:
-            value = kombu.Message(body, content_type=kind, content_encoding=encoding, headers=headers).payload
+            value = kombu.Message(
+                body, content_type=kind, content_encoding=encoding, headers=headers, accept=[kind]
+            ).payload
             if not isinstance(value, dict) or not value.keys() >= {"task", "id", "args"}:
                 return self._publish_event(exchange, value)
             # With `task_protocol = 1`, these are in the body.

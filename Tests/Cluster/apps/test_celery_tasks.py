@@ -151,7 +151,7 @@ def test_revoked_tasks_do_not_start(bakery, client):
 def test_terminate(bakery, task, signal, notes):
     result = started(bakery, bakery.app.send_task(task))
     result.revoke(terminate=True, signal=signal)
-    eventually(lambda: str(bakery.app.AsyncResult(result.id).result) == "terminated", "it is stopped")
+    eventually(lambda: str(result.backend.get_result(result.id)) == "terminated", "it is stopped")
     assert (result.state, bakery.notes(result.id)) == ("REVOKED", notes)
 
 
