@@ -97,7 +97,12 @@ class Project:
 
 @pytest.fixture
 def project(cluster, tmp_path, redis):
-    return Project(cluster, tmp_path, redis)
+    yield Project(cluster, tmp_path, redis)
+    # Workers end first, or they would wait for their scheduler to return.
+    cluster.expected_dead |= cluster.processes.keys() - {"scheduler"}
+    for name in cluster.expected_dead - {"scheduler"}:
+        cluster.processes[name].terminate()
+        cluster.processes[name].wait(DEADLINE_SECONDS)
 
 
 def test_work_outlives_forked_senders_the_scheduler_and_a_worker(cluster, project):

@@ -33,7 +33,7 @@ def queue_name(settings: Settings, queue: str) -> str:
 def placement(settings: Settings, queue: str) -> dict[str, Any]:
     """Options for short tasks that need the app: they go where the tasks of `queue` go, and before them."""
     options = settings["queues"].get(queue, {})
-    labels: dict[str, Any] = {name: options[name] for name in ("affinity", "anti_affinity") if name in options}
+    labels: dict[str, Any] = {one: options[one] for one in ("affinity", "anti_affinity") if one in options}
     return {**labels, "backend": "native", "priority": 10}
 
 
