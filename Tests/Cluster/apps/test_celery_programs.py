@@ -103,6 +103,8 @@ def project(cluster, tmp_path, redis):
     for name in cluster.expected_dead - {"scheduler"}:
         cluster.processes[name].terminate()
         cluster.processes[name].wait(DEADLINE_SECONDS)
+    # A drain would wait for ticks, and for the leases of killed clients.
+    cluster.kill("scheduler")
 
 
 def test_work_outlives_forked_senders_the_scheduler_and_a_worker(cluster, project):
