@@ -10,6 +10,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
+from isthmus import Future
+
 from .._capacity import WHOLE, Demand
 from .._crews import LOSSES, check_count
 from . import limits
