@@ -121,6 +121,11 @@ def test_a_pool_beside_other_workers_has_gpus_and_survives_a_killed_node(host, s
     assert sorted(devices) == ["0", "1"]
 
     kind = {"ray": "ml", "dask": "dataframe"}[host.name]
+    for view in (client.options(kind=kind), client.options(backend=host.name)):
+        assert view.gang(lambda _: os.getppid(), size=1) != [native.pid]
+        assert list(view.stream(lambda: (yield os.getppid()))) != [native.pid]
+        with view.actor(lambda: [os.getppid()]) as actor:
+            assert actor.pop().result() in host.workers()
     repeated = client.options(kind=kind).submit(gate, 1)
     eventually(lambda: gate.entered == 1, "the first runs")
     once = client.options(backend=host.name, idempotent=False).submit(gate, 2)

@@ -230,10 +230,11 @@ class Ledger:
     __slots__ = (
         "_released_at", "accepted", "attached", "backends", "bytes_finished", "bytes_submitted", "call_back",
         "calls", "cells", "credit_bytes", "credit_tasks", "detached", "engines", "failures", "functions_lock",
-        "given_up", "granted_bytes", "granted_tasks", "has_failed", "has_unfetched", "inner", "labels_tasks",
-        "lacking_task", "last_call", "lead_lock", "leaves_tasks", "link_lock", "noted_choices", "outbox_lock",
-        "questions", "refusal", "released", "releases_large", "reports", "requests", "returns", "sequence",
-        "services", "session", "ships_code", "table", "upload_bytes", "uploads",
+        "given_up", "granted_bytes", "granted_tasks", "has_failed", "has_unfetched", "hosts", "inner",
+        "labels_tasks", "lacking_task", "last_call", "lead_lock", "leaves_tasks", "link_lock",
+        "noted_choices", "outbox_lock", "questions", "refusal", "released", "releases_large", "reports",
+        "requests", "returns", "sequence", "services", "session", "ships_code", "table", "upload_bytes",
+        "uploads",
     )  # fmt: skip
 
     def __init__(self, call_back: Callable[[Any, Callbacks], None], session: int = 0) -> None:
@@ -274,6 +275,8 @@ class Ledger:
         #: The engines in the welcome of the scheduler, and whether tasks need files of the client.
         self.engines: Sequence[str] = ()
         self.ships_code = False
+        #: The engines that host pools of workers.
+        self.hosts: Sequence[str] = ()
         #: Outcomes with these values of `choice` are passed to `Fallbacks`.
         self.noted_choices = choices("fallback")
         #: Why no more tasks can be submitted, and whether the session has ended for this reason.

@@ -1,3 +1,4 @@
+import Synchronization
 import TaskModel
 import Wire
 
@@ -47,15 +48,22 @@ public struct ActorOptions: Hashable, Sendable {
     }
 
     /// The options of the task that runs the constructor, and then keeps the executor for the calls.
-    func ofHost(_ about: ActorAbout) throws(IsthmusError) -> TaskOptions {
+    func ofHost(_ about: ActorAbout, in session: ClientSession) throws(IsthmusError) -> TaskOptions {
         if let name, !(1...Limits.serviceNameBytesMax).contains(name.utf8.count) {
             throw .invalidOptions(
                 "the name of an actor has from 1 to \(Limits.serviceNameBytesMax) bytes, not "
                     + "\(name.utf8.count)")
         }
         guard restarts >= 0 else { throw .invalidOptions("restarts is a number from 0, not \(restarts)") }
+        var placement = placement
         if let backend = placement.backend, backend != "native" {
-            throw .invalidOptions("actors run on the cluster's own workers, not on the backend \(backend)")
+            guard placement.backendOptions == nil, session.state.withLock({ $0.hosts.contains(backend[...]) })
+            else {
+                throw .invalidOptions(
+                    "actors run on the cluster's own workers, not on the backend \(backend)")
+            }
+            placement.backend = "native"
+            placement.affinity["engine"] = backend
         }
         var options = TaskOptions(
             grace: grace, resources: resources, placement: placement, name: about.type,

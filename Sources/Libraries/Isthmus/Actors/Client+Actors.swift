@@ -49,7 +49,7 @@ extension Client {
         _ constructor: TaskFunction, _ call: EncodedCall, _ options: ActorOptions
     ) async throws -> RemoteActor {
         let about = try ActorAbout(constructor, repeatsCalls: options.repeatsCalls)
-        let ofHost = try options.ofHost(about)
+        let ofHost = try options.ofHost(about, in: lease.session)
         guard options.outlivesClient, !lease.session.isDetached else {
             let host = try await lease.submitHost(constructor, call, ofHost)
             return RemoteActor(id: host.entry.id.description, about: about, boundClient: self, host: host)

@@ -46,7 +46,7 @@ final class PythonProcess: Sendable {
         let constructor = TaskFunction.python("isthmus_bridge.objects.entry:PythonInterpreter")
         let actor = ActorOptions(
             resources: options.resources, placement: options.placement, grace: options.grace)
-        var ofHost = try actor.ofHost(ActorAbout(constructor, repeatsCalls: false))
+        var ofHost = try actor.ofHost(ActorAbout(constructor, repeatsCalls: false), in: lease.session)
         (ofHost.name, ofHost.priority) = (options.name ?? ofHost.name, options.priority)
         var encoder = CallEncoder(constructor)
         host = try await lease.submitHost(constructor, try encoder.finish(), ofHost)

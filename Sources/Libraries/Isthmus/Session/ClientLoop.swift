@@ -181,6 +181,7 @@ final class ClientLoop {
         let bytes = welcome.fields["bytes"]?.unsigned.map { Int(clamping: $0) }
         transfers.uploadBytesMin = Int(clamping: welcome.fields["upload_bytes"]?.unsigned ?? .max)
         let services = welcome.fields["services"]?.string?.split(separator: "\n") ?? []
+        session.state.withLock { $0.hosts = welcome.fields["hosts"]?.string?.split(separator: "\n") ?? [] }
         session.welcomed(
             tasks: tasks, bytes: bytes ?? Limits.sessionPayloadBytesMax, durability: durability ?? .memory,
             services: Set(services.map(String.init)))

@@ -37,6 +37,8 @@ final class ClientSession: Sendable {
         /// The first refusal of a detached task that no `flush` has thrown yet.
         var refusal: IsthmusError?
         var durability = Client.Durability.memory
+        /// The engines that host pools of workers.
+        var hosts: [Substring] = []
         var definitions = Definitions()
         /// Nil unless another session follows a lost one.
         var renewal: Renewal?

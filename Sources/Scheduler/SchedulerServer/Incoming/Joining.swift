@@ -99,7 +99,8 @@ extension SchedulerLoop {
                 Field("incarnation", .unsigned(core.incarnation(of: client.handle))),
                 Field("forgets_options", .flag(true)),
             ] + (uploads ? [Field("upload_bytes", .unsigned(UInt64(objectBytesMin)))] : [])
-                + stateFields(isDurable: client.isDurable) + serviceFields + engineFields,
+                + stateFields(isDurable: client.isDurable) + serviceFields + engineFields
+                + configuration.hostFields,
             now: now)
     }
 

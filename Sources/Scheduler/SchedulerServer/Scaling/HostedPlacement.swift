@@ -2,6 +2,7 @@
 // to them by that label, unless the same engine is also a backend.
 
 import TaskModel
+import Wire
 
 extension ExpectedOffer {
     package static func label(ofEngine name: String) -> String { "engine=\(name)" }
@@ -13,6 +14,20 @@ extension ExpectedOffer {
     }
 }
 
+extension SchedulerConfiguration {
+    fileprivate static let hostingEngines = ["ray", "dask"]
+
+    fileprivate func pools(on engine: String) -> [ExpectedOffer] {
+        expected.filter { $0.poolLabel != nil && $0.labels.contains(ExpectedOffer.label(ofEngine: engine)) }
+    }
+
+    /// For the welcome of a client, which would otherwise refuse these names as the backend of an actor.
+    var hostFields: [Field] {
+        let names = Self.hostingEngines.filter { !pools(on: $0).isEmpty }
+        return names.isEmpty ? [] : [Field("hosts", .string(names.joined(separator: "\n")))]
+    }
+}
+
 extension PlacementRequest {
     /// The request with the label of a hosting engine in place of its name, or of a kind that it suits.
     func hosted(_ base: Requirement, _ configuration: SchedulerConfiguration, _ backends: BackendTable)
@@ -20,10 +35,10 @@ extension PlacementRequest {
     {
         // Only the engine itself could follow them.
         guard backendOptions.isEmpty else { return self }
-        for engine in ["ray", "dask"]
+        for engine in SchedulerConfiguration.hostingEngines
         where !configuration.expectedBackends.contains(engine) && !backends.names.contains(engine) {
             let label = ExpectedOffer.label(ofEngine: engine)
-            let pools = configuration.expected.filter { $0.poolLabel != nil && $0.labels.contains(label) }
+            let pools = configuration.pools(on: engine)
             // A kind is a hint, so it must not lead to workers that would refuse the task.
             let isSuited =
                 (backend.isEmpty || backend == BackendTable.native)

@@ -31,6 +31,9 @@ struct AutoscaleTests {
         let onDask = TaskOptions(placement: .init(backend: "dask", fallback: false))
         let first = try await client.submit(.python("builtins:abs"), -1, as: Int.self, options: onDask)
         #expect(try await client.submit(.swift("add1"), first, as: Int.self, options: onDask).value == 2)
+        let list = try await client.actor(
+            .python("builtins:list"), [7], options: ActorOptions(placement: onDask.placement))
+        #expect(try await list.call("pop", as: Int.self).value == 7)
         await client.close()
         let error = await #expect(throws: IsthmusError.self) {
             _ = try await Client.makeEmbedded(

@@ -16,6 +16,7 @@ from .._engine.engine import Engine
 from .._services.handle import calls_of, check_integer, check_name, engine_of
 from .._task import TaskFunction
 from .._ties.functions import resolved_class
+from .._ties.hosts import on_hosted_workers
 from ..errors import ActorExists, TaskRefused
 from ..future import Future
 from ..options import CONCURRENCY_MAX, ActorRole, SwiftFunction, TaskOptions
@@ -79,6 +80,7 @@ class Recipe:
             raise TypeError(f"an actor is made from a class or from swift(name), not from {constructor!r}")
         self._client, self._constructor, self._settings = client, constructor, settings
         self._about = about_constructor(constructor, repeats_calls=settings.repeat_calls)
+        options = on_hosted_workers(engine_of(client), options)
         self._changes = call_options(options)
         check_call_options(self._changes, repeats_calls=settings.repeat_calls)
         kind = actors.class_of(constructor)
@@ -92,6 +94,9 @@ class Recipe:
         role = ActorRole(None, settings.name or "", self._about.text, restarts, self.concurrency)
         self._of_host = {name: getattr(options, name) for name in (*OF_HOST, "priority")}
         self._of_host |= {"name": self._about.type, "grace": grace, "role": role}
+        if options.kind:
+            # It may lead to hosted workers, but to no backend.
+            self._of_host["backend"] = "native"
 
     def check_keywords(self, keywords: list[str], args: tuple[Any, ...]) -> None:
         """Raise `TypeError` if one of these settings may have been meant for the constructor."""

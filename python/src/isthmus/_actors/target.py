@@ -17,10 +17,10 @@ from .about import About
 from .service import request
 
 #: The options that say where an actor runs. All others concern its calls.
-OF_HOST: Final = frozenset({"resources", "affinity", "anti_affinity", "spread"})
+OF_HOST: Final = frozenset({"resources", "affinity", "anti_affinity", "spread", "kind"})
 #: The options that mean nothing for either.
 _FOREIGN: Final = frozenset(
-    {"mode", "concurrency", "backend", "kind", "fallback", "backend_options", "cache", "role"}
+    {"mode", "concurrency", "backend", "fallback", "backend_options", "cache", "role"}
 )
 
 

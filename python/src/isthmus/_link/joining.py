@@ -107,6 +107,7 @@ class Joining(Ending):
         )
         ledger.upload_bytes = number(fields, "upload_bytes", limits.PAYLOAD_BYTES_MAX)
         ledger.services = str(fields.get("services", "")).split()
+        ledger.hosts = str(fields.get("hosts", "")).split()
         # A scheduler that was restarted does not know its engines until they are back.
         ledger.engines = [
             *{*ledger.engines, *ledger.backends.values(), *str(fields.get("engines", "")).split()}

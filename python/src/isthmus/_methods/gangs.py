@@ -9,6 +9,7 @@ from .._base.durations import Duration, in_seconds
 from .._base.threaded import awaitable
 from .._task import TaskFunction
 from .._ties.functions import resolved_natively
+from .._ties.hosts import on_hosted_workers
 from ..options import SwiftFunction, TaskOptions
 
 if TYPE_CHECKING:
@@ -61,6 +62,7 @@ class GangMethods:
                 "a gang needs a client that stays, and this one is detached: submit a task that calls "
                 "isthmus.current().gang(...)"
             )
+        options = on_hosted_workers(self._engine, options)
         given = {name: value for name, value in vars(options).items() if value is not None}
         demand = Demand(*(dict(given.pop(name, ())) for name in ("resources", "affinity", "anti_affinity")))
         client: Any = getattr(self, "_client", self)

@@ -20,6 +20,7 @@ from .._services.handle import calls_of
 from .._submitter import Submitter
 from .._task import TaskFunction
 from .._ties.functions import find, resolved
+from .._ties.hosts import on_hosted_workers
 from ..errors import ResultNotLoadable, TaskLost, ValueLost
 from ..future import Future, set_limits
 from ..options import SwiftFunction, TaskOptions
@@ -217,6 +218,7 @@ def start(
     submitter, options = view._submitter, view._task_options
     if isinstance(function, TaskFunction):
         options, function = function.merged_options(options), function.importable()
+    options = on_hosted_workers(calls.engine, options)
     _check(options, calls.engine)
     # An engine cannot send items, and a stream that has started there could not be moved.
     function, options = resolved(

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from isthmus import Client
 
 #: The options of a view, besides those of `Demand`: for the actors, and for the call of the function.
-_OF_ACTORS: Final = ("spread", "priority", "grace")
+_OF_ACTORS: Final = ("spread", "kind", "priority", "grace")
 _OF_RUNS: Final = ("timeout", "name", "result")
 
 _log: Final = logging.getLogger("isthmus")
