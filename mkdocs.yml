@@ -72,7 +72,10 @@ nav:
       - guides/coordination.md
       - guides/schedules.md
       - guides/metrics.md
+      - guides/moving.md
+      - guides/hosted.md
       - guides/backends.md
+      - guides/engine-objects.md
       - guides/celery.md
       - guides/own-backend.md
   - Deploy:
@@ -102,6 +105,7 @@ nav:
       - reference/json.md
       - reference/errors.md
       - reference/limits.md
+      - reference/versions.md
       - reference/metrics.md
       - reference/views.md
       - reference/scaling.md
@@ -116,7 +120,9 @@ nav:
       - reference/batches.md
       - reference/broker.md
       - reference/cache.md
+      - reference/cached-code.md
       - reference/graph-files.md
+      - reference/graph-formats.md
       - reference/grpc.md
       - reference/parity.md
   - Internals:

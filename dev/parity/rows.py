@@ -26,6 +26,7 @@ ROWS: dict[str, list[Row]] = {
         Row("joining a cluster", "Client.address", "Client.address; Client(connecting)"),
         Row("slots", "Client(slots); Client(max_workers)", "Client.makeEmbedded(slots)"),
         Row("local workers on demand", "Client(autoscale)", "Client.makeEmbedded(autoscale)"),
+        Row("workers on Ray or Dask", "Client(on)", "Client.makeEmbedded(on)"),
         Row("key file", "Client(keys)", "Client(keys)"),
         Row("interpreter of the tasks", "Client(python)", "Client.makeEmbedded(python)"),
         Row(
@@ -61,6 +62,11 @@ ROWS: dict[str, list[Row]] = {
             "new executors in the whole cluster",
             "Client.restart_all_executors; Client.restart_all_executors_async; RestartReport*",
             "Client.restartAllExecutors; RestartReport*",
+        ),
+        Row(
+            "the workers",
+            "Client.nodes; Client.nodes_async; Client.expects_nodes; Client.expects_nodes_async; NodeInfo*",
+            "Client.nodes; Client.expectsNodes; NodeInfo*",
         ),
         Row("warning of old code", "StaleCodeWarning", "", "A Swift program reloads no modules"),
         Row("name in listings", "Client.name", "Client.name; Client.makeEmbedded(name)"),
@@ -150,6 +156,13 @@ ROWS: dict[str, list[Row]] = {
         Row("a registered Swift function", "swift; SwiftFunction*", "TaskFunction.swift"),
         Row("a program", "command*; Command; Command.*", "TaskFunction.command*"),
         Row("the value of a program", "CommandResult*", "CommandResult*"),
+        Row(
+            "an argument that is sent once with its classes",
+            "Client.put_argument; Client.put_argument_async; "
+            "TaskView.put_argument; TaskView.put_argument_async",
+            "",
+            "Swift sends no classes",
+        ),
         Row("options of a function", "task*; TaskFunction*", "", "Swift has no decorators; use a view"),
         Row("a task as part of an argument", "", "RemoteTask.argument; TaskArgument", _TYPED),
     ],
@@ -157,6 +170,7 @@ ROWS: dict[str, list[Row]] = {
         Row("a call that is submitted later", "Node", "TaskNode; TaskNode(keywords); TaskNode.argument"),
         Row("options of a node", "", "TaskNode(options)", "Python: the options of `@task`"),
         Row("submitting a graph", "Client.compute; TaskView.compute", "Client.compute; TaskView.compute"),
+        Row("Dask's default scheduler", "Client.as_dask_default; TaskView.as_dask_default", "", _DASK),
         Row(
             "keeping a collection of Dask in the cluster",
             "Client.persist; Client.persist(optimize_graph); TaskView.persist; "
@@ -260,9 +274,10 @@ ROWS: dict[str, list[Row]] = {
         Row("copies of a large value", "options(replicas)", "TaskOptions.replicas"),
         Row(
             "cached results",
-            "options(cache)",
-            "",
-            "Compiled code cannot be hashed, so a Swift function calls `getOrCompute` of a cache",
+            "options(cache); options(cache_ttl); options(cache_refresh); "
+            "Client.clear_cached; TaskView.clear_cached",
+            "TaskFunction.cached*; Client.clearCached*",
+            "A Swift client caches Swift functions only",
         ),
         Row("priority", "options(priority)", "TaskOptions.priority"),
         Row("resources", "options(resources)", "TaskOptions.resources; TaskOptions.Resources*"),

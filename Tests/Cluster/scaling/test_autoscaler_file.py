@@ -9,6 +9,7 @@ import pytest
 from kit.cluster import BINARY, RELEASE, ROOT
 
 POOL = '[[pool]]\nname = "a"\nmax = 2\n'
+RAY = f'cluster = "c"\n{POOL}provider = "ray"\n'
 COMMAND = f'cluster = "c"\n{POOL}provider = "command"\nlist = ["true"]\nstop = ["true", "{{name}}"]\n'
 
 
@@ -37,6 +38,11 @@ COMMAND = f'cluster = "c"\n{POOL}provider = "command"\nlist = ["true"]\nstop = [
         (COMMAND + 'start = ["true", "x {arguments}"]', 8, "of its own"),
         (COMMAND + 'start = ["true"]', 8, "which node"),
         (COMMAND + 'start = ["true", "{arguments}"]', 2, "`connect` is missing"),
+        (RAY, 2, "address"),
+        (RAY + 'address = "127.0.0.1:1"', 6, "ray://HOST:10001"),
+        (RAY + 'address = "dask://127.0.0.1:1"', 6, "give ray://"),
+        (RAY + 'address = "ray://127.0.0.1:1?gpus=1"', 6, "keys of the pool"),
+        (RAY + 'address = "ray://127.0.0.1:1"\nworker_options = ["--fast"]', 5, "--fast"),
     ],
 )
 def test_a_mistake_is_refused_with_its_line(cluster, text, line, words):
@@ -59,7 +65,7 @@ def test_the_benchmark_replays_series_and_single_requests(tmp_path, titles, valu
 
 def test_the_examples_of_the_manual_are_valid_also_from_windows(tmp_path):
     # They only have to exist, because checking a file runs nothing.
-    for tool in ("ssh", "kubectl", "sbatch", "squeue", "scancel"):
+    for tool in ("ssh", "kubectl", "sbatch", "squeue", "scancel", "python3"):
         (tmp_path / tool).symlink_to("/bin/false")
     examples = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/deploy/scaling.md").read_text(), re.DOTALL)
     assert len(examples) >= 4

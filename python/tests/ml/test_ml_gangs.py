@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -99,6 +100,21 @@ def test_ranks_that_disagree_get_an_error(client, function, words):
         client.gang(function, size=2)
 
 
+def test_a_rank_that_has_returned_hangs_up(client):
+    def wait_for_the_first(rank):
+        if rank.index == 0:
+            server = socket.create_server((rank.host, rank.port))
+            rank.barrier()
+            # Libraries keep their connections in globals too.
+            sys.kept = server.accept()[0]
+            return sys.kept.sendall(b"last words")
+        rank.barrier()
+        raise EOFError(socket.create_connection((rank.host, rank.port)).makefile().read())
+
+    with pytest.raises(EOFError, match=r"(?s)last words.*rank 0 had already returned"):
+        client.gang(wait_for_the_first, size=2)
+
+
 def test_no_rank_starts_until_all_can(client, tmp_path):
     busy = client.submit(lambda: ((tmp_path / "busy").touch(), time.sleep(1000)))
     until((tmp_path / "busy").exists)
@@ -190,8 +206,8 @@ def test_a_gang_that_can_never_fit_is_refused(client, monkeypatch):
     ],
 )
 def test_the_room_on_a_worker(demand, places):
-    offers = [{"name": "cpu", "offered": 8000}, {"name": "gpu", "offered": 2000}]
-    node = {"slots": 8, "labels": "disk=ssd\nzone=a", "resources": offers}
+    offers, labels = {"cpu": 8, "gpu": 2}, {"disk": "ssd", "zone": "a"}
+    node = isthmus.NodeInfo("", "", "", "connected", "native", 8, 0, offers, labels, "3.12", [])
     assert _capacity.places_on(node, _capacity.Demand(*demand)) == places
 
 

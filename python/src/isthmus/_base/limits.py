@@ -275,6 +275,8 @@ LEASE_SECONDS_MAX: Final = 2_000_000.0
 #: How often a client that uses TCP asks libzmq for the state of the connection.
 MONITOR_SECONDS: Final = 0.1
 START_SECONDS: Final = 30.0
+#: Longer than the cluster waits for an engine that hosts its workers, so that it can say what is wrong.
+HOSTED_START_SECONDS: Final = 120.0
 #: The same for a cluster whose log contains an error. What it retries succeeds within this time, or never.
 START_WITH_ERROR_SECONDS: Final = 2.0
 #: How often this log is checked.
@@ -360,6 +362,10 @@ ANSWER_BYTES_KEPT_MAX: Final = 32 << 20
 ANSWER_OVERHEAD_BYTES: Final = 200
 #: How long `submit` waits to learn whether these results are still valid. After that, it submits a task.
 ANSWER_CHECK_SECONDS: Final = 0.05
+#: How long it answers for a function without asking an executor, which may be new and have other code.
+ANSWER_LEASE_SECONDS: Final = 1.0
+#: How often it looks whether the function's files were edited. No executor is replaced so fast.
+ANSWER_FILES_SECONDS: Final = 0.002
 
 #: The limits of the cache; `Sources/Features/CacheCore/Model/CacheLimits.swift` has their reasons.
 CACHES_MAX: Final = 256

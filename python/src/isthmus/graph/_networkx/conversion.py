@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import decimal
+import itertools
 import numbers
+import warnings
 from typing import Any
 
 import numpy as np
@@ -15,10 +18,13 @@ from .._clients import resolve
 from .._data import Floats
 from .._ids import column
 from .._kernels.building import Repeats
+from .._notes import GraphInputWarning
 from ..graph import Graph
 from .edges import Edges, store
 
 _NUMBERS = numbers.Real, decimal.Decimal, np.bool_
+#: A message names the attributes of the first so many edges. Looking at all would double the conversion.
+_EDGES_NAMED = 1000
 
 
 def from_networkx(
@@ -29,7 +35,7 @@ def from_networkx(
     Args:
         graph: a `Graph`, `DiGraph`, `MultiGraph` or `MultiDiGraph` of networkx.
         weight: the attribute with the weights, or None. If some edges have it, the others have the weight 1.
-            No other attribute is kept.
+            Edges keep no other. If none has it, any name but the default raises `ValueError`.
         repeats: what parallel edges with different weights become: "sum", "min", "max", "first" or "last".
         client: the client whose cluster keeps the graph. Default: the current one.
     """
@@ -42,7 +48,50 @@ def from_networkx(
     nodes, ids = _ordered(list(graph))
     edges = Edges(graph, nodes, weight)
     weights = _weights(edges)
-    return Graph(store(resolve(client), edges, weights, repeats, ids, nodes if ids is None else None))
+    if weights is None and weight is not None and len(edges.sources):
+        _report_missing(graph, weight)
+    stored = store(resolve(client), edges, weights, repeats, ids, nodes if ids is None else None)
+    if weights is not None:
+        stored.weight_name = weight
+    columns, others = _attributes(graph, nodes)
+    if columns:
+        stored.attributes = pa.table({"id": stored.ids.take(), **columns})
+    first = itertools.islice(graph.edges(data=True), _EDGES_NAMED)
+    unused = {name for *_, data in first for name in data} - {weight}
+    stored.notes = _left_out("nodes", others) + _left_out("edges", unused)
+    return Graph(stored)
+
+
+def _attributes(graph: Any, nodes: list[Any]) -> tuple[dict[str, pa.Array], set[Any]]:
+    """The attributes of the nodes that a column holds unchanged, and the names of the others."""
+    names = dict.fromkeys(name for _, data in graph.nodes(data=True) for name in data)
+    records, columns = [graph.nodes[node] for node in nodes] if names else [], {}
+    for name in (name for name in names if isinstance(name, str) and name != "id"):
+        values = [record.get(name) for record in records]
+        kinds = set(map(type, values)) - {type(None)}
+        if any(all(issubclass(kind, family) for kind in kinds) for family in (str, _NUMBERS)):
+            with contextlib.suppress(pa.ArrowException, OverflowError, TypeError, UnicodeError):
+                columns[name] = pa.array(values)
+    return columns, names.keys() - columns.keys()
+
+
+def _left_out(kind: str, names: set[Any]) -> tuple[str, ...]:
+    listed = ", ".join(sorted(map(repr, names)))
+    return (f"these attributes of the {kind} are not used: {listed}",) if names else ()
+
+
+def _report_missing(graph: Any, weight: Any) -> None:
+    """No edge has the attribute `weight`. Say which ones could have been meant."""
+    edges = itertools.islice(graph.edges(data=True), _EDGES_NAMED)
+    found = {name for *_, data in edges for name, value in data.items() if isinstance(value, _NUMBERS)}
+    problem = f"no edge has the attribute {weight!r}"
+    if found:
+        problem += f", but there are numbers in {', '.join(sorted(map(repr, found)))}"
+    problem += ": name the weights with weight=, or pass weight=None for a graph without them"
+    if weight != "weight":
+        raise ValueError(problem)
+    if found:
+        warnings.warn(problem, GraphInputWarning, stacklevel=3)
 
 
 def _ordered(nodes: list[Any]) -> tuple[list[Any], pa.Array | None]:

@@ -43,7 +43,7 @@ class Attempt:
         #: The errors by rank, in the order in which they were seen.
         self.failures: dict[int, BaseException] = {}
 
-    def prepare(self, job: list[Future[Any]], number: int) -> None:
+    def prepare(self, job: list[Any], number: int) -> None:
         """Everything that can fail before the function runs, so that all ranks begin it or none."""
         sites, saved = self._sites, self._checkpoints
         host, store_port, port = self._actors[0].listen(sites).result()
@@ -137,6 +137,10 @@ class Attempt:
     def cause(self) -> tuple[int, BaseException]:
         """A lost rank, because its peers then raise errors of their connections; otherwise the first."""
         return min(self.failures.items(), key=lambda failure: not isinstance(failure[1], LOSSES))
+
+    def returned(self) -> list[int]:
+        """The ranks that have a result."""
+        return sorted(self._results)
 
     def stop(self) -> None:
         """End all ranks. Their processes are not used again, whatever a library has left in them."""

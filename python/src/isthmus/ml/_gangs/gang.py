@@ -10,6 +10,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
+from isthmus import Future
+
 from .._capacity import WHOLE, Demand
 from .._crews import LOSSES, check_count
 from . import limits
@@ -17,7 +19,7 @@ from .attempt import Attempt, Checkpoints
 from .gathering import Gathering
 
 if TYPE_CHECKING:
-    from isthmus import Client, Future
+    from isthmus import Client
 
 #: The options of a view, besides those of `Demand`: for the actors, and for the call of the function.
 _OF_ACTORS: Final = ("spread", "priority", "grace")
@@ -71,9 +73,9 @@ class Gang:
         _check_call(function, args, kwargs)
         # Futures among the arguments get their slots first, and are never computed again behind the ranks.
         once = self._client.options(idempotent=False)
-        job: list[Future[Any]] = [once.put(function), once.put((args, kwargs))]
+        job = [once.put_argument(function), once.put_argument((args, kwargs))]
         for part in job:
-            if (unusable := part.exception()) is not None:
+            if isinstance(part, Future) and (unusable := part.exception()) is not None:
                 raise unusable
         options = {"name": getattr(function, "__name__", "gang")} | self._of_runs
         for number in itertools.count(1):
@@ -98,11 +100,16 @@ class Gang:
         ]
         if isinstance(error, LOSSES):
             notes.append("its process or worker was lost; gang(..., restarts=N) starts all ranks again")
+        elif returned := attempt.returned():
+            notes.append(
+                f"rank {returned[0]} had already returned. If this one was waiting for it, give all ranks "
+                "the same number of steps"
+            )
         # This is `add_note`, which Python 3.10 lacks.
         vars(error).setdefault("__notes__", []).extend(notes)
         raise error
 
-    def _start(self, job: list[Future[Any]], number: int) -> Attempt:
+    def _start(self, job: list[Any], number: int) -> Attempt:
         false_starts = 0
         while True:
             attempt = None

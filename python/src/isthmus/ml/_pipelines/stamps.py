@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
+import logging
 import os
 import stat
+import types
 from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 from typing import Any, Final
@@ -14,26 +16,56 @@ from .limits import HASHED_FILE_BYTES_MAX
 from .steps import Step
 
 _PLAIN: Final = frozenset({int, float, bool, str, bytes, type(None)})
+#: Their attributes lead to the whole program.
+_SHARED: Final = (type, types.ModuleType, logging.Logger)
+
+
+class Files:
+    """The files that a step reads. As an argument, they count as the executor of the step sees them."""
+
+    def __init__(self, step: Step, parameters: Iterable[Any], own: Path) -> None:
+        self.paths = (*step.files, *(one for one in _objects(parameters) if isinstance(one, Path)))
+        self._own = own
+
+    def states(self) -> tuple[str | None, ...]:
+        """On this machine. None stands for a file that cannot be seen."""
+        return tuple(_state(path, self._own) for path in self.paths)
+
+    __isthmus_key__ = states
 
 
 def stamp_of(step: Step, parameters: Iterable[Any], own: Path) -> tuple[Any, ...]:
     """Empty if there is nothing to add. `own` is the pipeline's directory, which each run changes."""
-    for path in step.files:
-        if not path.exists():
-            raise FileNotFoundError(f"the step {step.name!r} depends on {path}, which does not exist")
-    states = [_state(path, own) for path in (*step.files, *_paths(parameters))]
+    states = Files(step, parameters, own).states()
     return () if step.version is None and not states else (step.version, *states)
 
 
 def files_in(value: Any, own: Path) -> tuple[tuple[str | None, ...], bool]:
     """The states of the paths in a step's value, and whether it has a frame that will read files later."""
-    leaves = list(_leaves([value], set()))
+    leaves = _objects([value])
     is_lazy = any(type(leaf).__name__ == "LazyFrame" for leaf in leaves)
     return tuple(_state(leaf, own) for leaf in leaves if isinstance(leaf, Path)), is_lazy
 
 
-def _paths(parameters: Iterable[Any]) -> Iterator[Path]:
-    return (leaf for leaf in _leaves(list(parameters), set()) if isinstance(leaf, Path))
+def _objects(values: Iterable[Any]) -> list[Any]:
+    """Also those in the attributes of objects, such as settings."""
+    seen: set[int] = set()
+    due = list(_leaves(list(values), seen))
+    for leaf in due:
+        if not isinstance(leaf, Path) and _is_record(leaf):
+            due += _leaves([vars(leaf)], seen)
+    return due
+
+
+def _is_record(value: Any) -> bool:
+    kind = type(value)
+    if (
+        issubclass(kind, _SHARED)
+        or hasattr(kind, "__isthmus_key__")
+        or kind.__module__.startswith("isthmus.")
+    ):
+        return False
+    return type(getattr(value, "__dict__", None)) is dict
 
 
 def _leaves(items: Collection[Any], seen: set[int]) -> Iterator[Any]:
@@ -42,7 +74,7 @@ def _leaves(items: Collection[Any], seen: set[int]) -> Iterator[Any]:
         return
     for item in items:
         if isinstance(item, (dict, list, tuple)):
-            inner = item.values() if isinstance(item, dict) else item
+            inner: Any = [*item.values(), *item] if isinstance(item, dict) else item
         elif isinstance(item, (set, frozenset)):
             inner = sorted(one for one in item if isinstance(one, Path))
         elif dataclasses.is_dataclass(item) and not isinstance(item, type):
@@ -63,7 +95,6 @@ def _state(path: Path, own: Path) -> str | None:
         if stat.S_ISREG(found.st_mode) and found.st_size <= HASHED_FILE_BYTES_MAX:
             return hashlib.sha256(path.read_bytes()).hexdigest()
     except OSError:
-        # It may exist only on the workers.
         return None
     return _facts(found)
 
