@@ -123,7 +123,7 @@ CASES = {
     "timeout": ("stops", {"timeout": 0.02, "grace": 30}),
     "deadline": ("stops", {"deadline": 0.02}),
     "cache": ("runs once", {"cache": True}),
-    "directory": ("runs once", {"cache": "results"}),
+    "directory": ("runs once", {"cache": "results", "cache_ttl": 3600, "cache_refresh": False}),
     "resources": ("is placed", {"resources": {"licence": 1}}),
     "affinity": ("is placed", {"affinity": {"zone": "b"}}),
     "anti_affinity": ("is placed", {"anti_affinity": {"zone": "a"}}),
@@ -132,7 +132,7 @@ CASES = {
     "kind": ("runs", {"kind": "io", "fallback": False}),
 }
 FAILURES = KeyError, RuntimeError, isthmus.TaskTimeout, isthmus.DeadlineExceeded, isthmus.DependencyFailed
-REFUSED = {serve: {"cache"}, schedule: {"cache"}, stream: {"cache"}, actor: {"cache", "kind"}}
+REFUSED = {serve: {"cache"}, schedule: {"cache"}, stream: {"cache"}, actor: {"cache", "fallback"}}
 COMBINATIONS = [
     pytest.param(way, CASES[case][0], MODES[mode] | CASES[case][1], id=f"{way.__name__}-{mode}-{case}")
     for way, mode, case in itertools.product(WAYS, MODES, CASES)

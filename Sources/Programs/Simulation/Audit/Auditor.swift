@@ -53,6 +53,8 @@ final class Auditor {
         /// The attempt whose value is passed on to the current one.
         var predecessor: AttemptID?
         var mayHaveStarted = false
+        /// Whether its latest attempt has reached a worker.
+        var hasArrived = false
         var startReported = false
         var startReportedAt = Instant.origin
         /// Whether the client was told that the task is running.

@@ -118,10 +118,21 @@ extension Auditor {
             task.startReported = false
             task.startSeen = false
             task.sentAt = world.now
-            task.mayHaveStarted = true
+            (task.mayHaveStarted, task.hasArrived) = (true, false)
             task.dispatchesSent += 1
         }
         world.referee?.placed(id, on: worker.node)
+    }
+
+    /// An attempt that was written to a closed connection may be replaced, if it really never arrives.
+    func assignArrived(_ attempt: AttemptID) {
+        _ = update(attempt.task) { task in
+            if attempt.number == task.attempt {
+                task.hasArrived = true
+            } else if !task.spec.isIdempotent {
+                complain("it is not idempotent, and arrives after it has left again", attempt.task)
+            }
+        }
     }
 
     func checkDeparture(_ assignment: Assignment, _ task: Task) {
@@ -142,7 +153,9 @@ extension Auditor {
         if hasExpired(task, at: instant) { complain("an attempt leaves after its deadline", id) }
         checkBackoff(task, id)
         guard !task.spec.isIdempotent else { return }
-        if task.mayHaveStarted { complain("it is not idempotent, may have started, and leaves again", id) }
+        if task.mayHaveStarted, task.hasArrived {
+            complain("it is not idempotent, may have started, and leaves again", id)
+        }
         if task.dispatchesStored <= task.dispatchesSent {
             complain("it is not idempotent and leaves before its dispatch is in the store", id)
         }

@@ -312,6 +312,7 @@ final class WorkerNode: Node {
     }
 
     private func assign(_ sent: Assignment) {
+        world.auditor.assignArrived(sent.attempt)
         guard var assignment = resolved(sent) else { return }
         assignment.holder = connector?.id
         if broken.contains(assignment.attempt.task.session), assignment.spec.kind == .python {
