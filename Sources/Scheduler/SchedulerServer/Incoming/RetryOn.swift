@@ -13,7 +13,8 @@ extension SchedulerLoop {
     ) -> Bool {
         guard head.status == .exception, tasks.holds(task) else { return true }
         let entry = tasks[task]
-        guard let client = peers.client(entry.client) else { return true }
+        // A late report may be about a task that has ended, and has released its function.
+        guard entry.isCharged, let client = peers.client(entry.client) else { return true }
         let wanted = client.options.usable(entry.options).retryOn
         if wanted.isEmpty { return true }
         var names = Self.exceptionNames(of: StoredRecord(record, of: frame))

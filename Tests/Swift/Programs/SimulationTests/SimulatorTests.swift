@@ -52,6 +52,7 @@ import Testing
         (UInt64(1_064), 5), (1_682, 5), (2_222, 8), (200_655, 8), (900_172, 8), (900_437, 8), (901_600, 8),
         (5_208, 5), (7_694, 5), (8_526, 5), (8_822, 5), (9_789, 5), (11_524, 8), (460_241_423_452_674, 8),
         (1_083, 8), (7_426, 8), (3_002_748, 8), (3_003_182, 8), (35, 8), (4_000_756, 8), (1_000_023, 5),
+        (719, 5), (1_763, 5),
     ])
     func guaranteesHoldForSeedsThatFailed(_ seed: UInt64, nodes: Int) {
         let result = Simulator.run(SimulationOptions(seed: seed, nodes: nodes, faults: .heavy))
