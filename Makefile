@@ -51,6 +51,7 @@ test-celery: setup-tests build ## run Celery's own integration tests on Isthmus
 	@.venv/bin/python dev/celery_suite/run.py
 
 test-long: test-samples test-oldest test-celery fuzz soak mutants simulate ## also the four campaigns below, and all of Dask's tests (three hours)
+	@LONG=1 dev/test.sh
 	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 python/tests/dask/test_dask.py
 	@ISTHMUS_EDIT_SEEDS=60 .venv/bin/python -m pytest -q python/tests/cache/test_cached_tasks_random_edits.py
 

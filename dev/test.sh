@@ -4,6 +4,7 @@
 #
 #   PART=NAME     only this part of Tests/parts.txt; `dev/test.sh --check-part` only checks the name
 #   SHUFFLE=SEED  shuffle the Python files, and the tests in each
+#   LONG=1        the Python tests with the marker `long`, in place of all others
 #   JOBS=N        the number of pytest's runners (default: two for each core, at most 12)
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
@@ -25,6 +26,8 @@ if [ -n "${PART:-}" ]; then
     done
 fi
 [ "${1:-}" != --check-part ] || exit 0
+length="not long"
+[ -z "${LONG:-}" ] || length=long suites=()
 
 logs=.build/test-logs
 rm -rf "$logs" && mkdir -p "$logs"
@@ -68,13 +71,13 @@ if [ ${#suites[@]} != 0 ]; then
 fi
 # First Ray, which gives up if its agents need over 15 s to start. Two of them would also pick the same ports.
 if [ "${PART:-engines}" = engines ]; then
-    step python-ray "${pytest[@]}" -m starts_ray bridge/tests/backends "$@"
+    step python-ray "${pytest[@]}" -m "starts_ray and $length" bridge/tests/backends "$@"
 fi
 
 # Then what load does no harm.
 timed=()
 if [ ${#paths[@]} != 0 ]; then
-    step python "${pytest[@]}" -n "$jobs" -m "not timing and not starts_ray" "${paths[@]}" "$@"
+    step python "${pytest[@]}" -n "$jobs" -m "not timing and not starts_ray and $length" "${paths[@]}" "$@"
     # To collect the other files again would take longer than many a part.
     mapfile -t timed < <(grep -rlE --include 'test_*.py' 'mark\.timing' "${paths[@]}" | sort)
 fi
@@ -85,7 +88,7 @@ if [ ${#suites[@]} != 0 ]; then
     step swift-timing "${swift[@]}" --filter "^(?!$clockless)$chosen" >/dev/null &
 fi
 if [ ${#timed[@]} != 0 ]; then
-    step python-timing "${pytest[@]}" -n $(((jobs + 1) / 2)) -m timing "${timed[@]}" "$@"
+    step python-timing "${pytest[@]}" -n $(((jobs + 1) / 2)) -m "timing and $length" "${timed[@]}" "$@"
 fi
 wait
 

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from kit.cluster import Cluster
 from kit.hosts import second_host  # noqa: F401
+from kit.lab import lab  # noqa: F401
 from kit.redis_server import RedisServer
 
 #: With a shorter lease, a busy machine can make a healthy process look dead.

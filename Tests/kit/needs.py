@@ -70,6 +70,10 @@ NEEDS = {
     "ipv6": Need(
         lambda: _works("grep", "-qw", "lo", "/proc/net/if_inet6"), "enable IPv6 on the loopback device"
     ),
+    "machines": Need(
+        lambda: _works("unshare", "-rmnuipTf", "--mount-proc", "hostname", "other"),
+        "use Linux 5.6 or later, with user namespaces (`unshare -rmnuipTf --mount-proc true`)",
+    ),
     # Ubuntu lets a user make a namespace, but do nothing in it.
     "namespaces": Need(
         lambda: _works("unshare", "-rmn", "mount", "-t", "tmpfs", "none", "/tmp"),
