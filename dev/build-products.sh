@@ -6,7 +6,7 @@
 #   dev/build-products.sh --all          also the Swift tests
 #
 # DEBUG_INFO=dwarf adds debug information, and ISTHMUS_BUILD_FLAGS other flags. After a change of either,
-# everything is compiled again.
+# everything is compiled again. PRECOMPILE_HEADERS=1 shortens a first build.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -19,7 +19,8 @@ installed=(isthmus isthmus-executor isthmus-simulator isthmus-kernels)
 [ $# -gt 0 ] || set -- "${installed[@]}"
 if [ "$1" = --all ] || [ "$1" = --programs ]; then
     mapfile -d '' others < <(grep -Pzo '\.executableTarget\(\s*name: "\K\w+' Package.swift)
-    [ "$1" = --programs ] || others+=(isthmusPackageTests)
+    # The tests come second. They need most of the remaining modules, which then compile side by side.
+    [ "$1" = --programs ] || installed=(isthmus isthmusPackageTests "${installed[@]:1}")
     set -- "${installed[@]}" isthmus-local "${others[@]}"
 fi
 if [ ! -e ".build/release/$1" ]; then
@@ -37,7 +38,21 @@ state() { { echo "$inputs" && listing Package.resolved .build/release/ -maxdepth
 stamp=.build/release/stamps/products
 [ "$(state)" != "$(cat "$stamp" 2>/dev/null)" ] || exit 0
 
+# The two copies of BoringSSL spend nearly half of their time on these headers. This is not the default,
+# because it fails unless the flags are those that SwiftPM and the dependencies choose.
+headers=()
+if [ -n "${PRECOMPILE_HEADERS:-}" ]; then
+    header=$PWD/.build/standard.h
+    headers=(-Xcxx -include-pch -Xcxx "$header.pch")
+    if [ ! -e "$header.pch" ]; then
+        mkdir -p .build
+        printf '#include <%s>\n' algorithm array atomic cstdlib memory optional string_view utility >"$header"
+        "$(dirname "$(command -v swift)")/clang" -x c++-header -std=c++17 -O2 -fblocks -fPIC \
+            -fpch-instantiate-templates "$header" -o "$header.pch"
+    fi
+fi
+
 # Without --product, Swift also builds the tools of all plugins of the dependencies, among them protoc.
-for product in "$@"; do build --product "$product"; done
+for product in "$@"; do build "${headers[@]}" --product "$product"; done
 # The flags may name another build folder.
 if [ ${#flags[@]} = 0 ] && [ -d .build/release ]; then mkdir -p "${stamp%/*}" && state >"$stamp"; fi
