@@ -1,7 +1,7 @@
 # The commands for working with this repository. `make` without arguments lists them.
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-tests demo build quick check test test-long docs fuzz simulate soak mutants bench \
-	test-samples test-oldest test-celery setup-bench wheel proto clean
+	test-samples test-oldest test-celery setup-bench wheel client-wheel proto clean
 # Swift uses all cores by itself, and tests with real clocks should not compete with a build.
 .NOTPARALLEL:
 
@@ -80,6 +80,9 @@ bench: setup-bench ## measure beside the peers, and write docs/performance.md (2
 
 wheel: setup-tests build ## build a wheel for other machines in dist/, which includes the libraries that it needs
 	@dev/wheel.sh
+
+client-wheel: ## build a pure wheel in dist/, a client for a cluster on other machines; needs no Swift
+	@ISTHMUS_CLIENT_ONLY=1 $(or $(PYTHON),python3) -m pip wheel --no-deps --wheel-dir dist .
 
 proto: ## regenerate the gRPC code from the .proto files
 	@dev/generate-protos.sh

@@ -25,7 +25,7 @@ done
 ISTHMUS_BUNDLED_LICENSES="$work/licenses" "$python" -m hatchling build -t wheel -d "$work/plain" >/dev/null
 
 mkdir -p "$out"
-rm -f "$out"/isthmus-*.whl
+rm -f "$out"/isthmus-*linux*.whl
 # auditwheel needs patchelf, which is installed in .venv.
 if ! PATH="$PWD/.venv/bin:$PATH" LD_LIBRARY_PATH="$work/libraries" \
     "$python" -m auditwheel repair --plat "manylinux_${glibc/./_}_$(uname -m)" --only-plat \
@@ -38,5 +38,5 @@ if ! PATH="$PWD/.venv/bin:$PATH" LD_LIBRARY_PATH="$work/libraries" \
     fi
     exit 1
 fi
-"$python" -m auditwheel show "$out"/isthmus-*.whl
-say "$(ls "$out"/isthmus-*.whl)"
+"$python" -m auditwheel show "$out"/isthmus-*linux*.whl
+say "$(ls "$out"/isthmus-*linux*.whl)"

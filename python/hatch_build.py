@@ -22,12 +22,15 @@ REPOSITORY = Path(__file__).resolve().parent.parent
 
 
 class BinariesHook(BuildHookInterface):  # type: ignore[type-arg]
-    """Adds the executables. The build fails without them, since the client could not start a cluster."""
+    """Adds the executables. The build fails without them, unless it is meant to make only a client."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Called by hatchling before it collects the files."""
         if version == "editable":
             self.link_the_build()
+            return
+        if executables.is_client_only():
+            print("This wheel is only a client for a cluster on other machines.", file=sys.stderr)
             return
         try:
             paths = executables.provide(REPOSITORY)

@@ -17,7 +17,8 @@ OLDEST_SWIFT = (6, 3)
 
 _OTHER_WAYS = (
     "Without Swift, install a wheel that `make wheel` has built on another machine, or set ISTHMUS_BINARY to "
-    f"an `isthmus` that has {' and '.join(NAMES[1:])} beside it."
+    f"an `isthmus` that has {' and '.join(NAMES[1:])} beside it. If the cluster is on other machines, "
+    "ISTHMUS_CLIENT_ONLY=1 installs a client without executables."
 )
 _GET_SWIFT = (
     f"Install Swift {OLDEST_SWIFT[0]}.{OLDEST_SWIFT[1]} or later from https://swift.org/install, put `swift` "
@@ -31,10 +32,13 @@ class BuildError(Exception):
     """The wheel cannot be built. The message says what to do."""
 
 
+def is_client_only() -> bool:
+    """Whether to make a pure wheel. The executables exist only for Linux."""
+    return os.environ.get("ISTHMUS_CLIENT_ONLY", "") not in {"", "0"} or sys.platform != "linux"
+
+
 def provide(repository: Path) -> list[Path]:
     """The executables: those that ISTHMUS_BINARY names, else a build of the repository."""
-    if sys.platform != "linux":
-        raise BuildError("Isthmus runs only on Linux.")
     if named := os.environ.get("ISTHMUS_BINARY"):
         paths = [Path(named), *(Path(named).resolve().with_name(name) for name in NAMES[1:])]
         if missing := _missing(paths):

@@ -7,7 +7,12 @@ from __future__ import annotations
 
 import os
 
-__all__ = ["cpus", "memory_bytes"]
+__all__ = ["cores", "cpus", "memory_bytes"]
+
+
+def cores() -> int:
+    """The processors that this process may run on. A client's system may not be Linux."""
+    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
 def cpus(root: str = "") -> int:
@@ -15,7 +20,7 @@ def cpus(root: str = "") -> int:
 
     `root` is the folder that contains `proc` and `sys`.
     """
-    count = len(os.sched_getaffinity(0))
+    count = cores()
     for folder in _groups(root, "cpu"):
         words = _words(f"{folder}/cpu.max") or [
             *_words(f"{folder}/cpu.cfs_quota_us"),

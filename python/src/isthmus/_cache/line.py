@@ -19,6 +19,9 @@ _ANCILLARY_BYTES: Final = socket.CMSG_SPACE(4)
 _CREDENTIALS: Final = struct.Struct("iII")
 #: All users that a user namespace does not map appear under this id.
 _UNMAPPED_USER: Final = 65534
+# Only Linux has these.
+_PEER_CREDENTIALS: Final[int] = getattr(socket, "SO_PEERCRED", 0)
+_CLOSE_ON_EXEC: Final[int] = getattr(socket, "MSG_CMSG_CLOEXEC", 0)
 
 #: A line, the poll events that it waits for, and for how many seconds.
 LineWait: TypeAlias = tuple["Line", int, float]
@@ -31,6 +34,8 @@ class Line:
     """Raises `OSError` unless the node is on this machine, and belongs to this user."""
 
     def __init__(self, node: int) -> None:
+        if not _PEER_CREDENTIALS:
+            raise OSError("workers run only on Linux")
         self.node = node
         #: The node's shared counters, which guard near copies. They come before the first reply.
         self.counters: memoryview | None = None
@@ -39,7 +44,7 @@ class Line:
             self.socket.setblocking(False)
             self.socket.connect(f"\0isthmus-cache-{node}")
             # Any process can take an abstract name, and values may be pickles.
-            credentials = self.socket.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
+            credentials = self.socket.getsockopt(socket.SOL_SOCKET, _PEER_CREDENTIALS, _CREDENTIALS.size)
             user = _CREDENTIALS.unpack(credentials)[1]
             if user != os.geteuid() or user == _UNMAPPED_USER:
                 raise PermissionError(f"the node belongs to the user {user}")
@@ -72,9 +77,7 @@ class Line:
                         return None
         reader = None
         while (yield self, select.POLLIN, patience):
-            data, ancillary, flags, _ = self.socket.recvmsg(
-                _READ_BYTES, _ANCILLARY_BYTES, socket.MSG_CMSG_CLOEXEC
-            )
+            data, ancillary, flags, _ = self.socket.recvmsg(_READ_BYTES, _ANCILLARY_BYTES, _CLOSE_ON_EXEC)
             if not data:
                 raise ConnectionResetError("the worker has ended")
             if flags & socket.MSG_CTRUNC:

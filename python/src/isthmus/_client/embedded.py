@@ -61,8 +61,9 @@ def find_binary() -> Path:
     if on_path and Path(on_path).resolve() != Path(sys.prefix, "bin", "isthmus").resolve():
         return Path(on_path)
     raise ClusterError(
-        "the executable `isthmus` is missing: run `make build` in the repository and install the package "
-        "again with `pip install ./python`, or set ISTHMUS_BINARY to its path"
+        "the executable `isthmus` is missing, so this installation can only connect to a cluster: "
+        'Client("tcp://HOST:PORT", keys=...). To start one, which needs Linux, run `make build` in the '
+        "repository and install the package again with `pip install ./python`, or set ISTHMUS_BINARY"
     )
 
 

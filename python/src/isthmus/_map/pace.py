@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from typing import Any, Final
+
+from isthmus_bridge.runtime.machine import cores
 
 from .._base import limits
 from .._ledger import is_unfetched, size_of
@@ -49,7 +50,7 @@ class Pace:
     ) -> None:
         self.fixed = fixed
         self.remaining = remaining
-        self.slots = slots or len(os.sched_getaffinity(0))
+        self.slots = slots or cores()
         self.length = fixed or 1
         self.chunks = _PROBES_PER_SLOT * self.slots
         self.chunks_min = _CHUNKS_PER_SLOT_MIN * self.slots

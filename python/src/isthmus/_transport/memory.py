@@ -26,6 +26,7 @@ def allocate(size: int) -> memoryview:
     except OSError as error:
         raise MemoryError(str(error)) from error
     # This is only a hint. It has no effect if the system has no huge pages.
-    with contextlib.suppress(OSError, AttributeError):
-        pages.madvise(mmap.MADV_HUGEPAGE)
+    if hasattr(mmap, "MADV_HUGEPAGE"):
+        with contextlib.suppress(OSError):
+            pages.madvise(mmap.MADV_HUGEPAGE)
     return memoryview(pages)[:size]

@@ -14,11 +14,15 @@ import mmap
 import os
 import resource
 import select
+import sys
 from collections.abc import Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from .._base import limits
 from .._protocol.wire import Bytes
+
+if TYPE_CHECKING:
+    from _typeshed import HasFileno
 
 # Constants of Linux, which not every build of Python has.
 _ADD_SEALS, _GET_SEALS, _SEALS = 1033, 1034, 0b1111
@@ -28,6 +32,7 @@ _POPULATE_READ, _COLLAPSE = 22, 25
 _HUGE_PAGE = 2 << 20
 
 _libc: Final = ctypes.CDLL(None, use_errno=True)
+_HAS_SEGMENTS: Final = hasattr(_libc, "memfd_create") and hasattr(select, "epoll")
 _mmap: Final = _libc.mmap
 _mmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_long]
 _mmap.restype = ctypes.c_void_p
@@ -40,14 +45,14 @@ class _Shared(mmap.mmap):
     """The mapping of a segment that this process has made, and can pass on."""
 
     #: Only closes the descriptor when it is freed. A `__del__` would swallow a Ctrl-C, and a file would warn.
-    owner: select.epoll
+    owner: HasFileno
     #: The size of the segment in bytes.
     count: int
 
 
 def snapshot(data: Bytes) -> Bytes:
     """A copy that never changes. It is in a segment if it is large, unless the system refuses."""
-    if len(data) < limits.SEGMENT_BYTES_MIN or not hasattr(_libc, "memfd_create"):
+    if len(data) < limits.SEGMENT_BYTES_MIN or not _HAS_SEGMENTS:
         return bytes(data)
     if isinstance(data, memoryview) and descriptor_of(data) is not None:
         return data
@@ -56,7 +61,7 @@ def snapshot(data: Bytes) -> Bytes:
 
 def joined(pieces: Sequence[Bytes]) -> Bytes:
     """The `snapshot` of large bytes that are in pieces."""
-    if hasattr(_libc, "memfd_create"):
+    if _HAS_SEGMENTS:
         with contextlib.suppress(OSError):
             return _create([memoryview(piece) for piece in pieces])
     return b"".join(pieces)
@@ -70,7 +75,8 @@ def _create(pieces: list[memoryview]) -> memoryview:
     file = _libc.memfd_create(b"isthmus-value", _CLOSE_ON_EXEC | _ALLOW_SEALING)
     if file < 0:
         raise OSError(ctypes.get_errno(), "a segment cannot be created")
-    pages.owner = select.epoll.fromfd(file)
+    if sys.platform == "linux":
+        pages.owner = select.epoll.fromfd(file)
     # A new descriptor has the lowest free number.
     if file >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] // limits.SEGMENT_DESCRIPTOR_SHARE:
         raise OSError("the program needs the remaining descriptors")

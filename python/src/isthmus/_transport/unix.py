@@ -30,7 +30,7 @@ _OWN_MEMORY_BYTES: Final = 32 << 10
 _BUFFERS_PER_SEND: Final = 512
 _DESCRIPTOR: Final = struct.Struct("i")
 _CONTROL_BYTES: Final = sockets.CMSG_LEN(_DESCRIPTOR.size)
-_CLOSE_ON_EXEC, _TRUNCATED = int(sockets.MSG_CMSG_CLOEXEC), int(sockets.MSG_CTRUNC)
+_CLOSE_ON_EXEC, _TRUNCATED = int(getattr(sockets, "MSG_CMSG_CLOEXEC", 0)), int(sockets.MSG_CTRUNC)
 #: Messages below this size have a header of two bytes: flags and length.
 _SHORT: Final = 256
 _SHORT_HEADS: Final = [bytes((0, size)) for size in range(_SHORT)]

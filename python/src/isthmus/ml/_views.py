@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import os
 import time
 import weakref
 from typing import Any, Final
 
 import isthmus
+from isthmus_bridge.runtime.machine import cores
 
 from ._capacity import Demand, capacity
 
@@ -42,6 +42,6 @@ def estimated_slots(view: Any) -> int:
     until, slots = _counts.get(client, (0.0, 0))
     if time.monotonic() >= until:
         # One of the stores is the scheduler's.
-        slots = capacity(client, Demand()) or max(len(client.memory()) - 1, 1) * len(os.sched_getaffinity(0))
+        slots = capacity(client, Demand()) or max(len(client.memory()) - 1, 1) * cores()
         _counts[client] = time.monotonic() + COUNT_SECONDS, slots
     return slots

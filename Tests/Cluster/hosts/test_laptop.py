@@ -1,0 +1,71 @@
+"""The guides' examples run from a laptop that has the pure wheel, and reaches only the scheduler's port."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+
+import pytest
+from kit.cluster import ROOT, SUPPORT
+from kit.lab import connect, open_lab
+
+import isthmus
+
+GUIDES = [page for page in sorted((ROOT / "docs/guides").glob("*.md")) if "\n>>> " in page.read_text()]
+
+
+@pytest.fixture(scope="module")
+def laptop():
+    with open_lab() as lab:
+        lab.cluster("w1", "w2")
+        laptop = lab["laptop"]
+        pip = [sys.executable, "-m", "pip", "install", "--no-deps", "--no-index", "--no-build-isolation"]
+        command = [*pip, "--no-compile", "--target", laptop.disk / "site", ROOT]
+        subprocess.run(command, env=os.environ | {"ISTHMUS_CLIENT_ONLY": "1", "PATH": ""}, check=True)
+        (laptop.disk / "site/sitecustomize.py").write_text((SUPPORT / "like_a_mac.py").read_text())
+        del laptop.environment["ISTHMUS_BINARY"]
+        laptop.environment |= {"PYTHONPATH": "/tmp/site", "PATH": f"/tmp/site/bin:{os.defpath}"}
+        yield laptop
+
+
+def test_the_wheel_is_pure_and_says_that_it_starts_no_cluster(laptop):
+    def program():
+        try:
+            isthmus.Client()
+        except isthmus.ClusterError as error:
+            return isthmus.__file__, hasattr(os, "eventfd"), str(error)
+
+    (wheel,) = laptop.disk.glob("site/isthmus-*.dist-info/WHEEL")
+    assert "Tag: py3-none-any" in wheel.read_text()
+    file, has_eventfd, refusal = laptop.call(program).result()
+    assert (file, has_eventfd) == ("/tmp/site/isthmus/__init__.py", False)
+    assert "can only connect to a cluster" in refusal
+
+
+def test_large_values_travel_both_ways(laptop):
+    def program():
+        import numpy as np
+
+        with connect() as client:
+            cache = client.cache("large")
+            cache["ones"] = np.ones(1 << 20)
+            return int(client.submit(np.negative, client.put(cache["ones"])).result().sum())
+
+    assert laptop.call(program).result() == -(1 << 20)
+
+
+@pytest.mark.parametrize("page", GUIDES, ids=lambda page: page.stem)
+def test_the_examples_of_a_guide(laptop, page):
+    def program(text):
+        import doctest
+        import re
+
+        text = re.sub(r"(?m)^```.*", "", text).replace("isthmus.Client(slots=1, ", "connect(")
+        with connect() as client:
+            names = {"__name__": "__main__", "isthmus": isthmus, "client": client, "connect": connect}
+            examples = doctest.DocTestParser().get_doctest(text, names, "guide", None, 0)
+            return tuple(doctest.DocTestRunner(optionflags=doctest.IGNORE_EXCEPTION_DETAIL).run(examples))
+
+    running = laptop.call(program, page.read_text())
+    assert running.result() == (0, page.read_text().count("\n>>> ")), running.log
