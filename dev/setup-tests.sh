@@ -48,8 +48,8 @@ if [ ! -d .venv/slurm ] && has apt-get dpkg; then optional slurm download dev/un
 # Installing Debian's Prometheus would start a system service that listens on all addresses, so it is only
 # unpacked. Newer releases have promtool in a package of its own.
 unpack() (
-    say "Unpacking Debian's $1 into .venv/prometheus"
-    cd .venv/prometheus &&
+    say "Unpacking Debian's $1 into .venv/$2"
+    cd ".venv/$2" &&
         apt-get download -qq "$1" 2>/dev/null && dpkg-deb --extract "$1"_*.deb . && rm "$1"_*.deb
 )
 mkdir -p .venv/prometheus/usr/bin
@@ -58,9 +58,19 @@ for tool in prometheus promtool; do
     if path=$(command -v "$tool"); then
         ln -sf "$path" .venv/prometheus/usr/bin/
     elif has apt-get dpkg-deb; then
-        optional "$tool" download unpack "$tool"
+        optional "$tool" download unpack "$tool" prometheus
     fi
 done
+
+# The same holds for nginx.
+if [ ! -x .venv/nginx/usr/sbin/nginx ]; then
+    mkdir -p .venv/nginx/usr/sbin
+    if path=$(command -v nginx || command -v /usr/sbin/nginx); then
+        ln -sf "$path" .venv/nginx/usr/sbin/
+    elif has apt-get dpkg-deb; then
+        optional nginx download unpack nginx nginx
+    fi
+fi
 
 # Packages that other tests must not see
 
@@ -70,6 +80,10 @@ install_torch() {
     pip_install --no-deps --no-compile --target .venv/torch torch==2.13.0+cpu 2>/dev/null
 }
 [ -d .venv/torch/torch ] || optional PyTorch install_torch
+
+# It brings aiohttp and prometheus-client, with which Ray and Dask behave differently.
+[ -d .venv/jupyter/jupyter_server_proxy ] || optional jupyter \
+    pip_install --no-compile --target .venv/jupyter jupyter-server==2.21.3 jupyter-server-proxy==4.6.1
 
 # The oldest release that is supported, and the newest.
 for release in 3.0.0 3.1.3; do

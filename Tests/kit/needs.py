@@ -70,6 +70,7 @@ NEEDS = {
     "ipv6": Need(
         lambda: _works("grep", "-qw", "lo", "/proc/net/if_inet6"), "enable IPv6 on the loopback device"
     ),
+    "jupyter": _files("jupyter/jupyter_server_proxy", _RETRY),
     "machines": Need(
         lambda: _works("unshare", "-rmnuipTf", "--mount-proc", "hostname", "other"),
         "use Linux 5.6 or later, with user namespaces (`unshare -rmnuipTf --mount-proc true`)",
@@ -80,6 +81,7 @@ NEEDS = {
         "use a machine or container that allows user namespaces (`unshare -rmn true`)",
     ),
     "nftables": _programs("nftables", "nft"),
+    "nginx": Need(lambda: _works(VENV / "nginx/usr/sbin/nginx", "-v"), f"install nginx, and {_RETRY}"),
     "openssl": _programs("openssl", "openssl"),
     "prometheus": Need(
         lambda: all((VENV / "prometheus/usr/bin" / name).exists() for name in ("prometheus", "promtool")),
