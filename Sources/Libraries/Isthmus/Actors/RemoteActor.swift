@@ -117,7 +117,7 @@ public struct RemoteActor: Sendable {
         guard options.isIdempotent || options.retries.count == 0 else {
             throw .invalidOptions("a retry repeats a call of the actor: allow that with repeatsCalls")
         }
-        options.name = options.name ?? about.type
+        options.name = options.name ?? "\(about.type).\(method)"
         return MethodSubmission(function: about.dispatcher, method: method, options: options)
     }
 }

@@ -40,7 +40,7 @@ class ActorMethod:
     def __call__(self, /, *args: Any, **kwargs: Any) -> Future[Any]:
         """Call the method, after the earlier calls of this client. Arguments are as for `Client.submit`."""
         target = self._target
-        future: Future[Any] = target.view().submit(target.function, self._method, *args, **kwargs)
+        future: Future[Any] = target.view(self._method).submit(target.function, self._method, *args, **kwargs)
         return future
 
     def options(self, **options: Unpack[Options]) -> ActorMethod:
@@ -51,7 +51,7 @@ class ActorMethod:
         """Call a method that is a generator, and read its items as they come; see `Client.stream`."""
         from .._streams.stream import start
 
-        return start(self._target.view(), self._target.function, (self._method, *args), kwargs)
+        return start(self._target.view(self._method), self._target.function, (self._method, *args), kwargs)
 
     def map(
         self, *iterables: Iterable[Any], timeout: Duration | None = None, buffersize: int | None = None

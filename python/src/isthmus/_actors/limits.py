@@ -25,3 +25,5 @@ POOL_AHEAD_CALLS_MAX: Final = 256
 #: doubles up to the second, so that many waiting actors cost the scheduler little.
 HELD_UP_SECONDS: Final = 3.0
 HELD_UP_SECONDS_MAX: Final = 60.0
+#: The methods for which a handle keeps the options ready. A class with `__getattr__` has any number.
+METHOD_VIEWS_MAX: Final = 256

@@ -32,7 +32,7 @@ class Spreader:
 
     def _submit_to(self, place: int, method: str, args: Sequence[Any], kwargs: dict[str, Any]) -> Future[Any]:
         target, self._turn = self.targets[place], place + 1
-        future: Future[Any] = target.view().submit(target.function, method, *args, **kwargs)
+        future: Future[Any] = target.view(method).submit(target.function, method, *args, **kwargs)
         self._open[place].append(future)
         return future
 

@@ -13,6 +13,7 @@ from .._services.handle import engine_of
 from .._streams.reader import Reader
 from ..future import Future
 from ..options import ActorRole, SwiftFunction, TaskOptions
+from . import limits
 from .about import About
 from .service import request
 
@@ -55,7 +56,7 @@ class Target:
         self._client = client
         #: The actor's own task. While its future exists, calls get the exception of a failed constructor.
         self._host = host
-        self._view: Any = None
+        self._views: dict[str, Any] = {}
         self._viewed: Any = None
 
     def with_options(self, changes: Mapping[str, Any]) -> Target:
@@ -70,18 +71,19 @@ class Target:
             return self._client
         return self._viewed if self._viewed is not None and self._viewed.is_open else _current.current()
 
-    def view(self) -> Any:
-        """The view that submits the calls."""
-        view = self._view
+    def view(self, method: str) -> Any:
+        """The view that submits the calls of a method."""
+        view = self._views.get(method)
         if view is not None and (self._client is not None or self._viewed.is_open):
             return view
         client, about = self.client(), self.about
         given = {name: value for name, value in self.changes.items() if value is not None}
-        defaults = {"idempotent": about.repeats_calls, "name": about.type}
+        defaults = {"idempotent": about.repeats_calls, "name": f"{about.type}.{method}"}
         view = client.options(**defaults | given, role=ActorRole(callee=self.id))
         # `wait_for_calls` finds the calls by their labels.
         engine_of(client).ledger.labels_tasks = True
-        self._viewed, self._view = client, view
+        is_current = client is self._viewed and len(self._views) < limits.METHOD_VIEWS_MAX
+        self._viewed, self._views = client, {**(self._views if is_current else {}), method: view}
         return view
 
     def wait_for_calls(self) -> None:
