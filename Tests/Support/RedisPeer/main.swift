@@ -33,6 +33,18 @@ func relay(_ client: Client, _ url: String, _ name: String) async throws {
     }
 }
 
+/// Spends 10 ms on each message, and says the seconds of all. Without a URL, the queue is the cluster's.
+func work(_ client: Client, _ url: String, _ name: String) async throws {
+    let jobs =
+        url.isEmpty ? client.queue(name, of: Int.self) : try client.queue(name, of: Int.self, broker: url)
+    let (count, began) = (try await jobs.status().ready, ContinuousClock.now)
+    for try await message in jobs.prefix(count) {
+        try await Task.sleep(for: .milliseconds(10))
+        message.ack()
+    }
+    say("\((ContinuousClock.now - began) / .seconds(1))")
+}
+
 func hold(_ client: Client, _ url: String, _ name: String) async throws {
     let jobs = try client.queue(name, of: Job.self, broker: url)
     let message = try await jobs.get()
@@ -121,10 +133,11 @@ registry.register("keep") { (url: String, name: String) async throws -> Int in
     return message.value
 }
 let arguments = CommandLine.arguments
-if arguments.count != 5 || !arguments[2].hasPrefix("ipc://") { await registry.main() }
-let client = try await Client(connecting: arguments[2])
+if arguments.count != 5 || !arguments[2].contains("://") { await registry.main() }
+let client = try await Client(connecting: arguments[2], keys: ProcessInfo.processInfo.environment["PEER_KEY"])
 switch arguments[1] {
 case "relay": try await relay(client, arguments[3], arguments[4])
+case "work": try await work(client, arguments[3], arguments[4])
 case "hold": try await hold(client, arguments[3], arguments[4])
 case "manage": try await manage(client, arguments[3], arguments[4])
 case "replies": try await replies(client, arguments[3], arguments[4])

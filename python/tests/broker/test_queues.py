@@ -226,10 +226,14 @@ def test_leaving_the_loop_returns_unread_messages(queue, leave):
 def test_a_slow_consumer_holds_one_message(queue):
     queue.put_many(range(5))
     messages = queue.consume()
+    work = 2 * limits.PREFETCH_SECONDS
     for left in (4, 3, 2):
+        asked = time.monotonic()
         message = next(messages)
-        began = time.monotonic()
-        eventually(lambda began=began: time.monotonic() > began + 2 * limits.PREFETCH_SECONDS, "it is done")
+        # Slow also beside the round trip of a busy machine.
+        work += limits.PREFETCH_ROUND_TRIPS * (time.monotonic() - asked)
+        done = time.monotonic() + work
+        eventually(lambda done=done: time.monotonic() > done, "it is done")
         assert counts(queue) == (left, 1)
         message.ack()
 

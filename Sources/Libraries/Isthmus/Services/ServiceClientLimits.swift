@@ -13,8 +13,19 @@ extension Limits {
     /// The reason of a `nack` is cut at this length, because it is stored with the message.
     static let rejectionCharactersMax = 1_000
 
-    /// A consumer keeps messages for this much work, which hides a round trip and takes little from others.
+    /// A consumer keeps messages for this much work, which takes little from others.
     static let prefetchedWork = Interval.milliseconds(10)
+    /// On a slow link, it keeps the work of so many round trips. It asks for more when half is used.
+    static let prefetchedRoundTrips: Int64 = 3
+    /// On Redis it asks when all is used, and that takes up to three round trips with the acknowledgements.
+    static let prefetchedRedisRoundTrips: Int64 = 10
+    /// An outage must not pass for a slow link.
+    static let prefetchedWorkMax = Interval.seconds(3)
+    /// A consumer that has waited longer for a message measures the round trip, at most once in the period.
+    static let slowRoundTrip = Interval.milliseconds(2)
+    static let roundTripPeriod = Interval.seconds(1)
+    /// The round trip to Redis is the shortest of so many calls.
+    static let redisRoundTripSamples = 8
     /// More than this does not make a consumer or subscriber faster.
     static let prefetchMax = 1_024
     static let prefetchBytesMax = 32 << 20

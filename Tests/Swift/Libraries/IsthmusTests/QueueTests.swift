@@ -111,8 +111,8 @@ private struct Order: Codable, Hashable, Sendable {
         let queue = try await SharedCluster.client.queue(uniqueName(), of: Int.self)
         try await queue.put(contentsOf: 0..<10)
         for try await message in queue.prefix(4) {
-            // This is the work.
-            try await Task.sleep(for: .milliseconds(15))
+            // This is the work. It is slow also beside the round trip of a busy machine.
+            try await Task.sleep(for: .milliseconds(500))
             #expect(try await queue.status().held == 1)
             message.ack()
         }

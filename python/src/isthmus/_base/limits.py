@@ -197,10 +197,21 @@ CALL_BODIES_KEPT_MAX: Final = 256
 #: because a system call takes several times as long as everything else.
 PROMPT_CALLS_MAX: Final = 32
 GATHER_CALLS_SECONDS: Final = 1e-3
-#: A consumer prefetches the work of about this time, which hides a round trip, within these bounds.
+#: A consumer prefetches the work of about this time, within these bounds.
 PREFETCH_SECONDS: Final = 10e-3
 PREFETCH_MAX: Final = 1_024
 PREFETCH_BYTES_MAX: Final = 32 << 20
+#: On a slow link, it prefetches the work of so many round trips. It asks for more when half is used.
+PREFETCH_ROUND_TRIPS: Final = 3
+#: On Redis it asks when all is used, and that takes up to three round trips with the acknowledgements.
+PREFETCH_REDIS_ROUND_TRIPS: Final = 10
+#: An outage must not pass for a slow link.
+PREFETCH_SECONDS_MAX: Final = 3.0
+#: A consumer that has waited longer for a message measures the round trip, at most once in the period.
+SLOW_ROUND_TRIP_SECONDS: Final = 2e-3
+ROUND_TRIP_PERIOD_SECONDS: Final = 1.0
+#: The round trip to Redis is the shortest of so many calls.
+REDIS_ROUND_TRIP_SAMPLES: Final = 8
 #: The largest `prefetch` that a program may ask for.
 PREFETCH_ASKED_MAX: Final = 1 << 20
 #: The credit of a subscriber that does not know yet how large the messages are.

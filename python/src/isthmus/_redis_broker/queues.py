@@ -13,6 +13,7 @@ from .._services.confirmation import Confirmation
 from .._services.consumer import Consumer
 from .._services.handle import Owner, check_integer, microseconds
 from .._services.message import Message
+from .._services.prefetch import fitting, growth
 from .._services.queues import Queue, QueueStatus
 from ..errors import ServiceError
 from .lane import Lane
@@ -71,15 +72,17 @@ class _Messages(Reader):
         self.is_adaptive = prefetch is None
         self._prefetch = prefetch or 1
         self._got, self._since = 0, 0.0
+        self._lead, self._growth = 0.0, 2
 
     def count(self) -> int:
         if self.is_adaptive and self._got:
-            fitting = int(self._got * limits.PREFETCH_SECONDS / max(time.monotonic() - self._since, 1e-9))
-            self._prefetch = max(1, min(fitting, 2 * self._prefetch, limits.REDIS_CALL_MESSAGES))
+            count = fitting((time.monotonic() - self._since) / self._got, self._lead)
+            self._prefetch = min(count, self._growth * self._prefetch, limits.REDIS_CALL_MESSAGES)
         return self._prefetch
 
     def arrived(self, take: Take) -> None:
         self._got, self._since = len(take.items), time.monotonic()
+        self._lead, self._growth = take.lead, growth(take.round_trip)
 
     def convert(self, row: Row, hold: Hold) -> Any:
         port = self.port

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import math
 import time
+from collections import deque
 from collections.abc import Callable
 from typing import Any
 
@@ -29,6 +30,7 @@ class Receiver:
         self._prefetched: list[tuple[float, Take]] = []
         #: The time at which the next delayed message is due, as far as it is known.
         self.due_at = math.inf
+        self._round_trips: deque[float] = deque(maxlen=limits.REDIS_ROUND_TRIP_SAMPLES)
 
     def take(self) -> tuple[bytes, bytes] | None:
         """Try to answer all takes. If some are left, returns the entry and the signal to wait after."""
@@ -38,11 +40,14 @@ class Receiver:
             if take.future.done() or (positions and not take.subscription):
                 continue
             self._caller.be_present()
+            asked_at = time.monotonic()
             try:
                 word, *values = self._caller.call("take", take.count, take.subscription)
             except ServiceError as error:
                 self.fail_all(error)
                 return None
+            self._round_trips.append(time.monotonic() - asked_at)
+            take.round_trip = min(self._round_trips)
             if word == b"lost":
                 self._answer(take, NotHeld(f"the subscription to {self._name!r} has ended; subscribe again"))
             elif not self._fill(take, values):
@@ -100,7 +105,7 @@ class Receiver:
         """Give back the messages that wait behind a consumer that has become slow."""
         old = time.monotonic() - limits.STREAM_LOOK_SECONDS
         for since, take in self._prefetched:
-            if since < old:
+            if since + 2 * take.lead < old:
                 self.withdraw(take)
         self._prefetched = [pair for pair in self._prefetched if pair[1].items]
 

@@ -6,6 +6,7 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from .._base import limits
 from .answer import Answer
 
 
@@ -88,6 +89,13 @@ class Take:
     is_empty: bool = True
     #: Whether its reader has seen the answer.
     is_counted: bool = False
+    #: To Redis, in seconds.
+    round_trip: float = 0.0
+
+    @property
+    def lead(self) -> float:
+        """The seconds of work that are worth a take on this link."""
+        return min(self.round_trip * limits.PREFETCH_REDIS_ROUND_TRIPS, limits.PREFETCH_SECONDS_MAX)
 
 
 class Withdrawal(NamedTuple):

@@ -11,6 +11,7 @@ from .._base import limits
 from .call import Items
 from .deliveries import Deliveries, Holder
 from .message import Message
+from .prefetch import RoundTrip, fitting, growth
 from .steps import Steps, catch_up, deadline_of, finish, is_cancellation, left_until, run, run_async
 
 if TYPE_CHECKING:
@@ -39,6 +40,7 @@ class Consumer(Generic[T]):
         #: The messages taken since the pace was last measured, and when that was, without the waits.
         self._taken = 0
         self._since = 0.0
+        self._round_trip = RoundTrip()
 
     def __iter__(self) -> Self:
         return self
@@ -96,13 +98,16 @@ class Consumer(Generic[T]):
         stream = self._stream
         if self._easy <= 0 or stream is None or stream.is_unwanted or stream.calls.error is not None:
             return None
+        if not stream.items:
+            return None
         self._easy -= 1
         self._taken += 1
         return stream.next_message(self._holder)
 
     def _next(self) -> Steps[Message[T] | None]:
         """The next message, or None at the end."""
-        self._adapt()
+        asked_at = time.monotonic()
+        self._adapt(asked_at)
         deadline = deadline_of(self._timeout)
         is_new = False
         while not self._is_closed:
@@ -116,6 +121,7 @@ class Consumer(Generic[T]):
             self._taken, self._since = 1, time.monotonic()
             message = stream.next_message(self._holder)
             if message is not None:
+                self._round_trip.waited(self._since - asked_at)
                 return message
             if stream.received > received or received >= stream.limit or stream.done():
                 continue
@@ -154,6 +160,7 @@ class Consumer(Generic[T]):
                 if not stream.request:
                     self._stream = old
             if self._is_adaptive:
+                stream.lead = self._round_trip.lead
                 calls.watch(stream)
             calls.push()
 
@@ -165,10 +172,13 @@ class Consumer(Generic[T]):
             stream.calls.demand(stream, taken + ahead)
         self._easy = 0 if stream.is_cancelled else stream.limit - taken - ahead // 2 - 1
 
-    def _adapt(self) -> None:
-        """Prefetch as much as the program handles in a short time."""
-        if self._is_adaptive and self._taken:
-            each = (time.monotonic() - self._since) / self._taken
-            fitting = int(limits.PREFETCH_SECONDS / max(each, 1e-9))
-            self._prefetch = max(1, min(fitting, self._prefetch + self._taken, limits.PREFETCH_MAX))
+    def _adapt(self, now: float) -> None:
+        """Prefetch as much as the program handles in a short time, or while more is on its way."""
+        stream = self._stream
+        if self._is_adaptive and self._taken and stream is not None and not self._is_closed:
+            self._round_trip.measure(stream.calls, self._holder.name, now)
+            stream.lead = self._round_trip.lead
+            count = fitting((now - self._since) / self._taken, stream.lead)
+            grown = self._prefetch + self._taken * (growth(self._round_trip.seconds) - 1)
+            self._prefetch = min(count, grown, limits.PREFETCH_MAX)
         self._taken = 0

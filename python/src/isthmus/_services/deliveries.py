@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 from datetime import timedelta
 from functools import partial
@@ -136,6 +137,9 @@ class Deliveries(Stream):
         self._name = name
         #: How many messages had been taken at the last look, if others were waiting.
         self._taken = -1
+        self._looked_at = 0.0
+        #: The seconds of work that are prefetched because of the link.
+        self.lead = 0.0
 
     def parse(self, value: Any, payloads: bytes) -> list[Any]:
         """See `Stream`."""
@@ -171,6 +175,10 @@ class Deliveries(Stream):
 
     def look(self) -> None:
         """Give back the prefetched messages if the consumer has become too slow to reach them soon."""
+        now = time.monotonic()
+        if now - self._looked_at < 2 * self.lead:
+            return
+        self._looked_at = now
         waiting = len(self.items)
         taken = self.received - waiting if waiting else -1
         if waiting and self._taken >= 0 and taken - self._taken < waiting:

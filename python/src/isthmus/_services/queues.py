@@ -171,8 +171,8 @@ class Queue(Sender, Generic[T]):
         """An iterator over the messages, for `for` and `async for`. Each needs its `ack` or `nack`.
 
         It has at most `prefetch` messages on their way or in its buffer. By default it adapts this number to
-        the pace of the program, so that no message waits long behind a busy consumer. It ends after
-        `timeout` seconds without a message. When it is closed or dropped, it gives back what it has not
+        the pace of the program and of the link, so that no message waits long behind a busy consumer. It ends
+        after `timeout` seconds without a message. When it is closed or dropped, it gives back what it has not
         shown.
         """
         if prefetch is not None:

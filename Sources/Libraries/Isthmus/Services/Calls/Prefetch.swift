@@ -4,7 +4,11 @@ import TaskModel
 struct Prefetch {
     /// The items that may be on their way or unread, including the one that the reader asks for.
     private(set) var window: Int
-    private let isFixed: Bool
+    let isFixed: Bool
+    /// The work that has to be at hand for the reader not to wait for the link.
+    private var lead = Interval.zero
+    /// It grows by this factor at most, so that one quick message does not take many from other consumers.
+    var growth = 2
     private var taken = 0
     private var granted: Int
     /// Moving averages for one item: the time until the reader asks for the next one, and its size.
@@ -30,14 +34,21 @@ struct Prefetch {
         nanoseconds = Self.average(nanoseconds, Int(time.nanoseconds))
     }
 
+    /// Keeps the work of so many round trips. Each step of the growth costs one.
+    mutating func follow(roundTrip: Interval, times: Int64) {
+        lead = Interval(nanoseconds: roundTrip.nanoseconds * times)
+        growth = roundTrip > Limits.prefetchedWork ? 4 : 2
+    }
+
     /// The reader asks for an item. Returns the new limit of the stream once half of the window is used.
     mutating func limit() -> Int? {
         guard granted - taken <= window / 2 else { return nil }
         if !isFixed {
-            let byTime = Int(Limits.prefetchedWork.nanoseconds) / max(1, nanoseconds ?? 0)
+            let each = max(1, nanoseconds ?? 0)
+            let byLink = 1 + Int(min(lead, Limits.prefetchedWorkMax).nanoseconds) / each
+            let byTime = max(Int(Limits.prefetchedWork.nanoseconds) / each, byLink)
             let bySize = Limits.prefetchBytesMax / max(1, bytes ?? 0)
-            // It only doubles, so that one quick message does not take many from other consumers.
-            window = max(1, min(byTime, bySize, window * 2, Limits.prefetchMax))
+            window = max(1, min(byTime, bySize, window * growth, Limits.prefetchMax))
         }
         guard taken + window > granted else { return nil }
         granted = taken + window

@@ -112,6 +112,7 @@ private final class ClusterConsumer: DeliverySource {
     private let endpoint: ServiceEndpoint
     private let isSingle: Bool
     private var prefetch: Prefetch
+    private var roundTrip = RoundTrip()
     private var stream: ServiceStream<Delivery>?
     /// When `next` has returned its last message.
     private var returnedAt: Instant?
@@ -126,7 +127,12 @@ private final class ClusterConsumer: DeliverySource {
 
     nonisolated(nonsending) func next(within timeout: Duration?) async throws -> Delivery? {
         try Task.checkCancellation()
-        if let returnedAt = returnedAt.take() { prefetch.worked(for: MonotonicClock.now - returnedAt) }
+        let askedAt = MonotonicClock.now
+        if let returnedAt = returnedAt.take() { prefetch.worked(for: askedAt - returnedAt) }
+        if !prefetch.isFixed {
+            roundTrip.measure(endpoint, now: askedAt)
+            prefetch.follow(roundTrip: roundTrip.time, times: Limits.prefetchedRoundTrips)
+        }
         var timeout = timeout
         while true {
             let isNew = stream == nil
@@ -146,7 +152,9 @@ private final class ClusterConsumer: DeliverySource {
                 continue
             }
             prefetch.took(bytes: delivery.value.bytes.count)
-            returnedAt = MonotonicClock.now
+            let now = MonotonicClock.now
+            roundTrip.waited(for: now - askedAt)
+            returnedAt = now
             return delivery
         }
     }

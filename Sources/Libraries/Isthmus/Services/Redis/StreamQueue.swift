@@ -164,7 +164,11 @@ private final class StreamConsumer: DeliverySource {
             port.submit(.withdraw(take))
             await take.promise.wait(within: Limits.cancellationTimeout)
         }
-        if !Task.isCancelled, let result = take.promise.result { return try result.get().rows }
+        if !Task.isCancelled, let result = take.promise.result {
+            let (_, rows, roundTrip) = try result.get()
+            prefetch.follow(roundTrip: roundTrip, times: Limits.prefetchedRedisRoundTrips)
+            return rows
+        }
         take.promise.whenDone { [queue] in StreamConsumer.giveBack((try? $0.get().rows) ?? [], to: queue) }
         try Task.checkCancellation()
         return []

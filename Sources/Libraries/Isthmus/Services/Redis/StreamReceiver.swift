@@ -1,3 +1,4 @@
+import Posix
 import Synchronization
 import TaskModel
 
@@ -13,6 +14,7 @@ final class StreamReceiver {
     /// When the next delayed message is due, as far as it is known.
     var dueAt: ContinuousClock.Instant?
     private var held: [UInt64: (entry: String, attempt: AttemptID?)] = [:]
+    private var roundTrips: [Interval] = []
 
     init(_ caller: StreamCaller) { self.caller = caller }
 
@@ -31,12 +33,14 @@ final class StreamReceiver {
         // What one consumer of a queue has not found, the next will not find either.
         for take in takes where positions == nil || take.subscription != 0 {
             let reply: [StreamValue]
+            let askedAt = MonotonicClock.now
             do {
                 reply = try await caller.call("take", ["\(take.count)", "\(take.subscription)"].words)
             } catch {
                 failAll(error)
                 return nil
             }
+            roundTrips = roundTrips.suffix(Limits.redisRoundTripSamples - 1) + [MonotonicClock.now - askedAt]
             guard reply.count >= 4 else {
                 let text = "the subscription to \"\(caller.name)\" has ended; subscribe again"
                 take.promise.resolve(.failure(ServiceError(.lost, text)))
@@ -55,14 +59,14 @@ final class StreamReceiver {
             if rows.isEmpty, missed == 0 {
                 positions = positions ?? (reply[2].text, reply[3].text)
             } else {
-                take.promise.resolve(.success((missed, rows)))
+                take.promise.resolve(.success((missed, rows, roundTrips.min() ?? .zero)))
             }
         }
         return positions
     }
 
     func withdraw(_ take: StreamTake) {
-        take.promise.resolve(.success((0, [])))
+        take.promise.resolve(.success((0, [], .zero)))
         takes.removeAll { $0.promise === take.promise }
     }
 

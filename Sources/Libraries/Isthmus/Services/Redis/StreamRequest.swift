@@ -51,7 +51,7 @@ struct StreamTake: Sendable {
     /// 0 for a queue.
     let subscription: UInt64
     let attempt: AttemptID?
-    let promise = Promise<(missed: Int, rows: [StreamRow])>()
+    let promise = Promise<(missed: Int, rows: [StreamRow], roundTrip: Interval)>()
 }
 
 /// A message as the scripts return it.

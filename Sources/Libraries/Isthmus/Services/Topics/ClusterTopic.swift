@@ -50,6 +50,8 @@ private final class ClusterSubscriber: TopicSource {
         let limit = prefetch.withLock { prefetch in
             if case .message(let value) = item.content {
                 prefetch.took(bytes: value.bytes.count)
+                // Their size is known now, and each step costs a round trip.
+                prefetch.growth = 8
             } else {
                 prefetch.took(item.count)
             }
