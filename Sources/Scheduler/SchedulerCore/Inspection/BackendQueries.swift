@@ -79,8 +79,8 @@ extension Scheduler {
                 snapshot.ended += worker.finished
                 if worker.isDraining { continue }
                 snapshot.workers += 1
-                snapshot.slots += Int(worker.slots)
-                snapshot.running += Int(min(worker.held.count, worker.slots))
+                snapshot.slots += Int(worker.slots - worker.lent)
+                snapshot.running += Int(min(worker.held.count, worker.slots)) - Int(worker.lent)
             }
             snapshots.append(snapshot)
         }

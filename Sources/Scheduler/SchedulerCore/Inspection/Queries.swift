@@ -8,7 +8,7 @@ extension Scheduler {
         status.sessions = sessions.openCount
         status.workers = workers.openCount
         for worker in workers.rows where worker.isOpen && !worker.isDraining {
-            status.slots += Int(worker.slots)
+            status.slots += Int(worker.slots - worker.lent)
         }
         status.waiting = count(.waiting)
         status.delayed = count(.delayed)
@@ -67,7 +67,7 @@ extension Scheduler {
         let row = workers[worker]
         return WorkerSnapshot(
             worker: workers.handle(worker), id: row.id, slots: row.slots, held: row.held.count,
-            started: row.started, draining: row.isDraining, finished: row.finished)
+            started: row.started, lent: row.lent, draining: row.isDraining, finished: row.finished)
     }
 
     /// Lists all connected workers. Replaces the content of `page`.
@@ -206,7 +206,9 @@ extension Scheduler {
         where workers.rows[index].isOpen
             && placement.requirements(of: WorkerRow(index)).contains(row.requirement)
         {
-            wait.held += workers.rows[index].held.count
+            let worker = workers.rows[index]
+            wait.held += worker.held.count - worker.lent
+            if !worker.isDraining, wait.slots > worker.lent { wait.slots -= worker.lent }
         }
         return wait
     }

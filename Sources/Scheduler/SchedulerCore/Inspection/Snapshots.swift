@@ -48,6 +48,8 @@ package struct WorkerSnapshot: Equatable, Sendable, BitwiseCopyable {
     package var held: UInt32
     /// How many of these were reported as running.
     package var started: UInt32
+    /// How many of these have given their slot back: actors, and tasks that wait. `slots` includes them.
+    package var lent: UInt32
     package var draining: Bool
     /// The attempts that ended there, with any status.
     package var finished: UInt64

@@ -54,6 +54,29 @@ extension Scheduler {
             waitingCalls: waiting + group.held - running, runningCalls: running, endedCalls: group.endedCalls)
     }
 
+    /// What the counts of tasks need besides the workers' own: guests run without a slot, and the host of a
+    /// pool is nobody's task. O(hosts and held guests).
+    package func sharingCounts() -> (runningGuests: Int, poolHosts: (ready: Int, held: Int, running: Int)) {
+        var (guests, hosts) = (0, (ready: 0, held: 0, running: 0))
+        guard shared.isInUse else { return (guests, hosts) }
+        for worker in workers.rows where worker.isOpen {
+            var task = worker.guests.head
+            while task != .none {
+                if tasks[task].flags.contains(.started) { guests += 1 }
+                task = tasks[task].next
+            }
+        }
+        for group in shared.groups where !group.isActor {
+            for host in group.hosts {
+                if tasks[host].phase.name == .ready { hosts.ready += 1 }
+                guard tasks[host].phase.holding != nil else { continue }
+                hosts.held += 1
+                if tasks[host].flags.contains(.started) { hosts.running += 1 }
+            }
+        }
+        return (guests, hosts)
+    }
+
     /// Whether the worker has an actor that would end if the worker were removed.
     package func hasImmovableActor(_ worker: WorkerHandle) -> Bool {
         guard shared.isInUse, workers.isCurrent(worker) else { return false }

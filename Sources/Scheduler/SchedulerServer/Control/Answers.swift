@@ -36,9 +36,10 @@ extension SchedulerLoop {
         core.workers(into: &workers)
         var counts = TaskCounts()
         counts.waiting = status.waiting + status.delayed
-        counts.ready = status.ready
-        counts.running = workers.reduce(0) { $0 + Int($1.started) }
-        counts.assigned = max(0, status.held - counts.running)
+        let (guests, hosts) = core.sharingCounts()
+        counts.ready = status.ready - hosts.ready
+        counts.running = workers.reduce(guests - hosts.running) { $0 + Int($1.started) }
+        counts.assigned = max(0, status.held - hosts.held - counts.running)
         counts.kept = status.kept
         return counts
     }
@@ -66,7 +67,7 @@ extension SchedulerLoop {
             silentFor: now - worker.lastHeard, resources: resources(of: worker), gpus: gpus(of: worker),
             store: worker.store.map {
                 StoreStatus(session: worker.about.session, name: worker.about.name, report: $0)
-            }, usage: worker.usage, pauses: core.pauses(of: worker.handle))
+            }, usage: worker.usage, pauses: core.pauses(of: worker.handle), lent: Int(held?.lent ?? 0))
     }
 
     private func node(_ client: ClientPeer) -> NodeStatus {

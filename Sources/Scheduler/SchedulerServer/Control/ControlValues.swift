@@ -149,6 +149,8 @@ package struct NodeStatus: Hashable, Sendable {
     /// Nil for a client, an engine, and a worker that has not reported it.
     package var usage: NodeUsage?
     package var pauses: PauseReasons = []
+    /// The running attempts that take no slot: actors, and tasks that wait.
+    package var lent = 0
 }
 
 /// The state of a task. Ended tasks are known until `Limits.endedTasksKeptMax` others have ended after them.
