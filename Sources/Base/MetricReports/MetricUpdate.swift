@@ -17,6 +17,8 @@ extension Limits {
     package static let metricLabelValueBytesMax = 200
     package static let metricBucketsMax = 64
     package static let metricUpdatesPerReportMax = 16
+    /// The updates of a larger report are sent one by one.
+    static let metricReportBytesMax = 60_000
     /// Larger values are ignored, so that sums stay within the `Float` of the history.
     package static let metricValueMax = 1e24
     /// As often as the monitor samples.
@@ -39,9 +41,9 @@ package struct MetricUpdate: Sendable {
         switch value {
         case .counter(let amount): return .counter(earlier.number + amount)
         case .gauge(let amount): return .gauge(earlier.number + amount)
-        case .histogram(var histogram):
-            if let known = earlier.histogram { histogram.add(known) }
-            return .histogram(histogram)
+        case .histogram(let histogram):
+            guard var known = earlier.histogram, known.add(histogram) else { return value }
+            return .histogram(known)
         }
     }
 }
@@ -49,8 +51,11 @@ package struct MetricUpdate: Sendable {
 extension MetricUpdate {
     static func reports(of updates: [MetricUpdate]) -> [[UInt8]] {
         let size = Limits.metricUpdatesPerReportMax
-        return stride(from: 0, to: updates.count, by: size).compactMap {
-            try? NeutralValue.array(updates[$0...].prefix(size).map(\.neutral)).encoded()
+        return stride(from: 0, to: updates.count, by: size).flatMap { first -> [[UInt8]] in
+            let some = updates[first...].prefix(size).map(\.neutral)
+            guard let report = try? NeutralValue.array(some).encoded() else { return [] }
+            if report.count <= Limits.metricReportBytesMax { return [report] }
+            return some.compactMap { try? NeutralValue.array([$0]).encoded() }
         }
     }
 
@@ -68,6 +73,8 @@ extension MetricUpdate {
         items += [.float(histogram.sum), .float(histogram.min), .float(histogram.max)]
         items.append(.array(histogram.bounds.map { .float($0) }))
         items.append(.array(histogram.counts.map { NeutralValue($0) }))
+        items.append(.array(histogram.sketch.values.map { .float($0) }))
+        items.append(.array(histogram.sketch.counts.map { NeutralValue($0) }))
         return .array(items)
     }
 
@@ -86,8 +93,16 @@ extension MetricUpdate {
                 let bounds = try? items[6].decoded(as: [Double].self),
                 bounds.count <= Limits.metricBucketsMax,
                 let counts = try? items[7].decoded(as: [UInt64].self), counts.allSatisfy({ $0 < 1 << 36 }),
-                let histogram = Histogram(bounds: bounds, counts: counts, sum: number, min: min, max: max)
+                var histogram = Histogram(bounds: bounds, counts: counts, sum: number, min: min, max: max)
             else { return nil }
+            if items.count >= 10, case .array(let values) = items[8], case .array(let times) = items[9] {
+                for (value, times) in zip(values, times) {
+                    guard let value = Self.number(value), case .int(let times) = times, times > 0 else {
+                        return nil
+                    }
+                    histogram.sketch.record(value, times: UInt64(times))
+                }
+            }
             value = .histogram(histogram)
         default: return nil
         }

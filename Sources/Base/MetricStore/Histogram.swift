@@ -12,6 +12,8 @@ package struct Histogram: Hashable, Sendable {
     /// The extremes; they are infinite while there is no value.
     package private(set) var min = Double.infinity
     package private(set) var max = -Double.infinity
+    /// The same values, more exactly. It lacks those that a process of an older release has counted.
+    package var sketch = QuantileSketch()
 
     package init(bounds: [Double]) {
         self.bounds = bounds
@@ -34,6 +36,7 @@ package struct Histogram: Hashable, Sendable {
         guard value.isFinite else { return }
         counts[bounds.firstIndex { value <= $0 } ?? bounds.count] &+= 1
         sum += value
+        sketch.record(value)
         (min, max) = (Swift.min(min, value), Swift.max(max, value))
     }
 
@@ -42,6 +45,7 @@ package struct Histogram: Hashable, Sendable {
         guard bounds == other.bounds else { return false }
         for bucket in counts.indices { counts[bucket] &+= other.counts[bucket] }
         sum += other.sum
+        sketch.add(other.sketch)
         (min, max) = (Swift.min(min, other.min), Swift.max(max, other.max))
         return true
     }
@@ -54,12 +58,14 @@ package struct Histogram: Hashable, Sendable {
         var added = self
         for bucket in counts.indices { added.counts[bucket] -= earlier.counts[bucket] }
         added.sum -= earlier.sum
+        added.sketch = sketch.since(earlier.sketch)
         return added
     }
 
-    /// An estimate that takes the values of a bucket as evenly spread; nil if there is no value.
+    /// Nil if there is no value. If the sketch lacks some, those of a bucket are taken as evenly spread.
     /// - Parameter share: from 0 to 1.
     package func quantile(_ share: Double) -> Double? {
+        if sketch.count == count { return sketch.quantile(share).map { Swift.min(max, Swift.max(min, $0)) } }
         var rank = share * Double(count)
         for (bucket, count) in counts.enumerated() where count > 0 {
             if rank <= Double(count) {

@@ -6,6 +6,9 @@ extension Limits {
     static let dashboardConnectionsMax = 400
     /// Below the limit of connections, so that open pages do not lock probes out.
     static let dashboardPagesMax = 200
+    /// Then a page has to ask again. jupyter-server-proxy goes on reading the stream of a page that has left,
+    /// so each click would take up one of the pages for hours.
+    static let dashboardPageStreamTime = Duration.seconds(15)
     /// A panel shows up to five.
     static let dashboardViewsPerPageMax = 16
     /// The URL and the headers. Browsers also send the cookies of all other servers on localhost.

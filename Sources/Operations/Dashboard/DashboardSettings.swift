@@ -39,10 +39,12 @@ package struct DashboardSettings: Sendable {
     }
 
     /// A page on another port of the same machine is foreign.
-    func isOwn(origin: String, host authority: String) -> Bool {
+    /// - Parameter isSame: whether the request is known to have gone to that origin. `Host` cannot tell if a
+    ///   proxy has changed its port.
+    func isOwn(origin: String, host authority: String, isSame: Bool) -> Bool {
         guard let scheme = ["http://", "https://"].first(where: origin.hasPrefix) else { return false }
         let source = origin.dropFirst(scheme.count).lowercased()
-        if source == authority.lowercased() { return isOwn(host: authority) }
+        if isSame || source == authority.lowercased() { return isOwn(host: source) }
         // A proxy may replace `Host`.
         return publicHosts.contains(Self.name(in: source))
             && Self.name(in: source) != Self.name(in: authority)

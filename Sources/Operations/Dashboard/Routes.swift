@@ -4,6 +4,7 @@ internal import HTTPTypes
 internal import HummingbirdCore
 internal import Inspection
 internal import NIOCore
+internal import TaskModel
 
 struct Routes: Sendable {
     private enum Route {
@@ -31,7 +32,10 @@ struct Routes: Sendable {
             try await writer.write(response: reply.head, body: body)
         case .events(let subscription, let token):
             defer { answers.pageLeft() }
-            try await subscription.send(answers, to: writer) { settings.role(token) != nil }
+            let end = request.isOfPage ? ContinuousClock.now + Limits.dashboardPageStreamTime : nil
+            try await subscription.send(answers, to: writer) {
+                settings.role(token) != nil && end.map { .now < $0 } != false
+            }
         }
     }
 
@@ -39,31 +43,38 @@ struct Routes: Sendable {
         var target = try Target(request.path ?? "")
         try checkSource(of: request, path: target.path)
         let inURL = target.arguments.removeValue(forKey: "token")
-        let token = request.bearerToken ?? inURL ?? ""
-        if target.path.hasPrefix("/api/") { return .reply(try await call(target, request, try role(token))) }
+        // A proxy may pass on credentials of its own.
+        let given = [request.bearerToken(in: .authorization), request.bearerToken(in: .ofPage), inURL]
+        let token = given.compactMap(\.self).first { settings.role($0) != nil } ?? ""
+        if target.path.hasPrefix("/api/") {
+            return .reply(try await call(target, request, try role(token, request)))
+        }
         try request.require(target.path == "/events" ? [.get] : [.get, .head])
         switch target.path {
         case "/healthz", "/readyz":
             let problem = await (target.path == "/healthz" ? probes.health : probes.readiness)()
             return .reply(Reply(problem == nil ? .ok : .serviceUnavailable, text: (problem ?? "ok") + "\n"))
         case "/metrics":
-            try role(token)
+            try role(token, request)
             let (text, type) = probes.scrape()
             return .reply(Reply(text: text, type: type))
         case "/api":
             let index = Index(
                 views: views.filter { !$0.isAction }.map(\.name),
                 actions: views.filter(\.isAction).map(\.name),
-                panels: PageFiles.panels, isReadOnly: try role(token) == .reader)
+                panels: PageFiles.panels, isReadOnly: try role(token, request) == .reader)
             return .reply(await Reply(of: View("api") { _ in index }, target.arguments))
         case "/events":
-            try role(token)
+            try role(token, request)
             let subscription = try Subscription(target.arguments, views: views)
             try answers.admitPage()
             return .events(subscription, token: token)
         default:
             if let file = PageFiles.byPath[target.path] { return .reply(file) }
-            throw Reply(.notFound, error: "nothing is here; try /, /api, /metrics, /healthz or /readyz")
+            throw Reply(
+                .notFound,
+                error: "nothing is here; try /, /api, /metrics, /healthz or /readyz. "
+                    + "A proxy has to remove its prefix from the path")
         }
     }
 
@@ -71,9 +82,14 @@ struct Routes: Sendable {
         let (host, fields) = (request.authority ?? "", request.headerFields)
         // Probes and scrapes come by whatever address a pod has been given.
         guard settings.isOwn(host: host) || ["/healthz", "/readyz", "/metrics"].contains(path) else {
-            throw Reply(.forbidden, error: "this host is not the dashboard's; name it with --dashboard-host")
+            throw Reply(
+                .forbidden,
+                error: "this host is not the dashboard's; name it with --dashboard-host, "
+                    + "or in ISTHMUS_DASHBOARD_HOST for an embedded cluster")
         }
-        if let origin = fields[.origin], !settings.isOwn(origin: origin, host: host) {
+        if let origin = fields[.origin],
+            !settings.isOwn(origin: origin, host: host, isSame: request.isSameOrigin)
+        {
             throw Reply(
                 .forbidden, error: "pages of other sites are refused; name a proxy with --dashboard-host")
         }
@@ -84,10 +100,12 @@ struct Routes: Sendable {
     }
 
     @discardableResult
-    private func role(_ token: String) throws(Reply) -> DashboardSettings.Role {
+    private func role(_ token: String, _ request: HTTPRequest) throws(Reply) -> DashboardSettings.Role {
         if let role = settings.role(token) { return role }
+        // After a 401, a browser forgets the password that it has given to a proxy.
         throw Reply(
-            .unauthorized, error: "give a valid token, as `Authorization: Bearer TOKEN` or `?token=TOKEN`",
+            request.isOfPage ? .forbidden : .unauthorized,
+            error: "give a valid token, as `Authorization: Bearer TOKEN` or `?token=TOKEN`",
             [.wwwAuthenticate: "Bearer"])
     }
 
@@ -109,9 +127,23 @@ extension [View] {
     }
 }
 
+extension HTTPField.Name {
+    /// The page leaves `Authorization` to proxies.
+    fileprivate static let ofPage = Self("X-Isthmus-Authorization")
+    fileprivate static let fetchSite = Self("Sec-Fetch-Site")
+}
+
 extension HTTPRequest {
-    fileprivate var bearerToken: String? {
-        let words = headerFields[.authorization]?.split(separator: " ") ?? []
+    fileprivate var isOfPage: Bool { field(.ofPage) != nil }
+
+    /// Whether the browser vouches that a page asks its own origin. It says so only over TLS and loopback.
+    /// But it lets no other page add a header without a preflight request, which is never granted.
+    fileprivate var isSameOrigin: Bool { field(.fetchSite).map { $0 == "same-origin" } ?? isOfPage }
+
+    private func field(_ name: HTTPField.Name?) -> String? { name.flatMap { headerFields[$0] } }
+
+    fileprivate func bearerToken(in name: HTTPField.Name?) -> String? {
+        let words = field(name)?.split(separator: " ") ?? []
         return words.count == 2 && words[0].lowercased() == "bearer" ? String(words[1]) : nil
     }
 

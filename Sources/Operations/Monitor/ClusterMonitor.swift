@@ -36,6 +36,7 @@ package actor ClusterMonitor: Service {
 
     private var latest: (sample: ClusterSample, at: Microseconds)?
     private(set) var ledger = TaskLedger()
+    private(set) var roster = WorkerRoster()
     private(set) var history: MetricHistory
     private(set) var queues: [QueueRow] = []
     private(set) var caches: [CacheRow] = []
@@ -135,7 +136,9 @@ package actor ClusterMonitor: Service {
         for worker in news.workers {
             let lanes = ledger.stream.lanes(of: worker.session)
             (lanes.name, lanes.slots) = (worker.name, worker.slots)
-            if worker.isLost { lostWorkers[worker.session] = (worker.name, clock.now) }
+            guard worker.isLost else { continue }
+            lostWorkers[worker.session] = (worker.name, clock.now)
+            roster.noteLoss(of: worker.session, named: worker.name, now: clock.now)
         }
         ledger.add(news, clock)
     }
@@ -143,13 +146,14 @@ package actor ClusterMonitor: Service {
     private func takeSample() async throws(ControlError) -> ClusterSample {
         let sample = try await control.sample()
         latest = (sample, clock.now)
+        roster.update(sample.workers, now: clock.now)
         return sample
     }
 
     private func judge(_ sample: ClusterSample) async {
         let now = clock.now
         ledger.stream.tidy(connected: Set(sample.workers.map(\.session)), now: now)
-        var own = sample.metrics + ledger.advance(now: MonotonicClock.now) + queues.metrics
+        var own = sample.metrics(roster) + ledger.advance(now: MonotonicClock.now) + queues.metrics
         own += caches.flatMap(\.metrics)
         own += missingWorkers(sample, now: now)
         if sample.durability != .none { own += state.metrics(storedBytes: sample.stateBytes) }

@@ -30,7 +30,7 @@ extension Metric {
 
 extension NodeStatus {
     /// Short tasks end before they are reported as running, so all that it holds count.
-    var busySlots: Int { min(slots, running + queued) }
+    var busySlots: Int { min(slots, running + queued - lent) }
 
     /// Engines are left out: the scheduler leaves them idle on purpose when they would be slower.
     fileprivate var hasIdleSlot: Bool {
@@ -46,18 +46,10 @@ extension StoreReport {
 }
 
 extension ClusterSample {
-    var busySlots: Int { workers.reduce(0) { $0 + $1.busySlots } }
+    /// Of `status.slots`, which leaves out the workers that drain.
+    var busySlots: Int { workers.reduce(0) { $0 + ($1.state == .draining ? 0 : $1.busySlots) } }
 
-    /// The names in labels, which must differ. Workers on one machine have the same name by default.
-    var workerLabels: [SessionID: String] {
-        var taken: Set = ["scheduler", ""]
-        let oldestFirst = workers.sorted { $0.connectedFor > $1.connectedFor }.map {
-            ($0.session, taken.insert($0.name).inserted ? $0.name : "\($0.name) [\($0.session)]")
-        }
-        return Dictionary(oldestFirst) { $1 }
-    }
-
-    var metrics: [Metric] {
+    func metrics(_ roster: WorkerRoster) -> [Metric] {
         // A standby that can use its store has a leader, or it would take over.
         let isLeaderless = !isLeader && durability == .redis && status.stateTrouble != nil
         let own: [Metric] = [
@@ -70,7 +62,7 @@ extension ClusterSample {
         let away = backends.filter { $0.snapshot.backend != 0 }.map {
             Metric.flag("isthmus_backend_away", $0.snapshot.awaySince != nil, ["backend": $0.name])
         }
-        return own + taskMetrics + nodeMetrics + away
+        return own + taskMetrics + nodeMetrics(names: roster.labels) + away
     }
 
     private var taskMetrics: [Metric] {
@@ -85,8 +77,7 @@ extension ClusterSample {
         ]
     }
 
-    private var nodeMetrics: [Metric] {
-        let names = workerLabels
+    private func nodeMetrics(names: [SessionID: String]) -> [Metric] {
         var metrics: [Metric] = []
         for worker in workers.prefix(Limits.watchedWorkersMax) {
             let labels = ["worker": names[worker.session] ?? ""]

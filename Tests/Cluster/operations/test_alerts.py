@@ -96,6 +96,23 @@ def test_a_lost_worker_is_told_everywhere_while_other_receivers_hang(cluster):
         assert scheduler.wait(60) == 0
 
 
+def test_a_name_is_no_markup_in_a_chat(cluster):
+    name = "<!channel> & <http://other.example|here> @all"
+    with webhook() as (address, requests):
+        start(
+            cluster,
+            f'[[receiver]]\nwebhook = "{address}"\n[[rule]]\nname = "dead_letters"\nadvice = "<!here>"',
+        )
+        jobs = cluster.client().queue(name)
+        jobs.put(1)
+        jobs.get(60).nack(dead=True)
+        message = requests.get(timeout=60)
+    assert "=&lt;!channel&gt; &amp; &lt;http://other.example|here&gt; @\u200ball (1)" in message["text"]
+    assert message["text"].endswith("<!here>")
+    assert message["instances"][0]["labels"]["queue"] == name
+    assert name in cluster.verb("alerts").stdout
+
+
 def test_a_name_reaches_a_command_as_text(cluster, tmp_path):
     saved, name = tmp_path / "saved", f"<script>\"'\r\n\0$(touch {cluster.directory}/made)`x`"
     script = 'cat > "$0.new"; printf %s "$ISTHMUS_ALERT_TEXT" >> "$0.new"; mv "$0.new" "$0"'

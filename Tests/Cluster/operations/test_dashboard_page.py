@@ -8,6 +8,7 @@ from benchmarks.browser import chromium
 from kit.cluster import eventually
 from kit.dashboard import Dashboard, print_and_fail, print_and_wait, token_file
 from kit.needs import require
+from kit.web_proxies import jupyter, nginx
 from playwright.sync_api import expect
 
 MARKUP = "<script>alert('a')</script>\"><img src=x>&lt;"
@@ -161,3 +162,60 @@ def test_signing_in_to_a_standby_and_losing_it(redis, cluster, page, tmp_path):
     expect(page.get_by_role("status")).to_contain_text("connection is lost")
     Dashboard.start(cluster, *arguments, name="again", port=standby.port)
     expect(page.get_by_role("status")).to_contain_text("is a standby")
+
+
+def silence_and_end_it(page):
+    """That takes actions, and events that show their effect."""
+    visit(page, "alerts")
+    for name in ["Silence", "1 hour", "Unsilence", "End silence"]:
+        button(page, name).first.click()
+    expect(button(page, "Unsilence")).to_have_count(0)
+
+
+def test_two_clusters_behind_one_nginx_with_a_password(cluster, page, tmp_path):
+    first, second = (Dashboard.start(cluster, "--name", name, name=name) for name in ("first", "second"))
+    (tmp_path / "users").write_text("ada:{PLAIN}secret\n")
+    locations = f"""
+        auth_basic clusters; auth_basic_user_file users;
+        location /first/ {{ proxy_pass http://127.0.0.1:{first.port}/; proxy_set_header Host $host; }}
+        location /second/ {{ proxy_pass http://127.0.0.1:{second.port}/; }}
+    """
+    with nginx(tmp_path, locations) as proxy:
+        page.goto(f"http://ada:secret@{proxy}/first/?token={first.token}")
+        silence_and_end_it(page)
+        assert "token" not in page.url
+        # The browser has to remember the password, also after a wrong token.
+        page.goto(f"http://{proxy}/second")
+        for token, answer in [(first.token, "not valid"), (second.token, "Busy slots")]:
+            page.get_by_label("Token").fill(token)
+            page.keyboard.press("Enter")
+            expect(page.locator("body")).to_contain_text(answer)
+        page.goto(f"http://{proxy}/first/")
+        expect(page).to_have_title("Overview · first · Isthmus")
+
+
+@pytest.mark.parametrize("stays", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_behind_jupyter(cluster, page, tmp_path, stays):
+    dashboard = Dashboard.start(cluster)
+    with jupyter(tmp_path, "/user/ada/", "secret") as proxy:
+        page.goto(f"http://{proxy}/user/ada/api/me?token=secret")
+        page.goto(f"http://{proxy}/user/ada/proxy/{dashboard.port}/?token={dashboard.token}")
+        silence_and_end_it(page)
+        if stays:
+            # The proxy never hangs up, so the server has to. The page goes on.
+            page.wait_for_event("request", lambda request: "events" in request.url)
+            assert "connection is lost" not in page.get_by_role("status").text_content()
+            silence_and_end_it(page)
+
+
+@pytest.mark.long
+def test_a_lost_worker_stays_with_its_curves(cluster, page):
+    dashboard = Dashboard.start(cluster)
+    cluster.worker(name="unlucky")
+    page.goto(f"{dashboard.url}#workers")
+    expect(page.locator(".legend").first).to_contain_text("unlucky")
+    cluster.kill("unlucky")
+    page.locator("tr", has_text="lost").get_by_role("link", name="unlucky").click()
+    expect(page.get_by_role("searchbox")).to_have_count(0)
+    expect(page.locator(".legend").first).to_contain_text("unlucky")
+    assert not re.search("false|undefined|No such", page.locator(".panel").text_content())

@@ -55,6 +55,30 @@ def test_foreign_hosts_and_origins_are_refused(dashboard):
         assert dashboard.status("/api", Origin=origin) == dashboard.status("/metrics", Origin=origin) == 403
 
 
+def test_another_port_needs_the_word_of_the_browser(dashboard):
+    ours, site = {"X-Isthmus-Authorization": f"Bearer {dashboard.token}"}, "Sec-Fetch-Site"
+    proxied = {"Host": "jobs.example", "Origin": "http://jobs.example:8080"}
+    for headers, status in [
+        (ours, 200),
+        ({site: "same-origin"}, 200),
+        ({}, 403),
+        (ours | {site: "same-site"}, 403),
+        (ours | {"Origin": "http://other.example"}, 403),
+        (ours | {"Host": "other.example"}, 403),
+    ]:
+        assert dashboard.status("/api", **proxied | headers) == status, headers
+    assert dashboard.status("/api", "OPTIONS", **proxied) == 403
+    assert dashboard.status("/api", token="of-a-proxy", **ours) == 200
+    assert dashboard.status("/api", token="", **dict.fromkeys(ours, "Bearer wrong")) == 403
+
+
+def test_the_environment_names_the_proxy_of_an_embedded_cluster(monkeypatch):
+    monkeypatch.setenv("ISTHMUS_DASHBOARD_HOST", "hub.example, Lab.example")
+    with Client(slots=1, dashboard=True) as client:
+        dashboard = Dashboard(client.dashboard_url)
+        assert [dashboard.status("/api", Host=f"{name}.example") for name in ("lab", "other")] == [200, 403]
+
+
 def test_probes_and_scrapes_work_by_any_address_and_during_a_drain(cluster, dashboard, tmp_path):
     pod = {"Host": "192.0.2.7:7080"}
     eventually(lambda: dashboard.status("/readyz", token="", **pod) == 200, "it is ready")

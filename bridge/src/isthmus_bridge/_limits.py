@@ -118,6 +118,12 @@ METRIC_BUCKETS_MAX = 64
 METRIC_UPDATES_PER_REPORT_MAX = 16
 """Together, they make a report fit into one field of a record."""
 
+METRIC_REPORT_BYTES_MAX = 60_000
+"""The updates of a larger report are sent one by one."""
+
+METRIC_SKETCH_VALUES_MAX = 1_024
+"""Rounded values of a histogram, for its quantiles. If there are more, they keep fewer digits."""
+
 METRIC_VALUE_MAX = 1e24
 """Larger values are ignored, like infinity, because they would spoil a sum for ever."""
 

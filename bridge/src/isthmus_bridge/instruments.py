@@ -6,8 +6,10 @@ the list is long, or when a report is due.
 
 from __future__ import annotations
 
+import collections
 import math
 import os
+import struct
 import threading
 from bisect import bisect_right
 from contextvars import ContextVar
@@ -141,7 +143,7 @@ class Histogram(Instrument):
 
     def _fold(self, values: list[float]) -> None:
         bounds = list(self._bounds)
-        total, low, high, _, counts = self._total[1:] or (
+        total, low, high, _, counts = self._total[1:6] or (
             0.0,
             math.inf,
             -math.inf,
@@ -155,7 +157,25 @@ class Histogram(Instrument):
             counts[bucket] += end - start
             start = end
         low, high = min(low, values[0]), max(high, values[-1])
-        self._total = ["histogram", total + sum(values), low, high, bounds, counts]
+        sketch = self._total[6] if self._total else collections.Counter()
+        # The upper half of a float32 is the value with eight binary digits. This needs no loop in Python.
+        sketch.update(struct.unpack(f">{2 * len(values)}H", struct.pack(f">{len(values)}f", *values))[::2])
+        self._total = ["histogram", total + sum(values), low, high, bounds, counts, sketch]
+
+    def _take(self) -> list[Any] | None:
+        update = super()._take()
+        if update is None:
+            return None
+        halves = update.pop()
+        # Round to six digits as `QuantileSketch.swift` does, or to fewer if too many values are left.
+        for step in (4, 8, 16, 32, 64):
+            sketch = collections.Counter[int]()
+            for half, count in halves.items():
+                sketch[(half + step // 2) & -step] += count
+            if len(sketch) <= limits.METRIC_SKETCH_VALUES_MAX:
+                break
+        values = [struct.unpack(">f", struct.pack(">Hxx", half))[0] for half in sketch]
+        return [*update, values, list(sketch.values())]
 
 
 #: The timers that this thread or asyncio task has entered, as a linked list of (timer, start, rest).

@@ -29,7 +29,9 @@ def test_a_bound_belongs_to_its_bucket_and_values_that_are_not_finite_are_ignore
     rows = metrics.histogram("rows", {"shard": 1}, buckets=[1, 10, math.inf])
     for value in [-1, 1, 2, 10, 11, math.nan, math.inf] * 300:
         rows.record(value)
-    assert updates() == [["rows", {"shard": "1"}, "histogram", 6_900, -1, 11, [1, 10], [600, 600, 300]]]
+    ((*update, values, counts),) = updates()
+    assert update == ["rows", {"shard": "1"}, "histogram", 6_900, -1, 11, [1, 10], [600, 600, 300]]
+    assert sum(value * count for value, count in zip(values, counts, strict=True)) == 6_900
     assert updates() == []
     assert pickle.loads(pickle.dumps(rows)) is rows
 

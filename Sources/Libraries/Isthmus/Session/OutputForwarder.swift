@@ -49,7 +49,10 @@ final class OutputForwarder: Sendable {
             let lines = String(decoding: text.bytes, as: UTF8.self).split(
                 separator: "\n", omittingEmptySubsequences: false)
             let whole = lines.last == "" ? lines.dropLast() : lines[...]
-            text.stream.write(whole.map { "[\(name)] \($0)\n" }.joined())
+            let shown = name.unicodeScalars.map {
+                $0.properties.generalCategory == .control ? $0.escaped(asASCII: true) : String($0)
+            }.joined()
+            text.stream.write(whole.map { "[\(shown)] \($0)\n" }.joined())
         }
         let dropped = state.withLock { state in
             defer { state.dropped = 0 }

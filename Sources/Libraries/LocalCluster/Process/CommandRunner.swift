@@ -19,7 +19,7 @@ package enum CommandRunner<Verbs: ParsableCommand> {
                 try verb.run()
             }
         } catch let failure as CommandFailure {
-            StandardStream.error.write("isthmus: \(failure.message)\n")
+            StandardStream.error.write("isthmus: \(failure.message)\n".escapingControls(keepsLines: true))
             exit(failure.code.rawValue)
         } catch let error as PosixError where error.code == EPIPE {
             // The reader has closed the pipe because it has read enough, as in `| head`.
@@ -37,10 +37,10 @@ package enum CommandRunner<Verbs: ParsableCommand> {
             StandardStream.output.write(text + "\n")
             exit(0)
         case .validationFailure:
-            StandardStream.error.write(text + "\n")
+            StandardStream.error.write(text.escapingControls(keepsLines: true) + "\n")
             exit(CommandFailure.Code.usage.rawValue)
         case let code:
-            StandardStream.error.write("isthmus: \(error)\n")
+            StandardStream.error.write("isthmus: \(error)\n".escapingControls(keepsLines: true))
             exit(code.rawValue == 0 ? 1 : code.rawValue)
         }
     }

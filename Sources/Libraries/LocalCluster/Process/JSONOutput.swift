@@ -20,15 +20,8 @@ package enum JSONOutput {
             positiveInfinity: "Infinity", negativeInfinity: "-Infinity", nan: "NaN")
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         if lines == .many { encoder.outputFormatting.insert(.prettyPrinted) }
-        return escapingHighControls(String(decoding: try encoder.encode(value), as: UTF8.self))
-    }
-
-    /// JSON allows the control characters from U+007F to U+009F in strings, but terminals act on them.
-    private static func escapingHighControls(_ text: String) -> String {
-        let controls: ClosedRange<UInt32> = 0x7f...0x9f
-        guard text.unicodeScalars.contains(where: { controls.contains($0.value) }) else { return text }
-        return text.unicodeScalars.map {
-            controls.contains($0.value) ? "\\u00" + String($0.value, radix: 16) : String($0)
-        }.joined()
+        // JSON allows some characters in strings on which terminals act.
+        return String(decoding: try encoder.encode(value), as: UTF8.self)
+            .replacingControls(keepsLines: true, with: \.escapedForJSON)
     }
 }

@@ -41,7 +41,7 @@ struct LineLogHandler: LogHandler {
             line += " \(name)=" + (isPlain ? value : Self.quoted(value))
         }
         // A message with line breaks must not look like several events.
-        return line.replacing("\n", with: "\\n")
+        return line.escapingControls()
     }
 
     private func json(_ time: String, _ event: LogEvent, _ fields: [(String, String)]) -> String {
@@ -61,9 +61,7 @@ struct LineLogHandler: LogHandler {
             case "\n": result += "\\n"
             case "\r": result += "\\r"
             case "\t": result += "\\t"
-            case _ where scalar.value < 0x20:
-                let digits = String(scalar.value, radix: 16)
-                result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
+            case _ where scalar.controlsTerminal: result += scalar.escapedForJSON
             case _: result.unicodeScalars.append(scalar)
             }
         }

@@ -34,7 +34,7 @@ async function start() {
         follow();
     } catch (error) {
         fail(error);
-        if (error.status !== 401) beforeRetry().then(start);
+        if (!error.needsToken) beforeRetry().then(start);
     }
 }
 
@@ -71,7 +71,7 @@ function receive(answers, keys) {
 
 function fail(error) {
     state.failure = error;
-    if (error.status !== 401) return draw();
+    if (!error.needsToken) return draw();
     subscription.abort();
     state.panels = [];
     patch(

@@ -1,4 +1,5 @@
 // Talks to the scheduler. The token travels in a header: a cookie would also go to other ports of the host.
+// It is not `Authorization`, in which the browser sends the password of a proxy.
 
 import { query } from "./route.js";
 
@@ -18,7 +19,12 @@ export function stored(name, value) {
     }
 }
 
-let token = new URLSearchParams(location.search).get("token") ?? stored("token");
+// Without the name and password that a link may have for a proxy: `fetch` refuses such addresses.
+const HOME = location.origin + location.pathname;
+// Behind a proxy, several clusters may share an origin.
+const TOKEN = `token${location.pathname.slice(0, -1)}`;
+
+let token = new URLSearchParams(location.search).get("token") ?? stored(TOKEN);
 // A link that is copied from the address bar must not give the token away.
 history.replaceState(null, "", location.pathname + location.hash);
 
@@ -26,21 +32,23 @@ export const hasToken = () => token !== "";
 
 /** @param {string} text */
 export function useToken(text) {
-    token = stored("token", text);
+    token = stored(TOKEN, text);
 }
 
 async function request(path, options) {
     // A header consists of bytes.
     const bytes = String.fromCharCode(...new TextEncoder().encode(token));
-    const response = await fetch(path, { ...options, headers: { Authorization: `Bearer ${bytes}` } });
+    const headers = { ...options?.headers, "X-Isthmus-Authorization": `Bearer ${bytes}` };
+    const response = await fetch(new URL(path, HOME), { ...options, headers });
     if (response.ok) return response;
     const { error } = await response.json().catch(() => ({ error: response.statusText }));
-    throw Object.assign(new Error(error), { status: response.status });
+    const needsToken = response.headers.get("WWW-Authenticate") === "Bearer";
+    throw Object.assign(new Error(error), { status: response.status, needsToken });
 }
 
 export async function signIn() {
     Object.assign(offered, await (await request("api")).json());
-    stored("token", token);
+    stored(TOKEN, token);
 }
 
 export async function post(action, params) {
@@ -57,7 +65,10 @@ export const beforeRetry = () => new Promise((resolve) => setTimeout(resolve, RE
 export async function subscribe(views, signal, onAnswers, onFailure) {
     while (!signal.aborted) {
         try {
+            const began = performance.now();
             for await (const answers of events(views, signal)) if (!signal.aborted) onAnswers(answers);
+            // The server ends each stream after a while, to learn whether the page is still there.
+            if (performance.now() - began > RETRY_MS) continue;
         } catch (error) {
             if (!signal.aborted) onFailure(error);
         }
@@ -72,6 +83,8 @@ async function* events(views, signal) {
     let timer = watch();
     try {
         const response = await request(query("events", views), {
+            // Without it, jupyter-server-proxy waits for the end of the answer.
+            headers: { Accept: "text/event-stream" },
             signal: AbortSignal.any([signal, end.signal]),
         });
         const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();

@@ -97,7 +97,7 @@ struct AlertReceiver: Sendable {
         encoder.nonConformingFloatEncodingStrategy = .convertToString(
             positiveInfinity: "Infinity", negativeInfinity: "-Infinity", nan: "NaN")
         do {
-            let json = Array(try encoder.encode(message))
+            let json = Array(try encoder.encode(message.forChat))
             switch target {
             case .webhook(let webhook): try await webhook.post(json, timeout: timeout)
             case .command(let arguments): try await run(arguments, message, json)

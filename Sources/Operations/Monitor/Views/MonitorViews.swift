@@ -14,7 +14,7 @@ extension ClusterMonitor {
             view("overview") { monitor, sample, _ in
                 OverviewReport(sample, monitor.ledger, monitor.alerts, now: monitor.clock.now)
             },
-            view("workers") { _, sample, _ in WorkersReport(sample) },
+            view("workers") { monitor, sample, _ in WorkersReport(sample, monitor.roster) },
             view("backends") { _, sample, _ in ["backends": sample.backends.map(BackendRow.init)] },
             view("stores") { _, sample, _ in ["stores": sample.status.stores.map(StoreRow.init)] },
             view("queues") { monitor, _, _ in ["queues": monitor.queues] },

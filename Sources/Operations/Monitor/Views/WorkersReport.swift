@@ -34,10 +34,14 @@ package struct WorkersReport: Codable, Sendable {
     }
 
     package let workers: [Worker]
+    /// An older scheduler does not tell them.
+    package let lost: [LostWorker]?
 
-    init(_ sample: ClusterSample) {
-        let names = sample.workerLabels
-        workers = sample.workers.map { Worker($0, name: names[$0.session] ?? "") }.sorted {
+    init(_ sample: ClusterSample, _ roster: WorkerRoster) {
+        let names = roster.labels
+        let listed = Set(sample.workers.map(\.session.description))
+        lost = roster.lost.filter { !listed.contains($0.id) }
+        workers = sample.workers.map { Worker($0, name: names[$0.session] ?? $0.name) }.sorted {
             $0.name < $1.name
         }
     }

@@ -94,7 +94,9 @@ package struct AlertEngine {
             (group.gathered, group.gatheredSince) = ([:], nil)
             (group.told, group.toldAt, group.awaitsResolution) = (Set(firing.keys), now, true)
             let advice = group.rule.advice.isEmpty ? "" : " " + group.rule.advice
-            return message(group.rule, .firing, group.rule.why(all) + advice, all, now: now)
+            var told = message(group.rule, .firing, group.rule.why(all) + advice, all, now: now)
+            told.chatText = group.rule.why(all, escape: \.escapedForChat) + advice.withoutControls
+            return told
         }
         guard group.awaitsResolution, firing.isEmpty else { return nil }
         group.awaitsResolution = false

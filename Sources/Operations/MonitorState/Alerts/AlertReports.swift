@@ -17,10 +17,20 @@ package struct AlertMessage: Codable, Sendable {
     package let status: Status
     package let atUs: Microseconds
     /// Why it fires and what to do, in one line.
-    package let text: String
+    package var text: String
     /// The number of series, and the first of them.
     package let count: Int
     package let instances: [AlertInstance]
+    var chatText: String?
+
+    private enum CodingKeys: CodingKey { case cluster, rule, severity, status, atUs, text, count, instances }
+
+    /// Chats take `text` for markup. The operator's own words in it may be some, but labels must not.
+    package var forChat: AlertMessage {
+        var message = self
+        message.text = chatText ?? text
+        return message
+    }
 }
 
 package struct AlertsReport: Codable, Sendable {
@@ -59,9 +69,9 @@ extension AlertRule {
     }
 
     /// For example "A queue has dead letters: queue=mail (3). Rule: isthmus_queue_messages…".
-    func why(_ instances: [AlertInstance]) -> String {
+    func why(_ instances: [AlertInstance], escape: (String) -> String = { $0 }) -> String {
         let named = instances.prefix(Self.namedInstancesMax).map { instance in
-            let own = instance.labels.filter { labels[$0.key] == nil }.map { "\($0)=\($1)" }.sorted()
+            let own = instance.labels.filter { labels[$0.key] == nil }.map { "\($0)=\(escape($1))" }.sorted()
             return own.isEmpty
                 ? short(instance.value) : "\(own.joined(separator: " ")) (\(short(instance.value)))"
         }
@@ -73,6 +83,19 @@ extension AlertRule {
 }
 
 extension String {
+    /// Slack makes links and mentions of `<…>`, and other chats of a word that begins with `@`.
+    var escapedForChat: String {
+        zip(unicodeScalars, (" " + self).unicodeScalars).map { scalar, before -> String in
+            switch scalar {
+            case "&": "&amp;"
+            case "<": "&lt;"
+            case ">": "&gt;"
+            case "@" where !before.properties.isAlphabetic: "@\u{200B}"
+            default: String(scalar)
+            }
+        }.joined()
+    }
+
     /// A label must not begin a line of its own in a log or a mail, or end a variable with a zero.
     var withoutControls: String {
         unicodeScalars.map { $0.properties.generalCategory == .control ? $0.escaped(asASCII: true) : "\($0)" }

@@ -71,6 +71,20 @@ struct DashboardOptions: ParsableArguments {
         }
     }
 
+    /// An embedded cluster has no command line, and a JupyterHub can set a variable for all its users.
+    func publicHosts() throws -> [String] {
+        guard dashboardHost.isEmpty, let text = ClusterPlaces.environment("ISTHMUS_DASHBOARD_HOST") else {
+            return dashboardHost
+        }
+        let names = text.split { $0 == "," || $0.isWhitespace }.map(String.init)
+        guard names.allSatisfy(Self.isHostName) else {
+            throw CommandFailure(
+                "ISTHMUS_DASHBOARD_HOST=\(text): give names or IP addresses, without scheme, port or brackets"
+            )
+        }
+        return names
+    }
+
     /// An IPv6 address has several colons, and a port only one.
     private static func isHostName(_ name: String) -> Bool {
         !name.isEmpty && name.count(where: { $0 == ":" }) != 1

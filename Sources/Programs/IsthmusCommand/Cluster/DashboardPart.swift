@@ -23,7 +23,7 @@ struct DashboardPart: Sendable {
             if readers?.admit($0) == true { return .reader }
             return operators?.admit($0) == true ? .operator : nil
         }
-        settings.publicHosts = options.dashboardHost.map { $0.lowercased() }
+        settings.publicHosts = try options.publicHosts().map { $0.lowercased() }
         if let certificate = options.dashboardCertificate, let key = options.dashboardKey {
             settings.tls = (certificate, key)
         }

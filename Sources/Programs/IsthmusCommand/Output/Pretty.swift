@@ -1,3 +1,5 @@
+internal import LocalCluster
+
 /// Formats quantities for people.
 enum Pretty {
     /// For example "850 µs", "12 ms", "3.4 s", "2 min", "1 h 05 min" or "3 d 4 h".
@@ -36,18 +38,10 @@ enum Pretty {
 
     /// Removes control characters from text that others have chosen. A name must not move the cursor or
     /// change colours of the terminal.
-    static func harmless(_ text: String) -> String {
-        String(
-            String.UnicodeScalarView(
-                text.unicodeScalars.map { $0.properties.generalCategory == .control ? "\u{FFFD}" : $0 }))
-    }
+    static func harmless(_ text: String) -> String { text.replacingControls { _ in "\u{FFFD}" } }
 
     /// Like `harmless`, but shows which characters they are, as in `\n`.
-    static func escaped(_ text: String) -> String {
-        text.unicodeScalars.map {
-            $0.properties.generalCategory == .control ? $0.escaped(asASCII: true) : String($0)
-        }.joined()
-    }
+    static func escaped(_ text: String) -> String { text.escapingControls() }
 
     private static func twoDigits(_ number: UInt64) -> String { number < 10 ? "0\(number)" : "\(number)" }
 }

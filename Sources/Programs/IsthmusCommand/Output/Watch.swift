@@ -12,7 +12,7 @@ struct WatchOptions: ParsableArguments {
         try await show()
         while watch {
             try await Task.sleep(for: .seconds(1))
-            try Screen.show(StandardStream.output.isTerminal ? Self.clear : "\n")
+            try Screen.draw(StandardStream.output.isTerminal ? Self.clear : "\n")
             try await show()
         }
     }

@@ -60,6 +60,7 @@ struct Status: AsyncParsableCommand {
         }
         lines += Pretty.storeLines(status)
         if metrics { lines += status.metrics.map { (MetricReport($0).title, MetricReport.number($0.value)) } }
+        lines = lines.map { (Pretty.escaped($0), Pretty.escaped($1)) }
         let width = lines.map(\.0.count).max() ?? 0
         return lines.map { name, value in
             name + String(repeating: " ", count: width - name.count) + "  " + value + "\n"

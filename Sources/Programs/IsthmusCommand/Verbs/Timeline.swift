@@ -49,7 +49,7 @@ struct Timeline: AsyncParsableCommand {
     }
 }
 
-/// An event of Chrome's trace format, in which a worker is a process and a lane is a thread.
+/// An event of Chrome's trace format, in which a worker is a process and a track is a thread.
 private struct TraceEvent: Encodable {
     struct Arguments: Encodable {
         var name, task: String?
@@ -57,7 +57,8 @@ private struct TraceEvent: Encodable {
     }
 
     let name, ph: String
-    let pid, tid: Int
+    let pid: Int
+    var tid: Int
     var cat: String?
     var ts, dur: Int64?
     let args: Arguments
@@ -71,21 +72,49 @@ private struct TraceEvent: Encodable {
             let pid = tid
             events.append(
                 Self(name: "process_name", ph: "M", pid: pid, tid: pid, args: .init(name: worker.name)))
-            for (slot, lane) in zip(1..., worker.lanes) {
-                tid += 1
-                events.append(
-                    Self(name: "thread_name", ph: "M", pid: pid, tid: tid, args: .init(name: "slot \(slot)")))
-                events += lane.task.indices.map { bar in
+            let slices = worker.lanes.flatMap { lane in
+                lane.task.indices.map { bar in
                     let state = bar >= lane.task.count - lane.running ? "running" : "ended"
                     return Self(
-                        name: stream.functions[lane.function[bar]], ph: "X", pid: pid, tid: tid,
+                        name: stream.functions[lane.function[bar]], ph: "X", pid: pid, tid: pid,
                         cat: lane.failed[bar] > 0 ? "failed" : state, ts: stream.startUs + lane.startUs[bar],
                         dur: lane.lengthUs[bar],
                         args: .init(task: lane.task[bar], attempts: lane.count[bar], failed: lane.failed[bar])
                     )
                 }
             }
+            for (number, track) in zip(1..., tracks(of: slices, slots: worker.slots)) {
+                tid += 1
+                let name = number <= worker.slots ? "slot \(number)" : "extra \(number - worker.slots)"
+                events.append(Self(name: "thread_name", ph: "M", pid: pid, tid: tid, args: .init(name: name)))
+                for var slice in track {
+                    slice.tid = tid
+                    events.append(slice)
+                }
+            }
         }
         return events
+    }
+
+    /// As many tracks as slices overlap, because those of one thread must not. The lanes of the stream do not
+    /// ensure that: their number is bounded, and any number of coroutines, calls and waiting tasks may run.
+    private static func tracks(of slices: [TraceEvent], slots: Int) -> [[TraceEvent]] {
+        let starts: [Int64] = slices.map { $0.ts ?? 0 }
+        let ends: [Int64] = zip(starts, slices).map { $0 + ($1.dur ?? 0) }
+        var ending = slices.indices.sorted { (ends[$0], starts[$0]) < (ends[$1], starts[$1]) }[...]
+        var tracks: [[TraceEvent]] = []
+        var places = [Int?](repeating: nil, count: slices.count)
+        var (freeSlots, freeExtras) = ([Int](), [Int]())
+        for slice in slices.indices.sorted(by: { (starts[$0], ends[$0]) < (starts[$1], ends[$1]) }) {
+            while let ended = ending.first, ends[ended] <= starts[slice], let track = places[ended] {
+                if track < slots { freeSlots.append(track) } else { freeExtras.append(track) }
+                ending.removeFirst()
+            }
+            let track = freeSlots.popLast() ?? freeExtras.popLast() ?? tracks.count
+            if track == tracks.count { tracks.append([]) }
+            tracks[track].append(slices[slice])
+            places[slice] = track
+        }
+        return tracks
     }
 }

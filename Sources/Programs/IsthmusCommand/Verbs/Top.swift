@@ -27,7 +27,7 @@ struct Top: AsyncParsableCommand {
                 let lines = report.lines(height: size.rows - 1).map {
                     $0.prefix(size.columns - 1) + "\u{1B}[K\n"
                 }
-                try Screen.show("\u{1B}[H" + lines.joined() + "\u{1B}[J")
+                try Screen.draw("\u{1B}[H" + lines.joined() + "\u{1B}[J")
                 try await Task.sleep(for: .seconds(1))
             }
         }
@@ -37,6 +37,7 @@ struct Top: AsyncParsableCommand {
 private struct TopReport: Encodable {
     let overview: OverviewReport
     let workers: [WorkersReport.Worker]
+    let lost: [LostWorker]
     let functions: [FunctionsReport.Function]
     let running, failed: [TaskRow]
 
@@ -45,7 +46,8 @@ private struct TopReport: Encodable {
             .tasks
         failed = try await cluster.view("tasks", ["which": "failed", "limit": "5"], as: TaskList.self).tasks
         overview = try await cluster.view("overview", as: OverviewReport.self)
-        workers = try await cluster.view("workers", as: WorkersReport.self).workers
+        let all = try await cluster.view("workers", as: WorkersReport.self)
+        (workers, lost) = (all.workers, all.lost ?? [])
         functions = try await cluster.view("functions", as: FunctionsReport.self).functions
     }
 
@@ -65,7 +67,8 @@ private struct TopReport: Encodable {
 
     private var head: [String] {
         let all = overview
-        let waiting = max(0, all.waiting + all.ready + all.assigned + all.running - all.busySlots)
+        // Short tasks have a slot, but are not reported as running.
+        let waiting = max(0, all.waiting + all.ready + all.assigned - max(0, all.busySlots - all.running))
         return [
             "\(all.name)\(all.isLeader ? "" : " (standby)"), up \(time(all.uptimeUs)): "
                 + "\(Pretty.count(all.workers, "worker")), \(all.busySlots) of \(all.slots) slots busy, "
@@ -85,6 +88,10 @@ private struct TopReport: Encodable {
                 Pretty.bytes(worker.residentBytes),
             ]
             table.add(cells + Pretty.usageCells(worker.usage))
+        }
+        for worker in lost where overview.nowUs - worker.lostUs < .hour {
+            let state = "lost \(time(overview.nowUs - worker.lostUs)) ago"
+            table.add([worker.name, state, "", ""] + Pretty.usageCells(nil))
         }
         return table
     }

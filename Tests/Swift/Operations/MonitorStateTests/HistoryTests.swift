@@ -41,6 +41,22 @@ import Testing
         #expect(abs((histogram.quantile(0.9) ?? 0) - 900) < 5)
     }
 
+    @Test func theQuantileOfAWindowIsThatOfItsOwnValues() throws {
+        var histogram = Histogram(bounds: Histogram.secondsBounds)
+        for (step, tolerance) in [(10.0, 0.02), (1.01, 0.04)] {
+            // The second round has more different values than a sketch keeps.
+            for value in sequence(first: 1e-7, next: { $0 < 1e7 ? $0 * step : nil }) {
+                histogram.record(value)
+            }
+            let earlier = MetricValue.histogram(histogram)
+            for _ in 1...9 { histogram.record(0.11) }
+            let median = try #require(
+                MetricValue.histogram(histogram).since(earlier).histogram?.quantile(0.5))
+            #expect(abs(median / 0.11 - 1) < tolerance)
+        }
+        #expect(histogram.sketch.counts.count <= QuantileSketch.binsMax)
+    }
+
     @Test func labelsStayOnTheirLineInAScrape() {
         let text = PrometheusText.render([Metric("rows", ["a": "\"\u{301}\r\n\\"], .gauge(1))])
         #expect(text.hasSuffix("rows{a=\"\\\"\u{301}\r\\n\\\\\"} 1\n"))

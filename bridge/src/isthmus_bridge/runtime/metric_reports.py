@@ -10,7 +10,11 @@ import threading
 from collections import deque
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus_bridge._limits import METRIC_REPORT_SECONDS, METRIC_UPDATES_PER_REPORT_MAX
+from isthmus_bridge._limits import (
+    METRIC_REPORT_BYTES_MAX,
+    METRIC_REPORT_SECONDS,
+    METRIC_UPDATES_PER_REPORT_MAX,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -81,7 +85,13 @@ class Reporter:
         with self._sending:
             updates = [update for _ in range(len(self.changed)) if (update := self.changed.popleft()())]
         size = METRIC_UPDATES_PER_REPORT_MAX
-        return [neutral.pack(updates[start : start + size]) for start in range(0, len(updates), size)]
+        reports: list[bytes] = []
+        for start in range(0, len(updates), size):
+            some = updates[start : start + size]
+            report = neutral.pack(some)
+            fits = len(report) <= METRIC_REPORT_BYTES_MAX
+            reports += [report] if fits else [neutral.pack([update]) for update in some]
+        return reports
 
 
 reporter: Final = Reporter()

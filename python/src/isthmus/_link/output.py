@@ -140,6 +140,7 @@ def _write(name: str, text: str, stream: Any) -> None:
     """Write lines prefixed with the name of their task, in a single call because others write there too."""
     if not text or stream is None:
         return
+    name = name if name.isprintable() else repr(name)[1:-1]
     try:
         stream.write("".join(f"[{name}] {line}\n" for line in text.splitlines()))
         stream.flush()

@@ -1,7 +1,7 @@
 import { actionButton } from "../actions.js";
 import { chart, historyOf, lines, range, rangeChoice } from "../chart.js";
 import { h } from "../dom.js";
-import { bytes, count, duration, number, percent } from "../format.js";
+import { bytes, count, duration, moment, number, percent } from "../format.js";
 import {
     badge,
     card,
@@ -19,6 +19,7 @@ import { query } from "../route.js";
 import { timeline } from "../timeline.js";
 
 const ROWS_MAX = 200;
+const LOST_SECONDS_MIN = 3600;
 const TONES = { connected: "good", draining: "warn", silent: "bad" };
 const CHARTS = [
     ["Busy slots", "isthmus_worker_slots_busy", number],
@@ -97,22 +98,33 @@ function details(worker) {
     );
 }
 
-function render({ workers: { workers }, history, stream }, params) {
-    const found = workers.filter((row) =>
-        params.id ? row.id === params.id : matches(params, row.name, row.host, row.labels, row.state)
-    );
-    const names = new Set(found.map((row) => row.name));
-    const named = (metric) => lines(history, metric, ({ worker }) => names.has(worker) && worker);
+const LOST_COLUMNS = [
+    COLUMNS[0],
+    ["State", () => badge("lost", "bad")],
+    ["Since", (row) => moment(row.lost_us)],
+];
+
+function render({ workers: { workers, lost }, history, stream, overview }, params) {
+    const isWanted = (row, ...texts) =>
+        params.id ? row.id === params.id : matches(params, row.name, row.host, ...texts);
+    const found = workers.filter((row) => isWanted(row, row.labels, row.state));
+    const since = params.id ? 0 : overview.now_us - Math.max(range(params), LOST_SECONDS_MIN) * 1e6;
+    const gone = lost.filter((row) => row.lost_us >= since && isWanted(row, "lost"));
+    const names = new Set([...found, ...gone].map((row) => row.name));
+    // The past also has workers that have left.
+    const isDrawn = (name) => names.has(name) || !params.id && matches(params, name);
+    const named = (metric) => lines(history, metric, ({ worker }) => isDrawn(worker) && worker);
     const nothing = params.id || params.search
         ? empty("No such worker is connected", link("workers", {}, "Show all workers"))
         : empty("No workers", "Start one with ", h("code", "isthmus worker"), ".");
     return [
-        card(null, table(found.slice(0, ROWS_MAX), COLUMNS, nothing)),
+        !(params.id && gone.length) && card(null, table(found.slice(0, ROWS_MAX), COLUMNS, nothing)),
         found.length > ROWS_MAX &&
         h("small", `${ROWS_MAX} of ${count(found.length)}. Search to narrow the list.`),
+        gone.length > 0 && card("Lost workers", table(gone, LOST_COLUMNS)),
         params.id && found.map(details),
         stream?.workers.length > 0 && card("Task stream", timeline(stream, 200, params.id)),
-        found.length > 0 &&
+        (found.length > 0 || named(CHARTS[0][1]).length > 0) &&
         grid(CHARTS.map(([title, metric, format]) => chart(title, history, named(metric), format))),
     ];
 }
