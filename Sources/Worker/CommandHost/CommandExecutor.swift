@@ -24,6 +24,7 @@ package struct CommandExecutor {
         self.channel = channel
         do {
             try ProcessTree.prepare()
+            NodeEnd.noteSignals()
             wake = try Wake()
         } catch {
             throw ExecutorError("commands cannot be run here: \(error)")
@@ -58,6 +59,8 @@ package struct CommandExecutor {
     private enum Ending {
         case value(NeutralValue)
         case stopped(StopReason)
+        /// Its node is being ended, so its status and output mean nothing.
+        case lost(String)
     }
 
     private func run(_ attempt: ReceivedAttempt) {
@@ -79,6 +82,7 @@ package struct CommandExecutor {
             switch try run(Invocation(definition, call, environment: environment), grace: grace) {
             case .value(let value): try finish(value)
             case .stopped(let reason): channel.finish(reason.outcome)
+            case .lost(let why): channel.finish(TaskOutcome(.lost, .executorCrashed, detail: why))
             }
         } catch {
             channel.finish(error.outcome)
@@ -90,7 +94,9 @@ package struct CommandExecutor {
         guard let definition = definitions[setup.session]?[setup.function] else { return }
         do throws(CommandProblem) {
             let call = try CommandCall(setup.arguments, dependencies: [], in: setup.record)
-            _ = try run(Invocation(definition, call, environment: environment), grace: .zero)
+            let ending = try run(Invocation(definition, call, environment: environment), grace: .zero)
+            // As an executor of functions would. No task may rely on half an initializer.
+            if case .lost = ending { exitAtOnce(1) }
         } catch {
             broken[setup.session] = "the initializer of the session failed: \(error.message)"
         }
@@ -100,6 +106,8 @@ package struct CommandExecutor {
         let path = try invocation.path()
         // The outcomes of earlier attempts must not be lost with this process.
         channel.flush()
+        NodeEnd.forgetSignals()
+        let began = MonotonicClock.now
         let ending: CommandRun.Ending
         let output: [UInt8]
         let errors: [UInt8]
@@ -114,6 +122,13 @@ package struct CommandExecutor {
         case .stopped(let reason): return .stopped(reason)
         case .tooMuchOutput: throw .tooMuchOutput(invocation.program)
         case .exited(let status):
+            // A shell reports a signal as 128 and its number.
+            let hasFailed = invocation.checksStatus ? status != .code(0) : !(0..<128).contains(status.number)
+            if let signal = NodeEnd.awaitSignal(ran: MonotonicClock.now - began, hasFailed: hasFailed) {
+                return .lost(
+                    "The processes of its worker on \(hostName()) got signal \(signal) while "
+                        + "\(invocation.program) ran, as at the end of a batch job.")
+            }
             if invocation.checksStatus, status != .code(0) {
                 throw .failed(invocation.program, status, errors: errors)
             }

@@ -256,6 +256,8 @@ extension ExecutorChannel {
         }
         if running.wasStopped {
             StartedPrograms.end(since: running.started, after: olderProcess.load(ordering: .relaxed))
+        } else {
+            NodeEnd.awaitSignal(ran: now - running.started, hasFailed: status != .value)
         }
         var head = OutcomeHead(
             attempt: running.attempt, status: status, reason: reason, parts: 0,
