@@ -54,6 +54,8 @@ package struct WorkerConfiguration: Sendable {
     package var waitingMax: Int
     /// How long attempts continue to run while the scheduler cannot be reached; nil for no limit.
     package var giveUpAfter: Interval?
+    /// The ports at which the ranks of gangs listen, as FIRST-LAST; nil for any.
+    package var gangPorts: String?
     package var objects = StoreSettings.unbounded
     package var memoryPause = MemoryPause.usual
     package var transfers = TransferAddress.automatic

@@ -110,6 +110,13 @@ package struct WorkerOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
+            "The TCP ports at which the ranks of gangs listen, such as 7100-7199. Default: free ones.",
+            valueName: "first-last"),
+        transform: GangPorts.parse)
+    var gangPorts: String?
+
+    @Option(
+        help: ArgumentHelp(
             "Where other workers fetch large values from this one: tcp://HOST:PORT, or none to relay them "
                 + "through the scheduler. Default: a free port, if the scheduler is reached over tcp.",
             valueName: "address"),
@@ -230,6 +237,7 @@ package struct WorkerOptions: ParsableArguments {
         if let drainTimeout { configuration.drainTimeout = drainTimeout }
         if let waitingMax { configuration.waitingMax = waitingMax }
         if let giveUpAfter { configuration.giveUpAfter = giveUpAfter.interval }
+        configuration.gangPorts = try gangPorts ?? StoreOptions.variable(GangPorts.variable, GangPorts.parse)
         for word in labels {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             configuration.labels[String(parts[0])] = String(parts[1])

@@ -25,6 +25,10 @@ extension WorkerLoop {
         }
         environment = parts.adding(to: environment)
         environment += NativeThreads.variables(beside: environment, cpus: cpusPerSlot)
+        if let ports = configuration.gangPorts {
+            let head = "ISTHMUS_GANG_PORTS="
+            environment = environment.filter { !$0.hasPrefix(head) } + [head + ports]
+        }
         if !configuration.devices.isEmpty {
             environment = environment.filter { !Devices.isListed($0) } + Devices.none
         }
