@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 import isthmus
 
@@ -12,10 +13,13 @@ from .._crews import LOSSES, dismiss
 from .._output import show_output
 from . import limits
 from .network import Site
+from .ports import Address
 from .rank import Place, Verb
 
 if TYPE_CHECKING:
     from isthmus import Actor, Client, Future
+
+_log: Final = logging.getLogger("isthmus")
 
 
 @dataclass
@@ -52,16 +56,34 @@ class Attempt:
             local = index - machines.index(machine), machines.count(machine)
             place = Place(index, len(sites), *local, host, port, number)
             self._open[self._actors[index].join(place, sites, store_port)] = index
-        self._wait_for_all()
+        unreached = self._probe(self._wait_for_all())
         shared = None if saved.shared is None else self._client.put(saved.shared)
         for index, actor in enumerate(self._actors):
             self._open[actor.load(job, shared, saved.own[index] if saved.own else None)] = index
         self._wait_for_all()
+        # Only now, because a rank that has died cannot be reached either.
+        if unreached:
+            _log.warning("the ranks of a gang cannot connect to each other: %s", unreached[min(unreached)])
 
-    def _wait_for_all(self) -> None:
+    def _probe(self, addresses: list[Address | None]) -> dict[int, str]:
+        """Try each rank from each other machine. Libraries would wait at a firewall for half an hour."""
+        # A rank has no address if all are on one machine, or if its worker is of an earlier release.
+        known = {index: address for index, address in enumerate(addresses) if address}
+        for machine, index in {self._sites[index].machine: index for index in known}.items():
+            others = {one: known[one] for one in known if self._sites[one].machine != machine}
+            self._open[self._actors[index].probe(others)] = index
+        unreached: dict[int, str] = dict(filter(None, self._wait_for_all()))
+        if unreached:
+            self._open.update({self._actors[index].learn(unreached): index for index in known})
+            self._wait_for_all()
+        return unreached
+
+    def _wait_for_all(self) -> list[Any]:
         for call in isthmus.wait(self._open, return_when=isthmus.FIRST_EXCEPTION).done:
             call.result()
+        results = [call.result() for call in self._open]
         self._open.clear()
+        return results
 
     def run(self, options: Mapping[str, Any]) -> list[Any] | None:
         """The results by rank; None if there are `failures`."""

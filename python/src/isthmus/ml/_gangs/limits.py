@@ -20,3 +20,7 @@ CAUSE_SECONDS: Final = 0.5
 GRACE_SECONDS: Final = 0.2
 #: How long a rank keeps its connections after it has returned. Its peers may still be in the last step.
 LINGER_SECONDS: Final = 2.0
+#: How long a rank tries to connect to another one. TCP sends its first packet at least four times by then.
+REACH_SECONDS: Final = 8.0
+#: How many such connections it tries at once, each in a thread.
+PROBES_MAX: Final = 32

@@ -12,12 +12,14 @@ import socket
 import threading
 from collections.abc import Callable
 from queue import SimpleQueue
-from typing import Any
+from typing import Any, Final
 
 import isthmus
 
-from . import limits, network, torch_store
+from . import limits, network, ports, torch_store
 from .rank import Place, Rank, Verb
+
+_INTERFACES: Final = ("GLOO_SOCKET_IFNAME", "NCCL_SOCKET_IFNAME")
 
 
 class GangMember:
@@ -25,6 +27,7 @@ class GangMember:
 
     _place: Place
     _store_port: int
+    _interface: str | None
     _function: Callable[[], Any]
 
     def __init__(self) -> None:
@@ -32,6 +35,9 @@ class GangMember:
         self._answers: SimpleQueue[Any] = SimpleQueue()
         self._asking = threading.Lock()
         self._process = os.getpid()
+        self._probed: socket.socket | None = None
+        #: Why ranks cannot be reached from another machine, by their numbers.
+        self._unreached: dict[int, str] = {}
 
     def site(self) -> network.Site:
         """Where it is. An answer shows that it has its slot."""
@@ -40,14 +46,20 @@ class GangMember:
     def listen(self, sites: list[network.Site]) -> tuple[str, int, int]:
         """Only for rank 0: its address, the port of PyTorch's store, and a free port."""
         host = network.own_address(sites, 0)
+        ports.confine()
         store_port = torch_store.listen(host, self._requests.put)
-        with socket.create_server((host, 0)) as free:
+        with ports.listen(host) as free:
             return host, store_port, free.getsockname()[1]
 
-    def join(self, place: Place, sites: list[network.Site], store_port: int) -> None:
-        """Set the variables of `torchrun`, before a library is imported that reads them."""
+    def join(self, place: Place, sites: list[network.Site], store_port: int) -> ports.Address | None:
+        """Set the variables of `torchrun`, before a library is imported that reads them.
+
+        If there are ranks on other machines, returns a port for them to try.
+        """
         self._place, self._store_port = place, store_port
-        torch_store.serve_other_ports(store_port)
+        ports.confine(spared=place.port)
+        own = network.own_address(sites, place.number)
+        torch_store.serve_other_ports(store_port, own, self._check_for_torch)
         variables = {
             "RANK": place.number,
             "WORLD_SIZE": place.size,
@@ -59,15 +71,29 @@ class GangMember:
             "TORCHELASTIC_USE_AGENT_STORE": True,
         }
         os.environ.update({name: str(value) for name, value in variables.items()})
-        interface = network.interface_of(network.own_address(sites, place.number))
-        for name in ("GLOO_SOCKET_IFNAME", "NCCL_SOCKET_IFNAME"):
+        self._interface = interface = network.interface_of(own)
+        for name in _INTERFACES:
             if interface is not None and (place.local_size == place.size or name not in os.environ):
                 os.environ[name] = interface
+        if place.local_size == place.size:
+            return None
+        self._probed = ports.listen(own)
+        return own, self._probed.getsockname()[1]
+
+    def probe(self, others: dict[int, ports.Address]) -> tuple[int, str] | None:
+        """Only for one rank of each machine: the first of the others that it cannot reach, and why."""
+        return ports.first_unreached(self._place.number, others)
+
+    def learn(self, unreached: dict[int, str]) -> None:
+        """Only if a probe has failed. That is no error yet, because not every gang needs connections."""
+        self._unreached = unreached
 
     def load(self, job: list[Any], shared: bytes | None, own: bytes | None) -> None:
         """Receive the function, its arguments and the checkpoints."""
         function, (args, kwargs) = job
-        rank = Rank(self._place, self._ask, shared, own)
+        if self._probed is not None:
+            self._probed.close()
+        rank = Rank(self._place, self._ask, shared, own, self._unreached)
         self._function = lambda: function(rank, *args, **kwargs)
 
     def run(self) -> Any:
@@ -89,6 +115,13 @@ class GangMember:
         if isinstance(request, Exception):
             raise request
         return request
+
+    def _check_for_torch(self, port: int) -> None:
+        # Ranks that were given another interface use a network that has not been tried.
+        is_tried = all(os.environ.get(name) == self._interface for name in _INTERFACES)
+        for index, why in self._unreached.items():
+            if is_tried or (index, port) == (0, self._store_port):
+                raise isthmus.ClusterError(why)
 
     def _ask(self, verb: Verb, data: bytes) -> Any:
         if os.getpid() != self._process:

@@ -77,9 +77,20 @@ def own_address(sites: list[Site], index: int) -> str:
             f"its worker with {HOST_VARIABLE}=ADDRESS"
         )
     try:
-        return socket.gethostbyname(found)
+        address = socket.gethostbyname(found)
     except OSError as error:
         raise ClusterError(f"{HOST_VARIABLE}={found} is no IPv4 address or host name: {error}") from None
+    if is_hidden_loopback(found, address):
+        raise ClusterError(
+            f"{HOST_VARIABLE}={found}: on {socket.gethostname()}, that is the loopback address {address}, "
+            "which ranks on other machines cannot reach: give its address in the network"
+        )
+    return address
+
+
+def is_hidden_loopback(name: str, address: str) -> bool:
+    """Whether a name that does not say so stands for loopback, as a machine's own does on Debian."""
+    return address.startswith("127.") and name not in (address, "localhost")
 
 
 def _address_towards(hosts: Iterable[str]) -> str | None:

@@ -10,6 +10,7 @@ from typing import Any, Final, Literal, NamedTuple, TypeVar
 
 import cloudpickle
 
+from isthmus import ClusterError
 from isthmus_bridge import oldest
 
 T = TypeVar("T")
@@ -40,7 +41,12 @@ class Rank:
     """
 
     def __init__(
-        self, place: Place, ask: Callable[[Verb, bytes], Any], shared: bytes | None, own: bytes | None
+        self,
+        place: Place,
+        ask: Callable[[Verb, bytes], Any],
+        shared: bytes | None,
+        own: bytes | None,
+        unreached: dict[int, str] | None = None,
     ) -> None:
         #: Its number, from 0, and the number of ranks. Ranks on one machine have consecutive numbers.
         self.index: int = place.number
@@ -48,12 +54,19 @@ class Rank:
         #: The same among the ranks on its machine.
         self.local_index: int = place.local_index
         self.local_size: int = place.local_size
-        #: The address of rank 0, and a port that was free there when the gang started.
+        #: The address of rank 0.
         self.host: str = place.host
-        self.port: int = place.port
         #: 1 at first, and one more after each restart.
         self.attempt: int = place.attempt
         self._ask, self._shared, self._own = ask, shared, own
+        self._port, self._unreached = place.port, unreached or {}
+
+    @property
+    def port(self) -> int:
+        """A port that was free at `host` when the gang started. `ClusterError` if a firewall closes it."""
+        if 0 in self._unreached:
+            raise ClusterError(self._unreached[0])
+        return self._port
 
     def save(self, state: object) -> None:
         """Save a checkpoint for all ranks. Only one rank calls this. Returns when the client has it."""
@@ -89,6 +102,8 @@ class Rank:
 
         The tracker listens at `host`. The ranks listen on all addresses, for which XGBoost has no setting.
         """
+        if self._unreached:
+            raise ClusterError(self._unreached[min(self._unreached)])
         try:
             import_module("xgboost")
         except ImportError as error:

@@ -17,8 +17,11 @@ from functools import partial, wraps
 from importlib import import_module
 from typing import Any, Final
 
+from isthmus import ClusterError
 from isthmus_bridge import oldest
 from isthmus_bridge.runtime.after_import import after_import
+
+from . import network, ports
 
 #: They serve until the process ends.
 _stores: Final[list[Any]] = []
@@ -26,7 +29,7 @@ _stores: Final[list[Any]] = []
 
 def listen(host: str, fail: Callable[[Exception], None]) -> int:
     """Returns the port. PyTorch is imported only when somebody connects to it."""
-    listener = socket.create_server((host, 0), backlog=socket.SOMAXCONN)
+    listener = ports.listen(host)
     port: int = listener.getsockname()[1]
     threading.Thread(target=_serve, args=(listener, fail), name="gang store", daemon=True).start()
     return port
@@ -55,12 +58,15 @@ def _store_on(listener: socket.socket, **settings: Any) -> Any:
     )
 
 
-def serve_other_ports(store_port: int) -> None:
-    """Make `init_method="tcp://..."` work, and a `MASTER_PORT` that the program sets."""
-    after_import("torch.distributed.rendezvous", partial(_adapt, store_port))
+def serve_other_ports(store_port: int, own: str, check: Callable[[int], None]) -> None:
+    """Make `init_method="tcp://..."` work, and a `MASTER_PORT` that the program sets.
+
+    `own` is the address of this rank. `check` raises if the ranks would wait in vain at a port.
+    """
+    after_import("torch.distributed.rendezvous", partial(_adapt, store_port, own, check))
 
 
-def _adapt(store_port: int, rendezvous: Any) -> None:
+def _adapt(store_port: int, own: str, check: Callable[[int], None], rendezvous: Any) -> None:
     plain = getattr(rendezvous, "_create_c10d_store", None)
     if plain is None:
         return
@@ -69,11 +75,18 @@ def _adapt(store_port: int, rendezvous: Any) -> None:
     def create(*args: Any, **kwargs: Any) -> Any:
         oldest.require("torch")
         host, port, rank, size, timeout, *_ = inspect.signature(plain).bind(*args, **kwargs).args
+        if size != 1:
+            check(port)
         if rank != 0 or port == store_port:
             return plain(*args, **kwargs)
         settings = {"world_size": size, "timeout": timeout, "multi_tenant": True}
         # IPv4 sorts first.
         family, *_, address = min(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
+        if size != 1 and own != network.LOOPBACK and network.is_hidden_loopback(host, str(address[0])):
+            raise ClusterError(
+                f"PyTorch's ranks are to meet at {host}:{port}, but for rank 0 that is the loopback address "
+                f"{address[0]}, which other machines cannot reach: use rank.host, which is {own}"
+            )
         try:
             listener = socket.create_server(address, family=family, backlog=socket.SOMAXCONN)
         except OSError as error:
