@@ -17,7 +17,12 @@ struct AllParts: ClusterParts {
     func apply(to configuration: inout SchedulerConfiguration) { state.apply(to: &configuration) }
 
     func group(for plan: SchedulerPlan) throws -> any SchedulerGroup {
-        try SchedulerProcess(
+        for address in scheduler.listen { LoopbackNames.check(listening: address, "--listen") }
+        LoopbackNames.check(listening: scheduler.controlListen, "--control-listen")
+        LoopbackNames.check(listening: options.dashboard.dashboardListen, "--dashboard-listen")
+        LoopbackNames.check(listening: options.scaling.on?.listen, "--on with listen")
+        if let worker = plan.worker { LoopbackNames.check(worker) }
+        return try SchedulerProcess(
             plan, endpoint: scheduler.endpoint(directory: plan.directory), state: state, parts: options)
     }
 }

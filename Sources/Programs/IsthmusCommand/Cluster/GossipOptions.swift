@@ -66,6 +66,7 @@ struct GossipOptions: ParsableArguments {
                     + "copy it again"
             )
         }
+        LoopbackNames.check(listening: gossipListen, "--gossip-listen")
         let listen = try gossipListen.map(NamedEndpoint.init)
         do throws(MembershipError) {
             var settings = GossipSettings(key: key, name: name, seeds: try Seeds(join), listen: listen)

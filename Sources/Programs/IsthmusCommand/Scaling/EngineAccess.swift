@@ -85,6 +85,9 @@ final class EngineAccess: Sendable {
         guard let own = Machine.address(towards: try EngineAddress(engine).host) else {
             throw CommandFailure("\(engine): the host is unknown, or this machine has no route to it")
         }
+        LoopbackNames.check(
+            engine, "the engine", so: "workers on its other machines cannot reach this scheduler",
+            cure: "name the engine by its address in the network")
         return own.contains(":") ? "[\(own)]" : own
     }
 

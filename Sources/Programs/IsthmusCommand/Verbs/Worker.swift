@@ -84,6 +84,7 @@ struct Worker: AsyncParsableCommand {
         (configuration.schedulerList, configuration.processToken) = (member?.schedulers, member?.processToken)
         let service = WorkerService(
             configuration: configuration, context: nil, logger: Logger(label: "worker"))
+        LoopbackNames.check(configuration)
         let slots = configuration.slots
         try await ServiceRunner(isEmbedded: embedded, logger: Logger(label: "isthmus")).run(
             Self.services(
