@@ -37,6 +37,8 @@ package struct NodePool: Sendable {
     package var listInterval: Double
     /// Whether a durable scheduler that stops leaves the nodes to the next leader.
     package var outlivesScheduler: Bool
+    /// Whether an earlier leader may have left nodes that the provider cannot list, and that will join.
+    package var hasUnlistedNodes = false
 
     package init(
         name: String, kind: Kind, provider: any NodeProvider, slots: Int, offer: ExpectedOffer,

@@ -11,6 +11,8 @@ internal import Wire
 extension Limits {
     /// Hours of a busy cluster. The log has all of them.
     static let decisionsKeptMax = 200
+    /// A worker leaves a silent leader after this time, and a standby needs some of it to take over.
+    static let unlistedNodesWait = Duration.seconds(5)
 }
 
 /// The server around `Scaler`: it samples the scheduler, and calls the providers. Only a leader acts.
@@ -29,6 +31,8 @@ package actor AutoscalerService: Service {
     /// Nil while this scheduler does not lead.
     private var scaler: Scaler?
     private var epoch: Epoch?
+    /// The epoch in which it has led last, until another scheduler is known to lead.
+    private var ledIn: Epoch?
     private var observer: Observer
     private var backlogs: [SessionID: Int] = [:]
     private var decisions: [ScalingReport.Entry] = []
@@ -77,18 +81,27 @@ package actor AutoscalerService: Service {
                 let sample = try await control.demand(
                     pools: pools, backlogs: backlogs, poolOf: observer.poolOf)
                 if epoch != sample.epoch {
-                    epoch = sample.epoch
+                    (epoch, ledIn) = (sample.epoch, sample.epoch)
                     scaler = Scaler(
                         configuration.settings, firstSerial: .random(in: 0 ... .max), now: MonotonicClock.now)
                 }
                 await absorb(observer.event(sample))
             } catch {
                 if error == .standby { (scaler, epoch) = (nil, nil) }
+                await giveWayIfReplaced()
             }
             let latest = ScalingReport(scaler, configuration, decisions: decisions)
             published.withLock { $0 = latest }
             try await Task.sleep(for: period)
         }
+    }
+
+    /// A lost lease alone ends no node, because the same scheduler may get the next one.
+    private func giveWayIfReplaced() async {
+        guard epoch == nil, let own = ledIn, let last = try? await control.lastStoredEpoch(), last > own
+        else { return }
+        ledIn = nil
+        for pool in configuration.pools { await pool.provider.giveWay() }
     }
 
     /// In a task of its own, because services do not answer while the state store hangs.
@@ -151,8 +164,10 @@ package actor AutoscalerService: Service {
             if epoch != nil,
                 epoch != askedIn || MonotonicClock.now - askedAt >= .milliseconds(Int64(seconds * 1e3))
             {
+                let isFirst = epoch != askedIn
                 (askedAt, askedIn) = (MonotonicClock.now, epoch)
                 do {
+                    if isFirst { try await takeOver(pool) }
                     let nodes = try await list(pool)
                     if epoch == askedIn { await absorb(.listed(pool: pool, nodes, askedAt: askedAt)) }
                 } catch {
@@ -160,6 +175,14 @@ package actor AutoscalerService: Service {
                 }
             }
             try await Task.sleep(for: period)
+        }
+    }
+
+    /// The pool starts nothing meanwhile, because it has not been listed yet.
+    private func takeOver(_ pool: Int) async throws {
+        try await configuration.pools[pool].provider.takeOver { [names] in names.node($0)?.pool == pool }
+        if configuration.pools[pool].hasUnlistedNodes, epoch != Epoch(1) {
+            try await Task.sleep(for: Limits.unlistedNodesWait)
         }
     }
 

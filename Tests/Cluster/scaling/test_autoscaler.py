@@ -165,3 +165,20 @@ def test_a_broken_host_is_passed_over_and_a_remote_shell_gets_quoted_words(scale
     scaled.start(pool | {"stop": [*remote, "stop", "{name}"]})
     assert cluster.client().options(affinity=labels).submit(abs, -1).result(60) == 1
     assert len(scaled.decisions("failure")) == 1
+
+
+def test_the_next_leader_of_a_journal_adopts_local_workers_or_ends_them(scaled, cluster):
+    pool = ("--autoscale", "1:1", "--worker-lease", "30", "--state")
+    for _ in range(2):
+        cluster.scheduler(*pool, str(cluster.directory / "state"))
+        eventually(lambda: scaled.report()["leader"] and scaled.states() == ["serving"], "a worker serves")
+        started = scaled.decisions("start")
+        cluster.kill("scheduler")
+    assert not started
+
+    (link := cluster.directory / "link").symlink_to("state")
+    other = cluster.directory / "other"
+    cluster.start("next", "scheduler", "--directory", str(other), *pool, str(link))
+    eventually(lambda: "worker connected" in cluster.log("next"), "it has a worker of its own")
+    assert not scaled.workers()
+    assert "did not join" not in cluster.log("next")

@@ -2,10 +2,22 @@
 
 from __future__ import annotations
 
+import subprocess
+
 import pytest
+from kit.cluster import eventually
 from kit.scaling import scaling
 from kit.slurm import running_slurm
 from provider_suite import *  # noqa: F403
+
+from isthmus import command
+
+#: What a user's shell may have. None of it has an effect.
+PROFILE = (
+    *("SQUEUE_PARTITION=other", "SQUEUE_STATES=PENDING", "SQUEUE_NAMES=other", "SCANCEL_PARTITION=other"),
+    *("SCANCEL_INTERACTIVE=1", "SBATCH_WAIT=1", "SBATCH_ARRAY_INX=0-2", "SBATCH_JOB_NAME=other"),
+    "SBATCH_MEM_PER_CPU=300",
+)
 
 
 @pytest.fixture(scope="module")
@@ -20,6 +32,17 @@ def scaled(request, cluster):
         if request.param == "command":
             made.provider = made.commands()
         if request.param == "slurm":
-            made.prefix = request.getfixturevalue("slurm")
+            made.prefix = (*request.getfixturevalue("slurm"), *PROFILE)
             made.provider = {"provider": "slurm", "sbatch_options": [f"--output={cluster.directory}/%x.log"]}
         yield made
+
+
+@pytest.mark.parametrize("scaled", ["slurm"], indirect=True)
+def test_a_command_whose_job_is_cancelled_runs_again(scaled, cluster, slurm):
+    scaled.start({"max": 1})
+    mark = cluster.directory / "began"
+    script = 'trap "exit 0" TERM; echo a; [ -e "$0" ] || { sleep 0.3; touch "$0"; sleep 600; exit; }; echo b'
+    future = cluster.client().submit(command("sh", "-c", script, mark))
+    eventually(mark.exists, "the command runs")
+    subprocess.run([*slurm, "scancel", "--me"], check=True, timeout=60)
+    assert future.result(90).stdout == b"a\nb\n"

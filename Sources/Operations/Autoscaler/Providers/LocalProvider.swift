@@ -21,16 +21,20 @@ package actor LocalProvider: NodeProvider {
     }
 
     private let program: String
+    private let isDurable: Bool
     private let outlivesScheduler: Bool
+    private let socket: String?
     private var children: [String: Child] = [:]
 
     /// More than a worker's usual `--drain-timeout`.
     private static let stopTimeout = Interval.seconds(35)
 
-    /// - Parameter outlivesScheduler: whether workers go on after a crash, for the next leader. Otherwise
-    ///   they end when their standard input does.
-    package init(program: String, outlivesScheduler: Bool) {
-        self.program = program
+    /// - Parameters:
+    ///   - outlivesScheduler: whether workers go on after a crash, for the next leader. Otherwise they end
+    ///     when their standard input does.
+    ///   - socket: the address of this scheduler, if the workers know no other.
+    package init(program: String, isDurable: Bool, outlivesScheduler: Bool, socket: String?) {
+        (self.program, self.isDurable, self.socket) = (program, isDurable, socket)
         self.outlivesScheduler = outlivesScheduler
     }
 
@@ -43,10 +47,10 @@ package actor LocalProvider: NodeProvider {
         let child = children[node.name]
         let found = child == nil ? try workers().filter { $0.name == node.name }.map(\.process) : []
         if let child {
-            if outlivesScheduler { child.process.terminate() } else { _ = child.lifeline.take() }
+            if isDurable { child.process.terminate() } else { _ = child.lifeline.take() }
         }
         for process in found { process.end(byForce: false) }
-        let deadline = MonotonicClock.now + (outlivesScheduler ? Self.stopTimeout : .seconds(1))
+        let deadline = MonotonicClock.now + (isDurable ? Self.stopTimeout : .seconds(1))
         while child?.isRunning == true || found.contains(where: \.isRunning), MonotonicClock.now < deadline {
             try await Task.sleep(for: .milliseconds(10))
         }
@@ -60,9 +64,28 @@ package actor LocalProvider: NodeProvider {
         return try Array(children.keys) + workers().map(\.name)
     }
 
+    /// Workers that wait at the socket of another scheduler will never come, and could hand over nothing.
+    package func takeOver(isOurs: @Sendable (String) -> Bool) async throws {
+        guard let socket else { return }
+        let stranded = try workers().filter { isOurs($0.name) }.map(\.process).filter { process in
+            let address = process.arguments.drop { $0 != "--connect" }.dropFirst().first ?? ""
+            return address.hasPrefix("ipc:") && !address.contains(",") && address != socket
+        }
+        for process in stranded { process.end(byForce: true) }
+        let deadline = MonotonicClock.now + Self.stopTimeout
+        while stranded.contains(where: \.isRunning), MonotonicClock.now < deadline {
+            try await Task.sleep(for: .milliseconds(10))
+        }
+    }
+
+    package func giveWay() async {
+        // This kills them.
+        if socket != nil { children = [:] }
+    }
+
     /// Includes the workers of earlier schedulers.
     private func workers() throws -> [(name: String, process: FoundProcess)] {
-        guard outlivesScheduler else { return [] }
+        guard isDurable else { return [] }
         return try FileManager.default.contentsOfDirectory(atPath: "/proc").compactMap { entry in
             guard let process = Int32(entry).flatMap(FoundProcess.init), process.arguments.count > 3,
                 process.arguments[1...2] == ["worker", "--name"]

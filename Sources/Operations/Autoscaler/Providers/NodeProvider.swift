@@ -12,6 +12,15 @@ package protocol NodeProvider: Sendable {
     /// The names of all nodes that are asked for or paid for, also those of earlier schedulers. Other names
     /// are ignored. It must throw rather than leave a node out.
     func list() async throws -> [String]
+    /// This scheduler has begun to lead: ends the nodes that cannot reach it.
+    func takeOver(isOurs: @Sendable (String) -> Bool) async throws
+    /// Another scheduler leads now: ends the nodes that cannot reach that one.
+    func giveWay() async
+}
+
+extension NodeProvider {
+    package func takeOver(isOurs: @Sendable (String) -> Bool) async throws {}
+    package func giveWay() async {}
 }
 
 package struct NodeOrder: Sendable {
@@ -34,9 +43,12 @@ extension Limits {
 }
 
 /// Returns the words that the command has printed.
-@discardableResult func runProviderCommand(_ arguments: [String], input: String = "") async throws -> [String]
-{
-    let result = try await ExternalCommand(arguments, input: Array(input.utf8))
+/// - Parameter hidden: variables of this process that the command does not get.
+@discardableResult func runProviderCommand(
+    _ arguments: [String], input: String = "", hiding hidden: [String] = []
+) async throws -> [String] {
+    let prefix = hidden.isEmpty ? [] : ["/usr/bin/env"] + hidden.flatMap { ["-u", $0] }
+    let result = try await ExternalCommand(prefix + arguments, input: Array(input.utf8))
         .run(timeout: .seconds(Limits.providerCallSeconds))
     if result.status == .code(0) {
         return result.output.split(whereSeparator: \.isWhitespace).map(String.init)

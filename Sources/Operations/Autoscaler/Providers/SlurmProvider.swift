@@ -1,7 +1,13 @@
+internal import Posix
+
 /// Each node is a batch job with the node's name.
 package struct SlurmProvider: NodeProvider {
     private let program: String
     private let options: [String]
+    /// The clusters to which jobs go; none for the usual one.
+    private let clusters: [Substring]
+    private let hidden = inheritedEnvironment().map { String($0.prefix { $0 != "=" }) }
+        .filter(SlurmProvider.disturbs)
 
     /// The script is always the same, so that no value is read by a shell.
     private static let script = "#!/bin/sh\nexec \"$@\"\n"
@@ -20,6 +26,7 @@ package struct SlurmProvider: NodeProvider {
             return ["\(option)\((amount + unit - 1) / unit)"]
         }
         self.program = program
+        clusters = Self.clusters(in: options)?.split(separator: ",") ?? []
         self.options = Array(
             [
                 asking("cpu", per: 1_000, "--cpus-per-task=", unless: "--cpus-per-gpu"),
@@ -31,14 +38,43 @@ package struct SlurmProvider: NodeProvider {
     package func start(_ node: NodeOrder) async throws {
         let head = ["sbatch", "--nodes=1", "--ntasks=1", "--no-requeue"] + options
         try await runProviderCommand(
-            head + ["--job-name=\(node.name)", "/dev/stdin", program] + node.arguments, input: Self.script)
+            head + ["--job-name=\(node.name)", "/dev/stdin", program] + node.arguments, input: Self.script,
+            hiding: hidden)
     }
 
     package func stop(_ node: NodeOrder) async throws {
-        try await runProviderCommand(["scancel", "--me", "--name=\(node.name)"])
+        // It takes only one cluster at a time.
+        for place in places {
+            try await runProviderCommand(["scancel", "--me", "--name=\(node.name)"] + place, hiding: hidden)
+        }
     }
 
     package func list() async throws -> [String] {
-        try await runProviderCommand(["squeue", "--me", "--all", "--noheader", "--format=%j"])
+        var names: [String] = []
+        for place in places {
+            names += try await runProviderCommand(
+                ["squeue", "--me", "--all", "--noheader", "--format=%j"] + place, hiding: hidden)
+        }
+        return names
+    }
+
+    private var places: [[String]] { clusters.isEmpty ? [[]] : clusters.map { ["--clusters=\($0)"] } }
+
+    /// A profile may say where jobs run and who pays, as with `SBATCH_ACCOUNT`. It must not filter what is
+    /// listed and cancelled, make several jobs of one, or let `sbatch` wait for the end of the job.
+    private static func disturbs(_ variable: String) -> Bool {
+        variable.hasPrefix("SQUEUE_") || variable.hasPrefix("SCANCEL_")
+            || ["SBATCH_ARRAY_INX", "SBATCH_WAIT", "SLURM_HOSTFILE"].contains(variable)
+    }
+
+    /// As `sbatch` reads them: the last option wins, and then the variables.
+    private static func clusters(in options: [String]) -> String? {
+        for (option, next) in zip(options, Array(options.dropFirst()) + [""]).reversed() {
+            if ["-M", "--cluster", "--clusters"].contains(option) { return next }
+            for head in ["-M", "--cluster=", "--clusters="] where option.hasPrefix(head) {
+                return String(option.dropFirst(head.count))
+            }
+        }
+        return environmentVariable("SLURM_CLUSTERS") ?? environmentVariable("SBATCH_CLUSTERS")
     }
 }

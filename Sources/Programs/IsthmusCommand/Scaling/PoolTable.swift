@@ -68,10 +68,17 @@ struct PoolTable {
                 try hosted(slots: slots, offer, options: try completing(options))
             }
         pool.listInterval = try table.seconds("list_every") ?? pool.listInterval
+        if kind == .local, site.isStateRemote { pool.hasUnlistedNodes = try namesSchedulers() }
         return pool
     }
 
     // MARK: The worker
+
+    private func namesSchedulers() throws(SettingsError) -> Bool {
+        if try table.text("connect") != nil { return true }
+        let further = try table.texts("worker_options") ?? []
+        return further.contains { ["--connect", "--join"].contains($0.prefix { $0 != "=" }) }
+    }
 
     private func checking<Value>(_ key: String, _ parse: () throws -> Value) throws(SettingsError) -> Value {
         do {
@@ -118,7 +125,7 @@ struct PoolTable {
             options += ["--\(key)", value]
         }
         if kind.isEngine { return options }
-        if try table.text("connect") == nil, given.isDisjoint(with: ["--connect", "--join"]) {
+        if try !namesSchedulers() {
             guard kind == .local else {
                 throw table.error(
                     "`connect` is missing: where nodes reach the schedulers, as \"tcp://HOST:PORT\"")
@@ -162,7 +169,8 @@ struct PoolTable {
     )? {
         let program = try table.text("program") ?? site.program
         switch kind {
-        case .local: return site.localProvider(try find(program, "program"))
+        case .local:
+            return site.localProvider(try find(program, "program"), findsOthers: try namesSchedulers())
         case .ray, .dask: return nil
         case .slurm:
             for tool in ["sbatch", "squeue", "scancel"] { _ = try find(tool, "provider") }

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import Autoscaler
+internal import FoundationEssentials
 internal import LocalCluster
 internal import Posix
 internal import ScalingCore
@@ -54,7 +55,7 @@ struct ScalingOptions: ParsableArguments {
         guard let autoscale = sizeOrFile else { return nil }
         let site = ScalingSite(
             program: try executablePath(), address: scheduler.addresses.first { $0.hasPrefix("ipc:") } ?? "",
-            state: state.journalFolder ?? state.state)
+            state: state.journalFolder.map(ScalingSite.canonical) ?? state.state)
         let configuration =
             try size.map { try hosted($0, worker) ?? local($0, site, worker) } ?? Self.read(autoscale, site)
         if !configuration.settings.isDryRun {
@@ -127,7 +128,7 @@ struct ScalingOptions: ParsableArguments {
         var withValue: Set<Substring> = [
             "--python", "--swift", "--label", "--resource", "--gpus", "--memory-max", "--initializer-timeout",
             "--drain-timeout", "--waiting-max", "--give-up-after", "--object-memory", "--spill",
-            "--spill-max",
+            "--spill-max", "--gang-ports",
             "--log-level", "--log-format", "--memory-pause", "--cache-memory",
         ]
         withValue.subtract(omitted)
@@ -151,8 +152,21 @@ struct ScalingSite {
         return AutoscalerConfiguration(cluster: String(hash, radix: 36), isDurable: state != nil)
     }
 
-    func localProvider(_ other: String? = nil) -> LocalProvider {
-        LocalProvider(program: other ?? program, outlivesScheduler: state != nil)
+    /// Whether the next leader may be on another machine. That of a journal is on this one.
+    var isStateRemote: Bool { state?.hasPrefix("/") == false }
+
+    /// A worker outlives its scheduler only if the next leader will see it: as a process, or as a peer.
+    /// - Parameter findsOthers: whether the pool says where its workers reach the schedulers.
+    func localProvider(_ other: String? = nil, findsOthers: Bool = false) -> LocalProvider {
+        LocalProvider(
+            program: other ?? program, isDurable: state != nil,
+            outlivesScheduler: state != nil && (findsOthers || !isStateRemote),
+            socket: findsOthers ? nil : address)
+    }
+
+    /// The same for all ways to write the path of a folder, which need not exist yet.
+    static func canonical(_ path: String) -> String {
+        path.split(separator: "/").reduce("") { URL(filePath: "\($0)/\($1)").resolvingSymlinksInPath().path }
     }
 
     static func usualSettings(_ size: ClosedRange<Int>, _ kind: NodePool.Kind) -> PoolSettings {

@@ -25,6 +25,11 @@ package struct DemandSample: Sendable {
 }
 
 extension SchedulerControl {
+    /// For a standby: the epoch of the last leader whose commits it has read.
+    package func lastStoredEpoch() async throws(ControlError) -> Epoch {
+        try await askAnyRole { loop in .success(loop.leadership.previousEpoch) }
+    }
+
     /// - Parameters:
     ///   - pools: what each pool offers, and what `explain` says about it from now on.
     ///   - backlogs: the messages that wait for the job of each served queue.
