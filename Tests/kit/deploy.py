@@ -68,6 +68,9 @@ def deploy(cluster, arguments_of):
         "--directory": folder,
         "--listen": "tcp://127.0.0.1:0",
         "--dashboard-listen": "127.0.0.1:0",
+        "--transfer-listen": "tcp://127.0.0.1:0",
+        "--chunk-port": "0",
+        "--cache-port": "0",
         "--python": sys.executable,
     }
 
@@ -83,5 +86,5 @@ def deploy(cluster, arguments_of):
 
     ready = start("scheduler")
     values["--connect"] = re.search(r"tcp://127\.0\.0\.1:\d+", ready)[0]
-    start("worker", "--slots", "1", "--transfer-listen", "none")
+    start("worker", "--slots", "1")
     return json.loads(ready)["dashboard"].rstrip("/")

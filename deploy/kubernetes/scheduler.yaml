@@ -45,6 +45,9 @@ spec:
             - --chunk-port=7076
             - --keys=/etc/isthmus/keys
             - --state=/var/lib/isthmus/state
+            - --object-memory=2GiB
+            - --scheduler-memory=1536MiB
+            - --broker-memory=512MiB
             - --dashboard-listen=0.0.0.0:7080
             - --dashboard-host=isthmus-scheduler
             - --dashboard-host=localhost
@@ -70,9 +73,10 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: dashboard, scheme: HTTPS}
             timeoutSeconds: 5
+          # Twice the three bounds above, which leave out the tables of tasks and the copies for snapshots.
           resources:
-            requests: {cpu: "1", memory: 4Gi}
-            limits: {memory: 4Gi}
+            requests: {cpu: "1", memory: 8Gi}
+            limits: {memory: 8Gi}
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}

@@ -30,19 +30,40 @@ spec:
             - --connect=tcp://isthmus-scheduler:7077
             - --keys=/etc/isthmus/worker.key
             - --python=/opt/isthmus/bin/python
+            # With IPv6, put the address in brackets.
+            - --transfer-listen=tcp://$(POD_IP):7075
+            - --chunk-port=7076
+            - --cache-port=7074
+            - --gang-ports=7100-7199
+            # For each slot. Without it, one greedy task makes the kernel kill the whole container.
+            - --memory-max=2GiB
+            - --object-memory=4GiB
+            - --cache-memory=2GiB
             - --drain-timeout=60
             - --log-format=json
-          # The slots and the size of the object store follow from the limits.
+          env:
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - {name: XDG_CACHE_HOME, value: /var/cache/isthmus-worker}
+          # A range, as for gangs, cannot be listed here.
+          ports:
+            - {name: cache, containerPort: 7074}
+            - {name: transfers, containerPort: 7075}
+            - {name: chunks, containerPort: 7076}
+          # There is a slot for each cpu. Keep the memory above the sum of the bounds.
           resources:
-            limits: {cpu: "4", memory: 8Gi}
+            limits: {cpu: "4", memory: 16Gi}
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: key, mountPath: /etc/isthmus, readOnly: true}
             - {name: spill, mountPath: /var/tmp}
+            - {name: environments, mountPath: /var/cache/isthmus-worker}
       volumes:
         - name: key
           secret: {secretName: isthmus-worker, defaultMode: 0440}
         - name: spill
+          emptyDir: {}
+        - name: environments
           emptyDir: {}

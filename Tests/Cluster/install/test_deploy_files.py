@@ -9,7 +9,7 @@ from urllib.request import urlopen
 
 import kubernetes_validate
 import pytest
-from kit.cluster import BINARY, eventually
+from kit.cluster import BINARY, ROOT, eventually
 from kit.deploy import DEPLOY, deploy, kubernetes_arguments, manifests, pod, run, systemd_arguments, unit
 
 
@@ -22,8 +22,52 @@ def test_systemd_accepts_the_units(tmp_path):
 
 
 def test_the_manifests_fit_the_schema_of_kubernetes():
-    documents = manifests("scheduler") + manifests("worker")
-    assert [kubernetes_validate.validate(one, "1.35", strict=True) for one in documents] == ["1.35"] * 3
+    documents = manifests("scheduler") + manifests("worker") + manifests("autoscaler/rbac")
+    assert [kubernetes_validate.validate(one, "1.35", strict=True) for one in documents] == ["1.35"] * 6
+
+
+def option(arguments, name):
+    return arguments[arguments.index(name) + 1]
+
+
+def test_the_limits_of_the_pods_are_above_their_bounds():
+    def size(text):
+        number, letter = re.match(r"(\d+)([MG])i", text).groups()
+        return int(number) << {"M": 20, "G": 30}[letter]
+
+    def bounds(role, *names):
+        return sum(size(option(kubernetes_arguments(role), f"--{name}")) for name in names)
+
+    head, node = (pod(role)["containers"][0]["resources"]["limits"] for role in ("scheduler", "worker"))
+    assert size(head["memory"]) >= 2 * bounds(
+        "scheduler", "object-memory", "scheduler-memory", "broker-memory"
+    )
+    executors = ["memory-max"] * int(node["cpu"])
+    assert size(node["memory"]) > bounds("worker", "object-memory", "cache-memory", *executors)
+
+
+def test_all_ports_are_named_and_both_units_fit_on_one_machine():
+    names = {
+        "scheduler": ("--listen", "--chunk-port", "--dashboard-listen"),
+        "worker": ("--transfer-listen", "--chunk-port", "--cache-port"),
+    }
+
+    def ports(arguments_of, role):
+        return {int(option(arguments_of(role), name).rpartition(":")[2]) for name in names[role]}
+
+    assert len(ports(systemd_arguments, "scheduler") | ports(systemd_arguments, "worker")) == 6
+    for role in names:
+        listed = {port["containerPort"] for port in pod(role)["containers"][0]["ports"]}
+        assert listed == ports(kubernetes_arguments, role)
+
+
+def test_a_pod_of_the_autoscaler_can_read_its_key():
+    manual = (ROOT / "docs/deploy/scaling.md").read_text().replace("{name}", "node")
+    made = json.loads(re.search("'''(.*?)'''", manual, re.DOTALL)[1])
+    head = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "node"}}
+    kubernetes_validate.validate(head | made, "1.35", strict=True)
+    assert made["spec"]["securityContext"]["fsGroup"] == pod("worker")["securityContext"]["fsGroup"]
+    assert made["spec"]["volumes"][0]["secret"] == pod("worker")["volumes"][0]["secret"]
 
 
 def test_a_worker_is_not_killed_while_it_drains():
