@@ -20,7 +20,10 @@ final class NodeService: HostedService {
         guard call.verb == "list" else { throw call.unknownVerb }
         _ = try call.arguments()
         let rows = workers.map { Self.row($0.status, backend: $0.peer.about.backend) }
-        host.answer(call, NeutralValue(pairs: ["nodes": .array(rows), "expects_more": .bool(expectsMore)]))
+        let answer = NeutralValue(pairs: [
+            "nodes": .array(rows), "expects_more": .bool(expectsMore), "session_labels": .bool(true),
+        ])
+        host.answer(call, answer)
     }
 
     private static func row(_ node: NodeStatus, backend: String) -> NeutralValue {

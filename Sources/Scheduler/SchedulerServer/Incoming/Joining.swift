@@ -276,8 +276,8 @@ extension SchedulerLoop {
 
     private mutating func labels(_ hello: Hello) throws(HelloRefusal) -> [UInt32] {
         var numbers: [UInt32] = []
-        for label in WorkerPeer.names(hello.fields["labels"]?.string) {
-            guard numbers.count < Limits.labelsPerWorkerMax,
+        for label in hello.placementLabels {
+            guard numbers.count <= Limits.labelsPerWorkerMax,
                 let number = requirements.number(ofLabel: label)
             else {
                 throw HelloRefusal(

@@ -99,7 +99,7 @@ extension SchedulerLoop {
         let resources = hello.fields.map(\.name).filter { $0.hasPrefix(PlacementRequest.prefix) }
         makeRoomForRequirements(
             resources: resources.map { String($0.dropFirst(PlacementRequest.prefix.count)) },
-            labels: WorkerPeer.names(hello.fields["labels"]?.string))
+            labels: hello.placementLabels)
     }
 
     /// The number of a demand.

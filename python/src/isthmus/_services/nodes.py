@@ -43,6 +43,8 @@ class Listing(NamedTuple):
 
     nodes: list[NodeInfo]
     expects_more: bool
+    #: Whether each worker has the label `isthmus.worker.SESSION=yes`.
+    has_session_labels: bool
 
 
 def listing(client: Owner) -> Steps[Listing]:
@@ -53,4 +55,4 @@ def listing(client: Owner) -> Steps[Listing]:
     answer = call.result()
     # Keys that a later scheduler has added are ignored.
     nodes = [NodeInfo(*(row[field.name] for field in fields(NodeInfo))) for row in answer["nodes"]]
-    return Listing(nodes, answer["expects_more"])
+    return Listing(nodes, answer["expects_more"], answer.get("session_labels", False))
