@@ -53,8 +53,8 @@ INTEGRATIONS = {
     "celery": Integration("celery redis", f"{ENGINES} -k celery", "kombu==5.2.3"),
     "ray": Integration("ray", f"{ENGINES} -m starts_ray"),
     "graph-viz": Integration(
-        "numpy pyarrow networkx openpyxl defusedxml pillow cmap xstatic-leaflet",
-        "python/tests/graph python/tests/viz",
+        "numpy pyarrow networkx openpyxl defusedxml pillow cmap xstatic-leaflet fsspec",
+        "python/tests/graph python/tests/viz Tests/Cluster/hosts/test_urls.py",
         "pandas==2.2.3 scipy==1.15.3 xarray==2025.6.1",
     ),
 }

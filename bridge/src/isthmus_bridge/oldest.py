@@ -18,6 +18,7 @@ OLDEST: Final = {
     "dask": "2025.4",
     "defusedxml": "0.7.1",
     "distributed": "2025.4",
+    "fsspec": "2025.3",
     "joblib": "1.5",
     "networkx": "3.4",
     "numpy": "1.26",
