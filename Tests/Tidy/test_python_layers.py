@@ -22,7 +22,7 @@ LAYERS = {
     "tasks": "_running_task _completion _signatures _progress _task _ties _submitter _requests _memory "
     "_batches",
     "many calls": "_completion_async _map _graph",
-    "features": "_code _services metrics _streams _actors _cache _redis_broker _netcdf",
+    "features": "_code _services metrics _streams _actors _cache _redis_broker _netcdf _places",
     "client": "_methods _cached_tasks _client client _current_client swift_bindings",
     "libraries": "graph viz __init__ ml celery",
     "entry points": "_hosting _backend_worker backend_worker _for_bridge __main__",

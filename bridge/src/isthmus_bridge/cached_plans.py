@@ -15,8 +15,8 @@ class Plan(NamedTuple):
     outlines: tuple[tuple[str, str, bytes], ...]
     classes: tuple[type, ...]
     """Those that it reaches and that are sent by value."""
-    store: str | bytes
-    """A directory, or the pickled handle of a cache."""
+    store: Any
+    """A directory, the pickled handle of a cache, or an `AtUrl`, which older workers fail to load."""
     is_whole_task: bool
     """False in a chunk of `map`, whose calls share an outcome."""
     needs_coroutine: bool

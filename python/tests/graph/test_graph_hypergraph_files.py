@@ -7,7 +7,6 @@ import datetime as dt
 import gzip
 import json
 import lzma
-from dataclasses import replace
 
 import numpy as np
 import pandas as pd
@@ -18,7 +17,7 @@ import pyarrow.parquet as pq
 import pytest
 import xgi
 
-from isthmus.graph import GraphFileError, from_incidences, hypergraph, read_hif
+from isthmus.graph import GraphFileError, from_incidences, read_hif
 from isthmus.graph._files.sources import examine
 from isthmus.graph._hypergraphs import files
 
@@ -132,14 +131,6 @@ def test_errors_of_files_reach_the_user(cluster, tmp_path):
     (tmp_path / "h.json").write_bytes(gzip.compress(json.dumps({"metadata": noise}).encode())[:-20])
     with pytest.raises(GraphFileError, match="damaged or cut off"):
         read_hif(tmp_path / "h.json", client=cluster)
-
-
-def test_a_file_that_workers_do_not_have_is_sent(cluster, tmp_path, monkeypatch):
-    (tmp_path / "h.json").write_text(json.dumps(RICH))
-    here = examine(str(tmp_path / "h.json"), None)
-    monkeypatch.setattr(hypergraph, "examine", lambda *_: replace(here, path=str(tmp_path / "elsewhere")))
-    monkeypatch.setattr(hypergraph, "open_raw", lambda _: open(here.path, "rb"))  # noqa: SIM115
-    assert read_hif(tmp_path / "h.json", client=cluster).to_hif() == RICH
 
 
 def test_round_trips_through_tables(cluster, tmp_path):

@@ -17,7 +17,7 @@ from typing import Any, Final
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.cached.entries import Entry
 
-__all__ = ["Directory", "clear"]
+__all__ = ["Directory", "clear", "decoded", "encoded"]
 
 _MAGIC: Final = b"ISTHMUSR"
 _VERSION: Final = 2
@@ -61,6 +61,7 @@ class Directory:
             os.makedirs(self._path, 0o700, exist_ok=True)
         except OSError as error:
             words = f"the cache directory cannot be created on {os.uname().nodename}: {error.strerror}"
+            words += ". Choose a path of the workers, a URL, or cache=True"
             raise OSError(error.errno, words, self._path) from None
         self._mode()
 
@@ -72,33 +73,12 @@ class Directory:
             return None
         try:
             found = os.fstat(descriptor)
-            size = found.st_size
-            with _reader(descriptor, size) as file:
-                magic, version, checksum = _HEAD.unpack(file.read(_HEAD.size))
-                facts = file.read(_FACTS.size)
-                named, flags, count = _FACTS.unpack(facts)
-                is_known = (magic, named.hex()) == (_MAGIC, key) and version in {1, _VERSION}
-                if not is_known or not version <= count < size / 8:
-                    return None
-                table = file.read(8 * count)
-                sizes = struct.unpack(f"<{count}Q", table)
-                if _HEAD.size + _FACTS.size + len(table) + sum(sizes) != size:
-                    return None
-                data, buffers = file.read(sizes[0]), [bytearray(one) for one in sizes[1:]]
-                for buffer in buffers:
-                    file.readinto(buffer)
-        except (OSError, struct.error):
+            with _reader(descriptor, found.st_size) as file:
+                return decoded(file, found.st_size, key, found.st_mtime)
+        except OSError:
             return None
         finally:
             os.close(descriptor)
-        if _checksum([facts, table, data, *buffers]) != checksum:
-            return None
-        last = bytes(buffers.pop()) if version > 1 else _TIME.pack(found.st_mtime)
-        if len(last) < _TIME.size:
-            return None
-        return Entry(
-            data, buffers, not flags & _NAMES_CLASSES, _TIME.unpack_from(last)[0], last[_TIME.size :]
-        )
 
     def get_older(self, key: str) -> Entry | None:
         """A result of version 1. It does not say whose it is, so `clear` could only leave a mark."""
@@ -145,13 +125,10 @@ class Directory:
 
     def put(self, key: str, entry: Entry) -> None:
         """Store a result. It is not synced: after a loss of power, the checksum makes it a miss."""
-        parts = [entry.data, *entry.buffers, _TIME.pack(entry.stored_at) + entry.fingerprint]
-        facts = _FACTS.pack(bytes.fromhex(key), 0 if entry.is_plain else _NAMES_CLASSES, len(parts))
-        parts = [facts, struct.pack(f"<{len(parts)}Q", *map(len, parts)), *parts]
         draft = f"{self._path}/{key}.{os.urandom(8).hex()}.draft"
         try:
             with open(self._create(draft, os.O_EXCL), "wb") as file:
-                file.writelines([_HEAD.pack(_MAGIC, _VERSION, _checksum(parts)), *parts])
+                file.writelines(encoded(key, entry))
             os.replace(draft, self._file(key))
         except BaseException:
             with contextlib.suppress(OSError):
@@ -198,6 +175,40 @@ class Directory:
             return False
         stack.callback(_remove, path)
         return True
+
+
+def encoded(key: str, entry: Entry) -> list[Any]:
+    """The parts of a file."""
+    parts = [entry.data, *entry.buffers, _TIME.pack(entry.stored_at) + entry.fingerprint]
+    facts = _FACTS.pack(bytes.fromhex(key), 0 if entry.is_plain else _NAMES_CLASSES, len(parts))
+    parts = [facts, struct.pack(f"<{len(parts)}Q", *map(len, parts)), *parts]
+    return [_HEAD.pack(_MAGIC, _VERSION, _checksum(parts)), *parts]
+
+
+def decoded(file: io.BufferedIOBase, size: int, key: str, modified: float) -> Entry | None:
+    """The result in a file; None if that is damaged, or of an unknown version."""
+    try:
+        magic, version, checksum = _HEAD.unpack(file.read(_HEAD.size))
+        facts = file.read(_FACTS.size)
+        named, flags, count = _FACTS.unpack(facts)
+        is_known = (magic, named.hex()) == (_MAGIC, key) and version in {1, _VERSION}
+        if not is_known or not version <= count < size / 8:
+            return None
+        table = file.read(8 * count)
+        sizes = struct.unpack(f"<{count}Q", table)
+    except struct.error:
+        return None
+    if _HEAD.size + _FACTS.size + len(table) + sum(sizes) != size:
+        return None
+    data, buffers = file.read(sizes[0]), [bytearray(one) for one in sizes[1:]]
+    for buffer in buffers:
+        file.readinto(buffer)
+    if _checksum([facts, table, data, *buffers]) != checksum:
+        return None
+    last = bytes(buffers.pop()) if version > 1 else _TIME.pack(modified)
+    if len(last) < _TIME.size:
+        return None
+    return Entry(data, buffers, not flags & _NAMES_CLASSES, _TIME.unpack_from(last)[0], last[_TIME.size :])
 
 
 def clear(path: str, group: str) -> int:

@@ -30,6 +30,7 @@ from isthmus_bridge.runtime import guests
 from isthmus_bridge.runtime.imports import history
 
 if TYPE_CHECKING:
+    from isthmus_bridge.cached.at_url import AtUrl
     from isthmus_bridge.cached_plans import Plan
 
 __all__ = ["Runner"]
@@ -71,7 +72,9 @@ class Runner:
         self._is_whole_task = plan.is_whole_task
         self._needs_coroutine = plan.needs_coroutine
         store = plan.store
-        self._store = Directory(store, plan.group) if isinstance(store, str) else InCluster(store, plan.group)
+        if isinstance(store, (str, bytes)):
+            store = Directory(store, plan.group) if isinstance(store, str) else InCluster(store, plan.group)
+        self._store: Directory | InCluster | AtUrl = store
         if isinstance(self._store, Directory):
             self._store.open()
 
@@ -216,7 +219,7 @@ class Runner:
             )
             if isinstance(self._store, Directory):
                 self._store.drop_older(call.digest.hex())
-            elif self._plan.refreshes or self._plan.ttl:
+            elif isinstance(self._store, InCluster) and (self._plan.refreshes or self._plan.ttl):
                 self._store.revoke_answers()
         except Exception as error:
             detail = f"the result was not stored: {type(error).__name__}: {error}"

@@ -5,16 +5,18 @@ from __future__ import annotations
 import pickle
 import time
 import types
+import warnings
 from collections.abc import Callable
 from functools import partial
 from typing import Any
 
 from isthmus_bridge import by_value, graphs, mapped
-from isthmus_bridge.cached import directory, libraries, outlines
+from isthmus_bridge.cached import at_url, directory, libraries, outlines
 from isthmus_bridge.cached.in_cluster import NAME, TOKEN
 from isthmus_bridge.cached.roots import RootHasher
 from isthmus_bridge.cached.values import LEAVES, UnhashableError, encoded
 from isthmus_bridge.cached_calls import CachedFunction, Plan, cached
+from isthmus_bridge.files.names import is_url
 from isthmus_bridge.results import CACHED
 
 from .. import _current
@@ -27,6 +29,7 @@ from .._methods.services import ServiceMethods
 from .._outcomes import OnHit
 from .._pickling.captured import Watch
 from .._pickling.packing import definition_by_name, pack, registered
+from .._places import workers
 from .._protocol import wire
 from .._services.handle import engine_of
 from .._submitter import Submitter
@@ -134,7 +137,7 @@ class CachedCalls:
             hasher.digest(),
             outlines.of_names(names, hasher.libraries),
             tuple(kind for kind in hasher.classes if not by_value.is_importable(kind)),
-            self._store(options),
+            self._store(options, group_of(function)),
             is_whole_task,
             options.mode == "asyncio",
             group_of(function),
@@ -151,22 +154,37 @@ class CachedCalls:
         """See `Client.clear_cached`."""
         if not callable(function):
             raise TypeError(f"clear_cached takes the function whose results are removed, not {function!r}")
-        group, submitter = group_of(function), self._submitter
+        group = group_of(function)
         if isinstance(options.cache, str):
-            where = TaskOptions(
-                backend="native", affinity=options.affinity, anti_affinity=options.anti_affinity
-            )
-            return submitter.submit(
-                directory.clear, (options.cache, group), {}, submitter.options(where)
-            ).result()
+            return self._clear_files(options, group)
         cache = self._client().cache(NAME)
         count: int = cache.delete_many(cache.keys(f"{group}/"))
         cache.delete(TOKEN)
         return count
 
-    def _store(self, options: TaskOptions) -> str | bytes:
+    def _clear_files(self, options: TaskOptions, group: str) -> int:
+        """Each worker may have a directory of its own."""
+        able, submitter = (
+            workers.Workers(self._client(), options.affinity, options.anti_affinity),
+            self._submitter,
+        )
+        clear, sessions = (
+            (at_url.clear, [workers.ANY]) if is_url(options.cache) else (directory.clear, able.hosts)
+        )
+        asked = {}
+        for session in sessions:
+            where = submitter.options(TaskOptions(backend="native", **able.at(session)))
+            asked[session] = submitter.submit(clear, (options.cache, group), {}, where)
+        done = workers.answers(asked)
+        if busy := able.named(asked.keys() - done.keys()):
+            warnings.warn(f"{options.cache} was not cleared on {busy}, which had no free slot", stacklevel=4)
+        return sum(future.result() for future in done.values())
+
+    def _store(self, options: TaskOptions, group: str) -> str | bytes | at_url.AtUrl:
         if not isinstance(options.cache, str):
             return self._handle or self._open()
+        if is_url(options.cache):
+            return at_url.AtUrl(options.cache, group)
         if options.cache not in self._directories:
             self._directories.add(options.cache)
             # The warning of an executor shows only in the output of its task.

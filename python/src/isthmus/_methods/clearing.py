@@ -27,7 +27,7 @@ class CachedMethods:
 
         They are removed where `submit` would store them, so name a directory as for a call:
         `client.options(cache="results/").clear_cached(fn)`. Without the option `cache`, here or on the
-        function, it is the cache of the cluster. A directory is cleared by a task, on one worker's machine.
+        function, it is the cache of the cluster. A directory is cleared by a task on each worker.
         """
         self._leave_parent()
         asked = self._task_options

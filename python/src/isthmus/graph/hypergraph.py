@@ -2,24 +2,27 @@
 
 from __future__ import annotations
 
+import errno
 import gzip
 import json
 import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import Any, Literal, overload
 
 import pyarrow as pa
 from numpy.typing import NDArray
 
+from isthmus_bridge.files.names import shown, text_of
+
+from .._places.finding import locate, write
 from ..client import Client
 from . import _checks as checks
 from ._clients import resolve
 from ._files.assembly import check_repeats
-from ._files.errors import FileNotShared
 from ._files.layout import Options
-from ._files.sources import File, examine, open_raw
+from ._files.loading import stopping
+from ._files.sources import examine, open_raw
 from ._files.typed import BadValue
 from ._hypergraphs import data, files, hif, tables, work
 from ._hypergraphs.data import Direction, HypergraphData, Kind
@@ -143,12 +146,14 @@ class Hypergraph:
     @overload
     def to_hif(self, path: str | os.PathLike[str]) -> None: ...
     def to_hif(self, path: str | os.PathLike[str] | None = None) -> dict[str, Any] | None:
-        """Write HIF to a file, with gzip if its name ends with ".gz". Without one, return the document."""
+        """Write HIF to a file here or a URL, with gzip for ".gz". Without one, return the document."""
         content = self._stored.call("to_hif", hif.written)
         if path is None:
             return dict(json.loads(content))
-        file = Path(path)
-        file.write_bytes(gzip.compress(content, 6, mtime=0) if file.suffix == ".gz" else content)
+        name = text_of(path)
+        write(
+            self.client, name, gzip.compress(content, 6, mtime=0) if shown(name).endswith(".gz") else content
+        )
         return None
 
     # Other hypergraphs, and graphs.
@@ -225,12 +230,22 @@ def _made(client: Client | None, function: Callable[..., HypergraphData], *argum
     return Hypergraph(StoredHypergraph(client, view_for(client, "hypergraph").submit(function, *arguments)))
 
 
-def _read(client: Client | None, reader: Callable[..., HypergraphData], file: File, *rest: Any) -> Hypergraph:
-    try:
-        return _made(client, reader, file, *rest)
-    except FileNotShared:
-        with open_raw(file) as raw:
-            return _made(client, reader, replace(file, content=raw.read()), *rest)
+def _read(
+    client: Client | None, reader: Callable[..., HypergraphData], path: Any, encoding: str | None, *rest: Any
+) -> Hypergraph:
+    name, client = text_of(path), resolve(client)
+    source = locate(client, "graph.hypergraph", [name])[name]
+    if len(source.files) > 1:
+        cause = f"a hypergraph is read from one file, but these are {len(source.files)}"
+        raise IsADirectoryError(errno.EISDIR, cause, source.name)
+    file = source.peek(examine, source.files[0], encoding)
+    with stopping() as futures:
+        if (future := source.submit(reader, file, *rest)) is not None:
+            futures.append(future)
+        if (future := source.settled(future, reader, file, *rest)) is not None:
+            return Hypergraph(StoredHypergraph(client, future))
+    with open_raw(file) as raw:
+        return _made(client, reader, replace(file, content=raw.read(), copies=()), *rest)
 
 
 def read_hif(
@@ -238,7 +253,7 @@ def read_hif(
 ) -> Hypergraph:
     """The hypergraph in a file of the Hypergraph Interchange Format, or in such a document as a dict.
 
-    The file may be compressed. A task reads it; if the workers do not have it, it is sent to them. Ids are
+    The file may be compressed, and be here, on workers or at a URL. A task reads it. Ids are
     integers or texts, and 1 is not "1". `client` is as in `from_edges`.
 
     Raises:
@@ -246,7 +261,7 @@ def read_hif(
     """
     if isinstance(source, Mapping):
         return _made(client, hif.parse, hif.encoded(source), None)
-    return _read(client, files.read_hif, examine(os.fspath(source), None))
+    return _read(client, files.read_hif, source, None)
 
 
 def from_incidences(
@@ -289,7 +304,7 @@ def from_incidences(
             )
     if is_file:
         given = Options(**options)
-        made = _read(client, files.read_table, examine(os.fspath(incidences), given.encoding), roles, given)
+        made = _read(client, files.read_table, incidences, given.encoding, roles, given)
     else:
         try:
             records = tables.records_of(*tables.columns_of(incidences), roles)

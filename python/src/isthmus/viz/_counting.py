@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ..graph._kernels import library
 from . import _limits as limits
 from ._grids import Grid, add, cell_bytes, count
 from ._layers import Bounds, Layer
@@ -123,7 +124,7 @@ def grid_of(
     grid_bytes = cells * cell_bytes(layer.style, separate=separate)
     if not places:
         return counter([])
-    if layer.is_local:
+    if layer.is_local and (client is None or library.is_installed()):
         return _in_threads(layer, places, counter, cells, grid_bytes)
     view = view_of(client, "count")
     assert client is not None

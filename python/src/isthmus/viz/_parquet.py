@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import importlib
-import os
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,24 +13,27 @@ from urllib.parse import unquote
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ..graph._files.sources import matches
+from isthmus_bridge.files.listing import Found
+from isthmus_bridge.files.names import shown
+from isthmus_bridge.files.reading import Copy, FileNotShared, opened
+
 from ._tables import check_names
 
 #: What stands in the name of a folder for a missing value.
 _MISSING: Final = "__HIVE_DEFAULT_PARTITION__"
 
 
-def _stamp(path: str) -> tuple[int, int]:
-    status = os.stat(path)
-    return status.st_size, status.st_mtime_ns
-
-
 @contextlib.contextmanager
-def _opened(path: str, **options: Any) -> Iterator[Any]:
+def _opened(copies: Sequence[Copy], **options: Any) -> Iterator[Any]:
+    path = shown(copies[0][0])
     try:
-        with pq.ParquetFile(path, page_checksum_verification=True, **options) as file:
+        # Arrow reads a local file faster by its name.
+        with (
+            opened(copies) as raw,
+            pq.ParquetFile(getattr(raw, "name", raw), page_checksum_verification=True, **options) as file,
+        ):
             yield file
-    except (PermissionError, MemoryError):
+    except (PermissionError, FileNotShared, MemoryError):
         raise
     except (pa.ArrowException, OSError) as error:
         raise ValueError(
@@ -45,7 +47,7 @@ def _needs_pandas(field: pa.Field) -> bool:
     return str(getattr(field.type, "extension_name", undeclared)).startswith("pandas.")
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class RowGroups:
     """Some row groups of a file, as it was when the scene was made."""
 
@@ -57,24 +59,17 @@ class RowGroups:
     constants: dict[str, str]
     #: Whether it has periods or intervals, which Arrow reads as plain numbers until pandas has declared them.
     needs_pandas: bool = False
+    #: Where it may be read. Older clients have only `path` and `stamp`.
+    copies: tuple[Copy, ...] = ()
 
     def table(self, wanted: Sequence[str] | None, categorical: str | None) -> Any:
         """These columns, or all."""
-        try:
-            cause = "" if _stamp(self.path) == self.stamp else "it has changed, or is another file here"
-        except OSError as error:
-            cause = str(error.strerror).lower()
-        if cause:
-            raise OSError(
-                f"{self.path} cannot be read on {os.uname().nodename}: {cause}. Leave the file unchanged, at "
-                "a path that all workers share, and make the scene again"
-            )
         stored = None if wanted is None else [name for name in wanted if name not in self.constants]
         coded = [] if categorical is None or categorical in self.constants else [categorical]
         if self.needs_pandas:
             with contextlib.suppress(ImportError):
                 importlib.import_module("pandas.core.arrays.arrow.extension_types")
-        with _opened(self.path, read_dictionary=coded) as file:
+        with _opened(self.copies or [(self.path, self.stamp)], read_dictionary=coded) as file:
             table = file.read_row_groups(self.groups, stored, use_threads=False)
         for name, text in self.constants.items():
             if wanted is None or name in wanted:
@@ -83,22 +78,25 @@ class RowGroups:
         return table
 
 
-def pieces_of(pattern: str | os.PathLike[str], wanted: Sequence[Any], rows: int) -> Iterator[RowGroups]:
-    """The files of a path, a folder or a pattern, in pieces of about so many rows."""
-    for found in matches(os.path.expanduser(pattern)):
-        path = os.path.abspath(found)
-        stamp = _stamp(path)
-        with _opened(path) as file:
+def pieces_of(files: Sequence[Found], wanted: Sequence[Any], rows: int) -> list[RowGroups]:
+    """The files in pieces of about so many rows. Runs where they are."""
+    pieces = []
+    for found in files:
+        path, stamp = shown(found.copies[0][0]), found.copies[0][1][:2]
+        with _opened(found.copies) as file:
             names, about = file.schema_arrow.names, file.metadata
             needs_pandas = any(map(_needs_pandas, file.schema_arrow))
-        folders = (folder.partition("=") for folder in Path(found).parent.parts)
+        folders = (folder.partition("=") for folder in Path(found.name).parent.parts)
         constants = {name: unquote(text) for name, equals, text in folders if equals and name not in names}
-        check_names(wanted, [*names, *constants], found)
+        check_names(wanted, [*names, *constants], found.name)
         groups: list[int] = []
         size = 0
         for group in range(about.num_row_groups):
             groups.append(group)
             size += about.row_group(group).num_rows
             if size >= rows or group == about.num_row_groups - 1:
-                yield RowGroups(path, stamp, tuple(groups), size, constants, needs_pandas)
+                pieces.append(
+                    RowGroups(path, stamp, tuple(groups), size, constants, needs_pandas, found.copies)
+                )
                 groups, size = [], 0
+    return pieces

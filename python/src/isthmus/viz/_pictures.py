@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from PIL import Image
 
+from ..graph._kernels import library
 from . import _legend, _shading
 from ._axes import Axes, Box
 from ._colors import Rgba
-from ._counting import grid_of
+from ._counting import grid_of, view_of
 from ._layers import Bounds, Layer
 
 if TYPE_CHECKING:
@@ -59,7 +60,12 @@ class Picture:
         for layer in self.layers:
             grid = grid_of(layer, self.client, self._frame(box), *_size(box))
             scales.append(_shading.fit([grid], layer.style, self._area(box)))
-            images.append(_shading.shade(grid, scales[-1], layer.style))
+            coat = grid, scales[-1], layer.style
+            # Only discs need a kernel.
+            if (scales[-1].radius or layer.style.sizes) and self.client and not library.is_installed():
+                images.append(view_of(self.client, "shade").submit(_shading.shade, *coat).result())
+            else:
+                images.append(_shading.shade(*coat))
         return Image.fromarray(_shading.compose(images, self.background)), scales
 
     def _panel(self, scales: Sequence[_shading.Scale]) -> Image.Image | None:

@@ -12,9 +12,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
+from isthmus_bridge.files.names import text_of
+
 from .. import _current
 from ..future import Future
 from ..graph._clients import resolve
+from ..graph._kernels import library
 from . import _limits as limits
 from . import _tables as tables
 from ._counting import stopping, view_of
@@ -48,16 +51,29 @@ def _of_table(data: Any, columns: Columns, rows: int) -> Iterator[Piece]:
         yield Piece(tables.rows_between(table, start, start + rows, length), columns)
 
 
-def _pieces(data: Any, columns: Columns, client: Client | None) -> Iterator[Piece]:
-    rows = limits.PART_ROWS // (1 if len(columns.coordinates) == 2 else limits.STEPS_PER_LINE)
+def _flat(data: Any) -> Iterator[Any]:
     if isinstance(data, (list, tuple, Iterator)) and not hasattr(data, "__arrow_c_stream__"):
         for one in data:
-            yield from _pieces(one, columns, client)
-    elif isinstance(data, (str, os.PathLike)):
-        from ._parquet import pieces_of
+            yield from _flat(one)
+    else:
+        yield text_of(data) if isinstance(data, (str, os.PathLike)) else data
 
-        yield from (Piece(groups, columns, is_file=True) for groups in pieces_of(data, columns.named, rows))
-    elif isinstance(data, Future):
+
+def _pieces(data: Any, columns: Columns, client: Client | None) -> Iterator[Piece]:
+    rows = limits.PART_ROWS // (1 if len(columns.coordinates) == 2 else limits.STEPS_PER_LINE)
+    given, sources = list(_flat(data)), None
+    for one in given:
+        if isinstance(one, str):
+            from ._files import pieces_in, sources_of
+
+            sources = sources or sources_of([name for name in given if isinstance(name, str)], client)
+            yield from pieces_in(sources[one], columns, rows, client)
+        else:
+            yield from _of_value(one, columns, rows, client)
+
+
+def _of_value(data: Any, columns: Columns, rows: int, client: Client | None) -> Iterator[Piece]:
+    if isinstance(data, Future):
         yield Piece(data, columns)
     elif isinstance(data, concurrent.futures.Future):
         yield from _of_table(data.result(), columns, rows)
@@ -94,6 +110,8 @@ def _needs_cluster(pieces: Sequence[Piece], client: Client | None) -> bool:
         return True
     in_files: int = sum(piece.source.size for piece in pieces if piece.is_file)
     has_client = client is not None or bool(_current.open_clients())
+    if not library.is_installed():
+        return has_client
     return in_files > (0 if has_client else limits.LOCAL_FILE_ROWS_MAX)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import operator
 import os
 from collections.abc import Sequence
@@ -11,6 +12,8 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 import numpy as np
 from numpy.typing import NDArray
 from PIL import Image as Pillow
+
+from isthmus_bridge.files.names import is_url, shown, text_of
 
 from . import _colors, _grids, _legend, _shading
 from . import _limits as limits
@@ -229,18 +232,28 @@ class Scene:
         legend: bool | Literal["beside"] = True,
         axes: bool | tuple[str, str] = False,
     ) -> None:
-        """Write `image` to a file. Its ending chooses the format: .png, .webp, .jpg, .tiff or .pdf."""
-        path = Path(path).expanduser()
+        """Write `image` to a file here or a URL, which ends with .png, .webp, .jpg, .tiff or .pdf."""
+        name = text_of(path)
+        path = Path(shown(name)).expanduser()
         if path.suffix.lower() not in {".png", ".webp", ".jpg", ".jpeg", ".tif", ".tiff", ".pdf"}:
             raise ValueError(f"the name {path.name!r} must end with .png, .webp, .jpg, .tiff or .pdf")
-        if not path.parent.is_dir():
-            raise FileNotFoundError(f"there is no folder {str(path.parent)!r} for the picture")
+        if not is_url(name) and not path.parent.is_dir():
+            raise FileNotFoundError(
+                f"there is no folder {str(path.parent)!r} for the picture on this machine"
+            )
         picture = self.image(width, height, x_range=x_range, y_range=y_range, legend=legend, axes=axes)
         if self.background[3] == 255 or path.suffix.lower() in {".jpg", ".jpeg", ".pdf"}:
             picture = Pillow.alpha_composite(Pillow.new("RGBA", picture.size, "white"), picture).convert(
                 "RGB"
             )
-        picture.save(path, compress_level=3, quality=95)
+        if not is_url(name):
+            picture.save(path, compress_level=3, quality=95)
+            return
+        from .._places.finding import write
+
+        kind = Pillow.registered_extensions()[path.suffix.lower()]
+        picture.save(content := io.BytesIO(), kind, compress_level=3, quality=95)
+        write(self.client, name, content.getvalue())
 
     def _repr_png_(self) -> bytes:
         """The picture that a notebook shows."""

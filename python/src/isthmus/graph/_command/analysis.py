@@ -13,10 +13,12 @@ from typing import Any
 
 import pyarrow as pa
 
+from isthmus_bridge.files.listing import files_of
+from isthmus_bridge.files.names import shown, text_of
+
 from ...client import Client
 from .._files.reading import read
 from .._files.records import named_table
-from .._files.sources import matches
 from .._notes import GraphInputWarning
 from .._results import Result, as_text
 from .._streamed.scanning import scan
@@ -87,9 +89,10 @@ def analyse(arguments: argparse.Namespace) -> None:
     inputs: list[str] = []
     for pattern in [*files, *filter(None, [arguments.nodes])]:
         # The workers of another cluster may have files that are not here.
-        with contextlib.suppress(*[FileNotFoundError] * bool(arguments.connect)):
-            inputs += matches(pattern)
+        with contextlib.suppress(*[OSError] * bool(arguments.connect)):
+            inputs += [file.name for file in files_of(text_of(pattern))]
     if arguments.output is not None:
+        arguments.output = text_of(arguments.output)
         check_output(arguments.output, inputs)
     options = {name: getattr(arguments, name) for name in OF_READ}
     with Client(arguments.connect, slots=arguments.slots, keys=arguments.keys) as client:
@@ -109,7 +112,7 @@ def analyse(arguments: argparse.Namespace) -> None:
     if arguments.output is not None:
         write(table, arguments.output)
         print(
-            f"{sizes}: wrote {_printable(', '.join(table.column_names))} to {arguments.output}",
+            f"{sizes}: wrote {_printable(', '.join(table.column_names))} to {shown(arguments.output)}",
             file=sys.stderr,
         )
         return

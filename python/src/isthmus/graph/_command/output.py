@@ -14,6 +14,9 @@ from typing import IO, Any, Final
 import pyarrow as pa
 import pyarrow.csv
 
+from isthmus_bridge.files import stores
+from isthmus_bridge.files.names import is_url, shown
+
 _ENDINGS: Final = (".parquet", ".csv", ".tsv", ".csv.gz", ".tsv.gz")
 
 
@@ -26,10 +29,11 @@ def check_output(path: str, inputs: list[str]) -> None:
     """Raise `ValueError` now, and not after the work, if the result cannot be written there."""
     if _is_stream(path):
         return
+    path = shown(path)
     folder = os.path.dirname(os.path.realpath(path))
     if os.path.isdir(path) or not path.lower().endswith(_ENDINGS):
         raise ValueError(f"{path}: the output is a file whose name ends with one of {', '.join(_ENDINGS)}")
-    if not os.path.isdir(folder) or not os.access(folder, os.W_OK):
+    if not is_url(path) and (not os.path.isdir(folder) or not os.access(folder, os.W_OK)):
         raise ValueError(f"{path}: the folder {folder} does not exist, or cannot be written to")
     if os.path.realpath(path) in map(os.path.realpath, inputs):
         raise ValueError(f"{path}: the output would replace a file that is read")
@@ -64,6 +68,10 @@ def write(table: pa.Table, path: str) -> None:
     if _is_stream(path):
         with open(sys.stdout.fileno() if path == "-" else path, "wb", closefd=path != "-") as stream:
             _write(table, path.lower(), stream)
+        return
+    if is_url(path):
+        _write(table, shown(path).lower(), whole := io.BytesIO())
+        stores.write(path, whole.getvalue())
         return
     final = os.path.realpath(path)
     partial = os.path.join(os.path.dirname(final), f".isthmus-{secrets.token_hex(8)}.partial")

@@ -6,19 +6,17 @@ import contextlib
 import csv
 import datetime as dt
 import io
-import os
 import re
 import warnings
 import zipfile
 from collections.abc import Iterator
 from importlib import import_module
-from pathlib import Path
 from typing import IO, Any, Final
 
 from isthmus_bridge import oldest
 
 from .columns import listed, shown
-from .errors import GraphFileError
+from .errors import FileNotShared, GraphFileError
 from .limits import DOCUMENT_BYTES_MAX, SHEET_ROWS_MAX
 
 #: What comes with a table, and is none.
@@ -42,15 +40,6 @@ def library(name: str) -> Any:
             f"this format needs {error.name}, which is not installed: pip install 'isthmus[graph]'",
             name=error.name,
         ) from None
-
-
-def split_path(name: str) -> tuple[str, str | None]:
-    """The path of a file, and the name of a member or a sheet if the path leads into an archive."""
-    if not os.path.exists(name):
-        for outer in Path(name).parents:
-            if os.path.isfile(outer) and zipfile.is_zipfile(outer):
-                return str(outer), str(Path(name).relative_to(outer))
-    return name, None
 
 
 def _chosen(name: str, wanted: str | None, tables: list[str], noun: str) -> str:
@@ -77,6 +66,8 @@ def member_of(name: str, raw: IO[bytes], wanted: str | None) -> tuple[str | None
     try:
         with zipfile.ZipFile(raw) as archive:
             members = {one.filename: one for one in archive.infolist() if not one.filename.endswith("/")}
+    except FileNotShared:
+        raise
     except (zipfile.BadZipFile, NotImplementedError, ValueError, OSError) as error:
         raise GraphFileError(name, None, f"the zip data is damaged or cut off: {error}") from None
     if "xl/workbook.xml" in members:
@@ -137,7 +128,7 @@ def sheet_of(name: str, raw: IO[bytes], wanted: str | None) -> tuple[bytes, list
                 choice = filled if wanted or not tables else tables
                 title = wanted if wanted in sheets else _chosen(name, wanted, choice, "sheet")
                 rows = list(_rows(name, sheets[title]))
-    except (GraphFileError, MemoryError):
+    except (GraphFileError, FileNotShared, MemoryError):
         raise
     except Exception as error:
         raise GraphFileError(name, None, f"the workbook is damaged: {error.__cause__ or error}") from None

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from isthmus_bridge.files.reading import FileNotShared as FileNotShared  # noqa: PLC0414 - old pickles
+
 from ...errors import IsthmusError
 
 
@@ -18,10 +20,6 @@ class GraphFileError(IsthmusError, ValueError):
     def __str__(self) -> str:
         place = "" if self.line is None else f", {self._unit} {self.line}"
         return f"{self.path}{place}: {self.cause}"
-
-
-class FileNotShared(OSError):
-    """This process does not have the file that was planned for, so another one has to read it."""
 
 
 class CutInQuotes(Exception):

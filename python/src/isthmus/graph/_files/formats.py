@@ -6,6 +6,8 @@ import re
 from dataclasses import replace
 from typing import Final
 
+from isthmus_bridge.files.listing import Found
+
 from .._kernels.library import NODES_MAX
 from .._notes import Note
 from . import documents
@@ -198,7 +200,7 @@ def _metis(file: File, lines: list[Line], options: Options) -> Layout:
     return _numbered(layout, options, size)
 
 
-def layout_of(name: str, options: Options, directed: bool | None = None) -> Layout:
+def layout_of(name: str | Found, options: Options, directed: bool | None = None) -> Layout:
     """The layout of the file at this path."""
     file = examine(name, options.encoding)
     if file.is_parquet:

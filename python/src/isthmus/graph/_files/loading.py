@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
 import pyarrow as pa
 
+from ..._places.finding import Source, locate
 from .._data import Span
 from .._notes import Note
 from .._tasks.progress import Bar
@@ -29,6 +30,30 @@ if TYPE_CHECKING:
     from ...future import Future
     from .._kernels.building import Repeats
     from .._kernels.library import RepeatedEdge
+
+
+class Sources:
+    """Where the files of one graph are."""
+
+    def __init__(self, client: Client) -> None:
+        self.client = client
+        self._of_file: dict[str, Source] = {}
+
+    def find(self, names: Sequence[str], must_exist: bool) -> list[Source]:
+        """See `locate`."""
+        found = list(locate(self.client, "graph.read", names, must_exist=must_exist).values())
+        self._of_file = {file.name: one for one in found[::-1] for file in one.files} | self._of_file
+        return found
+
+    def of(self, layout: Layout) -> Source:
+        """That of a file which `find` has returned."""
+        return self._of_file[layout.file.name]
+
+    def pieces(self, layout: Layout, size: int, rows: int) -> list[Piece]:
+        """See `pieces_of`, which reads a file only to cut it."""
+        if layout.file.can_be_cut and layout.file.size > size:
+            return self.of(layout).peek(pieces_of, layout, size, rows)
+        return pieces_of(layout, size, rows)
 
 
 @dataclass
@@ -55,21 +80,9 @@ class Request:
             nodes = given_nodes(nodes, options.node_id)
         return cls(patterns_of(paths), options, directed, repeats, nodes)
 
-    def plan(self, client: Client) -> tuple[Plan, NodeTable]:
-        """Looks at the files here. If they are not here, a worker may have them."""
-        arguments = self.options, self.directed, self.nodes, self.repeats
-        try:
-            return planned(self.patterns, *arguments)
-        except FileNotFoundError as error:
-            # The nodes of an embedded cluster may be on an engine.
-            if (client.control and not client.expects_nodes()) or not all(map(os.path.isabs, self.patterns)):
-                raise
-            try:
-                return view_for(client, "read").submit(planned, self.patterns, *arguments).result()
-            except FileNotFoundError:
-                raise FileNotFoundError(
-                    error.errno, f"{error.strerror}, here or on a worker", error.filename
-                ) from None
+    def plan(self, sources: Sources) -> tuple[Plan, NodeTable]:
+        """Looks at each file where it is."""
+        return planned(self.patterns, self.options, self.directed, self.nodes, self.repeats, sources.find)
 
 
 @contextlib.contextmanager
@@ -104,10 +117,10 @@ def wait_for(future: Future[Any], bar: Bar) -> None:
 class Loader:
     """Puts the edges of files into the cluster, in parts of about `size` bytes of text or so many `rows`."""
 
-    client: Client
+    sources: Sources
     size: int
     rows: int
-    #: Whether parts must not be larger. A file that cannot be cut is then read by this process.
+    #: Whether parts must not be larger. A file that cannot be cut is then read by this process, if it can.
     is_bounded: bool
     bar: Bar
     _futures: list[Future[Any]] = field(default_factory=list)
@@ -118,23 +131,27 @@ class Loader:
             begun = [self._begin(layout) for layout in plan.layouts]
             return [self._finish(layout, tasks) for layout, tasks in zip(plan.layouts, begun, strict=True)]
 
-    def _submit(self, piece: Piece) -> Future[Edges]:
-        self._futures.append(view_for(self.client, "read").submit(read_piece, piece))
-        return self._futures[-1]
+    def _submit(self, piece: Piece) -> Future[Edges] | None:
+        future = self.sources.of(piece.layout).submit(read_piece, piece)
+        self._futures += [] if future is None else [future]
+        return future
+
+    def _stays_here(self, layout: Layout) -> bool:
+        return self.is_bounded and self.sources.of(layout).is_here
 
     def _begin(self, layout: Layout) -> list[tuple[Piece, Future[Edges] | None]]:
-        file, pieces = layout.file, pieces_of(layout, self.size, self.rows)
+        file, pieces = layout.file, self.sources.pieces(layout, self.size, self.rows)
         is_too_large = (
             len(pieces) == 1 and not file.is_parquet and (file.compression or file.size > self.size)
         )
-        if file.content is not None or (self.is_bounded and is_too_large):
+        if file.content is not None or (self._stays_here(layout) and is_too_large):
             return [(Piece(layout), None)]
         return [(piece, self._submit(piece)) for piece in pieces]
 
     def _read_here(self, piece: Piece) -> list[Future[Edges]]:
         parts = []
         for edges in edges_in(piece, self.rows):
-            parts.append(self.client.put(edges))
+            parts.append(self.sources.client.put(edges))
             # Waiting bounds what this process holds.
             wait_for(parts[-1], self.bar)
         return parts
@@ -143,8 +160,10 @@ class Loader:
         if future is not None:
             with contextlib.suppress(FileNotShared):
                 wait_for(future, self.bar)
-                return [future]
-        return self._read_here(piece)
+        if (future := self.sources.of(piece.layout).settled(future, read_piece, piece)) is None:
+            return self._read_here(piece)
+        wait_for(future, self.bar)
+        return [future]
 
     def _finish(self, layout: Layout, tasks: list[tuple[Piece, Future[Edges] | None]]) -> list[Future[Edges]]:
         parts: list[Future[Edges]] = []
@@ -157,20 +176,28 @@ class Loader:
                     if later is not None:
                         later.cancel(running=True)
                 rest = Piece(layout, piece.start)
-                return parts + self._parts(rest, None if self.is_bounded else self._submit(rest))
+                return parts + self._parts(rest, None if self._stays_here(layout) else self._submit(rest))
             self.bar.done += 1
         return parts
 
 
-def load_nodes(client: Client, plan: Plan, nodes: pa.Array) -> Future[Edges] | Edges:
+def load_nodes(sources: Sources, plan: Plan, nodes: pa.Array) -> Future[Edges] | Edges:
     """The further nodes, as a part without edges."""
     if not plan.node_files and not any(layout.sides for layout in plan.layouts):
         return numbered([], [nodes])
-    future = view_for(client, "read").submit(further_nodes, plan, nodes)
-    return client.put(further_nodes(plan, nodes)) if isinstance(future.exception(), FileNotShared) else future
+    parts: list[Any] = []
+    for piece in map(Piece, plan.node_files):
+        source = sources.of(piece.layout)
+        future = source.settled(source.submit(read_piece, piece), read_piece, piece)
+        if future is not None and (error := future.exception()) is not None:
+            raise error
+        parts.append(read_piece(piece) if future is None else future)
+    view = view_for(sources.client, "read")
+    further: Future[Edges] = view.submit(further_nodes, plan.without_content(), nodes, parts)
+    return further
 
 
-def doubt_notes(client: Client, plan: Plan, doubts: Iterable[Span]) -> list[Note]:
+def doubt_notes(sources: Sources, plan: Plan, doubts: Iterable[Span]) -> list[Note]:
     """The odd ids in the first such piece of each file."""
     layouts = {layout.file.name: layout for layout in (*plan.node_files, *plan.layouts)}
     firsts: dict[str, Piece] = {}
@@ -178,22 +205,16 @@ def doubt_notes(client: Client, plan: Plan, doubts: Iterable[Span]) -> list[Note
         firsts.setdefault(name, Piece(layouts[name], start, end))
     notes: list[Note] = []
     for piece in list(firsts.values())[:SHOWN_NAMES]:
-        try:
-            notes += view_for(client, "read").submit(strays_in, piece).result()
-        except FileNotShared:
-            notes += strays_in(piece)
+        notes += sources.of(piece.layout).run(strays_in, piece)
     return notes
 
 
-def located(client: Client, plan: Plan, error: RepeatedEdge) -> Exception:
+def located(sources: Sources, plan: Plan, error: RepeatedEdge) -> Exception:
     """The error of an edge with different weights, with the lines that have them."""
     found: list[tuple[Layout, int, float]] = []
     for layout in plan.layouts:
         arguments = Piece(layout), (error.source, error.target), not plan.is_symmetric
-        try:
-            places = view_for(client, "read").submit(places_of, *arguments).result()
-        except FileNotShared:
-            places = places_of(*arguments)
+        places = sources.of(layout).run(places_of, *arguments)
         found += [(layout, line, weight) for line, weight in places]
         for second, line, weight in found:
             first, first_line, first_weight = found[0]

@@ -10,6 +10,8 @@ from dataclasses import replace
 
 import pyarrow as pa
 
+from isthmus_bridge.files.listing import Found
+
 from .._notes import Note
 from .columns import Columns, known_ends, listed, positions, shown
 from .formats import format_of
@@ -185,7 +187,7 @@ def _of_text(layout: Layout, options: Options, ends: set[str]) -> NodeTable:
     return without_repeats(NodeTable(named_table(ids, named, chosen), notes), where, file.name)
 
 
-def nodes_in(name: str, options: Options, ends: set[str], edges_have_header: bool) -> Layout | NodeTable:
+def nodes_in(name: Found, options: Options, ends: set[str], edges_have_header: bool) -> Layout | NodeTable:
     """The table; or the layout of a plain list, which a task reads as if each id were a loop."""
     file = examine(name, options.encoding)
     if file.is_parquet:

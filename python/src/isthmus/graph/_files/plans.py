@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import itertools
 import os
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any
@@ -12,6 +11,10 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 import pyarrow as pa
 
+from isthmus_bridge.files.listing import Found, files_of
+from isthmus_bridge.files.names import is_url, text_of
+
+from ..._places.finding import Source
 from .._ids import column
 from .columns import known_ends, shown
 from .formats import layout_of
@@ -22,7 +25,6 @@ from .node_frames import GivenNodes
 from .nodes import NodeTable, joined, some_ends
 from .numbering import Edges, numbered
 from .pieces import Piece, read_piece, rows_in, side_ids
-from .sources import matches
 
 if TYPE_CHECKING:
     from .._kernels.building import Repeats
@@ -57,11 +59,9 @@ def patterns_of(paths: Path | Iterable[Path]) -> list[str]:
     for path in given:
         if not isinstance(path, (str, bytes, os.PathLike)):
             raise TypeError(f"{shown(path)} is not a path. For edges in memory, use isthmus.graph.from_edges")
-        if "://" in os.fsdecode(path) and not os.path.exists(path):
-            raise ValueError(f"{shown(path)} is not a path. Download the file, or mount its store")
     if not given:
         raise ValueError("there are no files to read")
-    return [os.path.expanduser(os.fsdecode(path)) for path in given]
+    return [text_of(path) for path in given]
 
 
 def _facts(layout: Layout) -> dict[str, str]:
@@ -94,18 +94,44 @@ def _check_alike(first: Layout, other: Layout) -> None:
         )
 
 
+def _found_here(names: Sequence[str], must_exist: bool) -> list[Source]:
+    return [Source(name, files_of(name)) for name in names if must_exist or os.path.exists(name)]
+
+
+def layouts_of(files: Sequence[Found], options: Options, directed: bool | None) -> list[Layout]:
+    """Runs where the files are."""
+    return [layout_of(file, options, directed) for file in files]
+
+
+def first_ends(layout: Layout) -> set[str]:
+    """Some ids of the first edges. Runs where the file is."""
+    return next((some_ends(rows[:2]) for rows, _ in rows_in(Piece(layout), SAMPLE_BYTES)), set())
+
+
+def _beside(file: Found) -> str:
+    """Graphalytics keeps the nodes of `a.e` in `a.v`."""
+    base, mark, query = file.copies[0][0].partition("?") if is_url(file.name) else (file.name, "", "")
+    return f"{base[:-1]}v{mark}{query}"
+
+
 def planned(
     patterns: Sequence[str],
     options: Options,
     directed: bool | None,
     nodes: str | GivenNodes | None,
     repeats: Repeats | None,
+    find: Callable[[Sequence[str], bool], list[Source]] = _found_here,
 ) -> tuple[Plan, NodeTable]:
     """The plan for these paths, folders and patterns; and the nodes that are known by now, with all notes."""
-    # A file that two patterns match counts once.
-    names = {os.path.realpath(name): name for pattern in patterns for name in matches(pattern)}
     of_edges = options if nodes is None else replace(options, node_id=None)
-    layouts = tuple(layout_of(name, of_edges, directed) for name in names.values())
+    taken: dict[object, Found] = {}
+    placed: list[tuple[Layout, Source]] = []
+    for source in find(patterns, True):
+        # A file that two patterns match counts once.
+        new = {key: one for one in source.files if (key := (one.copies[0][0], one.inner)) not in taken}
+        taken |= new.items()
+        placed += [(one, source) for one in source.peek(layouts_of, [*new.values()], of_edges, directed)]
+    layouts = tuple(layout for layout, _ in placed)
     filled = [layout for layout in layouts if layout.width]
     for other in filled[1:]:
         _check_alike(filled[0], other)
@@ -123,14 +149,14 @@ def planned(
                 None, f"it and {saying[0].file.name} are not both directed or both undirected"
             )
     is_undirected = bool(saying) and not saying[0].directed
-    if not isinstance(nodes, str):
-        # Graphalytics keeps the nodes beside the edges.
-        node_names = [name[:-1] + "v" for name in names.values() if name.endswith(".e")]
-        node_names = [name for name in node_names if os.path.exists(name)]
+    if isinstance(nodes, str):
+        of_nodes = find([nodes], True)
     else:
-        node_names = matches(nodes)
+        sides = {source.is_here for layout, source in placed if layout.file.name.endswith(".e")}
+        beside = [_beside(one) for one in taken.values() if one.name.endswith(".e")]
+        of_nodes = [one for one in find(beside, False) if one.is_here in sides] if beside else []
     directed = not is_undirected if directed is None else directed
-    node_files, known = _nodes(layouts, node_names, None if isinstance(nodes, str) else nodes, options)
+    node_files, known = _nodes(placed, of_nodes, None if isinstance(nodes, str) else nodes, options)
     layouts = tuple(replace(layout, nodes=None) for layout in layouts)
     return Plan(layouts, node_files, directed, is_undirected or not directed, repeats), known
 
@@ -154,18 +180,20 @@ def plan_of(
 
 
 def _nodes(
-    layouts: Sequence[Layout], names: list[str], given: GivenNodes | None, options: Options
+    placed: Sequence[tuple[Layout, Source]], sources: list[Source], given: GivenNodes | None, options: Options
 ) -> tuple[tuple[Layout, ...], NodeTable]:
     """The plain lists of nodes, which a task reads, and the nodes from all other sources."""
 
     @cache
     def ends() -> set[str]:
-        first = itertools.islice(
-            (rows for one in layouts for rows, _ in rows_in(Piece(one), SAMPLE_BYTES)), 1
-        )
-        return some_ends(ids for rows in first for ids in rows[:2])
+        return next(filter(None, (source.peek(first_ends, layout) for layout, source in placed)), set())
 
-    found = [nodes_in(name, options, ends(), bool(layouts[0].names)) for name in names]
+    layouts = [layout for layout, _ in placed]
+    found = [
+        source.peek(nodes_in, file, options, ends(), bool(layouts[0].names))
+        for source in sources
+        for file in source.files
+    ]
     found += [] if given is None else [given.table(ends)]
     found += [NodeTable(layout.nodes) for layout in layouts if layout.nodes is not None]
     if options.node_id is not None and not found:
@@ -179,9 +207,9 @@ def _nodes(
     return lists, NodeTable(table, [*dict.fromkeys(of_files), *notes])
 
 
-def further_nodes(plan: Plan, nodes: pa.Array) -> Edges:
+def further_nodes(plan: Plan, nodes: pa.Array, read: Sequence[Edges] = ()) -> Edges:
     """The nodes that exist without any edge: `nodes`, those of the files of nodes, and the declared ones."""
-    parts = [read_piece(Piece(layout)) for layout in plan.node_files]
+    parts = [*read, *(read_piece(Piece(layout)) for layout in plan.node_files)]
     columns = [nodes, *(part.ids for part in parts)]
     for layout in plan.layouts:
         for side, count in enumerate((layout.sides or ())[: 1 + layout.is_bipartite]):

@@ -22,9 +22,9 @@ from .assembly import assemble, repeat_notes
 from .columns import Wanted
 from .errors import FileNotShared
 from .layout import Format, IdKind, Options
-from .loading import Loader, Request, doubt_notes, load_nodes, located
+from .loading import Loader, Request, Sources, doubt_notes, load_nodes, located
 from .numbering import Edges
-from .pieces import Piece, pieces_of, read_piece
+from .pieces import Piece, read_piece
 from .plans import Path, Plan, check_count, further_nodes
 
 if TYPE_CHECKING:
@@ -45,15 +45,17 @@ def of_small_file(plan: Plan, nodes: pa.Array) -> GraphData:
     return of_parts(plan, [[read_piece(Piece(plan.layouts[0]))]], further_nodes(plan, nodes))
 
 
-def _graph(client: Client, plan: Plan, nodes: pa.Array, progress: bool | None) -> Graph:
+def _graph(sources: Sources, plan: Plan, nodes: pa.Array, progress: bool | None) -> Graph:
+    client = sources.client
     view, sizes = view_for(client, "read"), (limits.PIECE_BYTES, limits.PIECE_ROWS)
-    count = sum(len(pieces_of(layout, *sizes)) for layout in plan.layouts)
+    count = sum(len(sources.pieces(layout, *sizes)) for layout in plan.layouts)
+    is_shared = all(sources.of(layout).is_everywhere for layout in (*plan.layouts, *plan.node_files))
     with contextlib.closing(Bar("read", "pieces", count, progress)) as bar:
-        if count == 1 and plan.layouts[0].file.content is None and not progress:
+        if count == 1 and is_shared and plan.layouts[0].file.content is None and not progress:
             with contextlib.suppress(FileNotShared):
                 return Graph.from_future(client, view.submit(of_small_file, plan, nodes))
-        files: Any = Loader(client, *sizes, False, bar).load(plan)
-        further: Any = load_nodes(client, plan, nodes)
+        files: Any = Loader(sources, *sizes, False, bar).load(plan)
+        further: Any = load_nodes(sources, plan, nodes)
         return Graph.from_future(client, view.submit(of_parts, plan.without_content(), files, further))
 
 
@@ -86,7 +88,7 @@ def read(
 
     Args:
         paths: a file, a folder, a pattern such as "part-*.csv", or a list of these. "book.xlsx/Edges" is a
-            sheet, and "data.zip/edges.csv" a member.
+            sheet, and "data.zip/edges.csv" a member. Each may be here, on workers, or a URL.
         source: the column of the sources, by name or by position from 0.
         target: likewise.
         weight: the column of the weights, or False for none. Default: what the format says, a column that
@@ -128,14 +130,14 @@ def read(
         node_id,
     )
     request = Request.of(paths, options, directed, nodes, repeats)
-    client = resolve(client)
-    plan, known = request.plan(client)
+    sources = Sources(resolve(client))
+    plan, known = request.plan(sources)
     try:
-        stored = _graph(client, plan, known.table["id"].combine_chunks(), progress).stored
+        stored = _graph(sources, plan, known.table["id"].combine_chunks(), progress).stored
     except RepeatedEdge as error:
-        raise located(client, plan, error) from None
+        raise located(sources, plan, error) from None
     stored.weight_name = next((layout.weight_name for layout in plan.layouts if layout.width), "weight")
     count, doubts = stored.run(Job("notes", progress=False), work.noticed)
-    notes = [*known.notes, *doubt_notes(client, plan, doubts), *attach(stored, known.table)]
+    notes = [*known.notes, *doubt_notes(sources, plan, doubts), *attach(stored, known.table)]
     stored.notes = announced(notes + repeat_notes(count, repeats))
     return Graph(stored)

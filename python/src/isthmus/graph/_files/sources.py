@@ -1,29 +1,29 @@
-"""Finds files, and reads them as blocks of whole lines of UTF-8, whatever their compression and encoding."""
+"""Reads files as blocks of whole lines of UTF-8, whatever their compression and encoding."""
 
 from __future__ import annotations
 
 import bz2
 import codecs
 import contextlib
-import errno
-import glob
 import gzip
 import io
 import lzma
-import os
-import stat
 import zipfile
 import zlib
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import IO, Any, Final
 
 import numpy as np
 import pyarrow as pa
 
+from isthmus_bridge.files.listing import Found, files_of
+from isthmus_bridge.files.names import shown
+from isthmus_bridge.files.reading import Copy, opened
+
 from .._notes import Note
-from .archives import TOO_LARGE, member_of, sheet_of, split_path
+from .archives import TOO_LARGE, member_of, sheet_of
 from .columns import listed
 from .errors import FileNotShared, GraphFileError
 from .limits import BLOCK_BYTES, DOCUMENT_BYTES_MAX, LINE_BYTES_MAX
@@ -69,6 +69,8 @@ class File:
     unit: str = "line"
     """What the numbers in its errors count."""
     notes: tuple[Note, ...] = ()
+    copies: tuple[Copy, ...] = field(default=(), repr=False)
+    """Where it may be read. Older clients have only `path`, `size` and `modified`."""
 
     @property
     def suffix(self) -> str:
@@ -85,34 +87,18 @@ class File:
         return f"{self.name}, {self.unit} {line}"
 
 
-def matches(pattern: str) -> list[str]:
-    """The files that a path, a folder or a pattern stands for, in the order of their names."""
-    if os.path.isdir(pattern):
-        # Spark and others leave markers and checksums beside their parts.
-        inside = [path for path in Path(pattern).rglob("*") if path.is_file()]
-        found = [str(one) for one in inside if not any(p[0] in "._" for p in one.relative_to(pattern).parts)]
-        cause = "the folder has no files"
-    elif os.path.exists(split_path(pattern)[0]):
-        return [pattern]
-    else:
-        found = [path for path in glob.glob(pattern, recursive=True) if not os.path.isdir(path)]
-        cause = "no file matches the pattern" if glob.escape(pattern) != pattern else "there is no such file"
-    if not found:
-        raise FileNotFoundError(errno.ENOENT, cause, pattern)
-    return sorted(found)
-
-
-def examine(name: str, encoding: str | None) -> File:
+def examine(name: str | Found, encoding: str | None) -> File:
     """Look at the beginning of a file. Its content tells what it is; names are often wrong."""
-    path, inner = split_path(name)
-    with open(path, "rb") as raw:
-        status = os.fstat(raw.fileno())
-        content = None if stat.S_ISREG(status.st_mode) else raw.read()
-        head = raw.read(_HEAD_BYTES) if content is None else content[:_HEAD_BYTES]
-    size = status.st_size if content is None else len(content)
-    return _examined(
-        File(name, os.path.realpath(path), size, status.st_mtime_ns, content), head, inner, encoding
-    )
+    found = files_of(name)[0] if isinstance(name, str) else name
+    path, stamp = found.copies[0]
+    if found.is_stream:
+        content = Path(found.name).read_bytes()
+        file = File(found.name, path, len(content), stamp[1], content)
+    else:
+        file = File(found.name, shown(path), found.size, stamp[1], copies=found.copies)
+    with open_raw(file) as raw:
+        head = raw.read(_HEAD_BYTES)
+    return _examined(file, head, found.inner, encoding)
 
 
 def _examined(file: File, head: bytes, inner: str | None, encoding: str | None) -> File:
@@ -153,17 +139,7 @@ def open_raw(file: File) -> IO[bytes]:
     """The bytes of the file. Raises `FileNotShared` if the path leads to none here, or to another one."""
     if file.content is not None:
         return io.BytesIO(file.content)
-    try:
-        status = os.stat(file.path)
-        if (status.st_size, status.st_mtime_ns) == (file.size, file.modified):
-            return open(file.path, "rb")
-        cause = "it has changed since the graph was requested, or is another file here"
-    except OSError as error:
-        cause = str(error.strerror).lower()
-    raise FileNotShared(
-        f"{file.path} cannot be read on {os.uname().nodename}: {cause}. "
-        "Leave the file unchanged, at a path that all workers share, and read the graph again"
-    )
+    return opened(file.copies or [(file.path, (file.size, file.modified))])
 
 
 @contextlib.contextmanager
@@ -190,7 +166,7 @@ def unpacked(file: File) -> Iterator[Any]:
             NotImplementedError,
             UnicodeError,
         ) as error:
-            if not file.compression:
+            if not file.compression or isinstance(error, FileNotShared):
                 raise
             raise file.error(None, f"the {file.compression} data is damaged or cut off: {error}") from None
 

@@ -78,6 +78,12 @@ def _places() -> list[Path]:
 
 
 @functools.cache
+def is_installed() -> bool:
+    """A client from the pure wheel has no kernels, and leaves their work to tasks."""
+    return any(place.is_file() for place in _places())
+
+
+@functools.cache
 def load() -> ctypes.CDLL:
     """The library: the file that ISTHMUS_KERNELS names, or the one beside the executables."""
     places = _places()
@@ -85,7 +91,8 @@ def load() -> ctypes.CDLL:
     if path is None:
         raise IsthmusError(
             f"the graph kernels are missing: there is no {places[0]}. Run `make build` in the repository, "
-            f"install the package again, or set ISTHMUS_KERNELS to the path of {FILE_NAME}"
+            f"install the package again, or set ISTHMUS_KERNELS to the path of {FILE_NAME}. A client without "
+            "them can use those of a cluster: do this inside `with isthmus.Client(address):`"
         )
     try:
         library = ctypes.CDLL(str(path.absolute()))

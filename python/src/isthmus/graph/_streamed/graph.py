@@ -125,7 +125,9 @@ class StreamedGraph:
         forest = self._folded(
             "components", steps.add_joins, np.arange(self.node_count, dtype=np.int32), progress
         )
-        return self._result("component", steps.component_numbers(forest))
+        return self._result(
+            "component", self._view("components").submit(steps.component_numbers, forest).result()
+        )
 
     def pagerank(
         self,

@@ -13,7 +13,7 @@ from .._data import Span
 from .._files.assembly import repeat_notes, stored_ids, with_ids
 from .._files.columns import Wanted, listed
 from .._files.layout import Options
-from .._files.loading import Loader, Request, doubt_notes, load_nodes, located, stopping
+from .._files.loading import Loader, Request, Sources, doubt_notes, load_nodes, located, stopping
 from .._files.numbering import Edges
 from .._files.plans import Path, Plan, check_count
 from .._ids import Ids
@@ -46,14 +46,15 @@ def _census(view: TaskView, parts: list[Future[Edges]], doubts: list[Future[Any]
 
 
 def _sorted(
-    client: Client, plan: Plan, nodes: Any, room: int, bar: Bar
+    sources: Sources, plan: Plan, nodes: Any, room: int, bar: Bar
 ) -> tuple[Sorter, steps.Census, list[Span]]:
     """A sorter with all edges, the ids, and the doubts. The parts of files are freed when this returns."""
-    view, size = view_for(client, "scan"), min(room // limits.BLOCKS_PER_STORE, limits.BLOCK_BYTES_MAX)
+    view = view_for(sources.client, "scan")
+    size = min(room // limits.BLOCKS_PER_STORE, limits.BLOCK_BYTES_MAX)
     # A line of text takes about as much room as its edge does in one direction.
     text = size // 2 if plan.is_symmetric else size
-    files = Loader(client, text, max(text // limits.EDGE_BYTES, 1), True, bar).load(plan)
-    parts: list[Any] = [*itertools.chain(*files), load_nodes(client, plan, nodes)]
+    files = Loader(sources, text, max(text // limits.EDGE_BYTES, 1), True, bar).load(plan)
+    parts: list[Any] = [*itertools.chain(*files), load_nodes(sources, plan, nodes)]
     with stopping() as futures:
         futures.append(census := _census(view, parts, futures))
         ids, counts = found = bar.result(census)
@@ -69,9 +70,10 @@ def _sorted(
 
 def _scanned(client: Client, request: Request, progress: bool | None) -> tuple[StreamedGraph, list[Note]]:
     room = min(store.memory_max for store in client.memory() if store.memory_max)
-    (plan, known), view = request.plan(client), view_for(client, "scan")
+    sources = Sources(client)
+    (plan, known), view = request.plan(sources), view_for(client, "scan")
     with contextlib.closing(Bar("read", "pieces", None, progress)) as bar:
-        sorter, (ids, counts), doubts = _sorted(client, plan, known.table["id"].combine_chunks(), room, bar)
+        sorter, (ids, counts), doubts = _sorted(sources, plan, known.table["id"].combine_chunks(), room, bar)
     try:
         with contextlib.closing(Bar("sort", "nodes", len(ids), progress)) as bar:
             stripes = sorter.stripes(bar)
@@ -81,11 +83,11 @@ def _scanned(client: Client, request: Request, progress: bool | None) -> tuple[S
         if not isinstance(error, EdgeError):
             raise
         named = with_ids(error, ids)
-        raise located(client, plan, named) if isinstance(named, RepeatedEdge) else named from None
+        raise located(sources, plan, named) if isinstance(named, RepeatedEdge) else named from None
     weighted = plan.repeats == "sum" or any(layout.columns.weight is not None for layout in plan.layouts)
     entries, loops, _ = map(sum, zip(*facts, strict=True))
     repeats = sum(counts) - ((entries + loops) // 2 if plan.is_symmetric else entries)
-    notes = [*known.notes, *doubt_notes(client, plan, doubts), *repeat_notes(repeats, plan.repeats)]
+    notes = [*known.notes, *doubt_notes(sources, plan, doubts), *repeat_notes(repeats, plan.repeats)]
     if names := known.table.column_names[1:]:
         notes.append(Note(f"a streamed graph has no attributes, so these are not used: {listed(names)}"))
     graph = StreamedGraph(

@@ -13,9 +13,11 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from isthmus import FIRST_COMPLETED, Client, Future, wait
+from isthmus_bridge.files.names import without_secrets
 
 from .._output import show_output
 from . import records
+from .placing import Left, Place, Placer
 from .records import Record, StepRecord
 from .run import Run
 from .steps import Step, language
@@ -30,6 +32,7 @@ class Planned(NamedTuple):
     step: Step
     parameters: dict[str, Any]
     stamp: tuple[Any, ...]
+    place: Place
 
     @property
     def needs(self) -> list[str]:
@@ -40,7 +43,9 @@ class Planned(NamedTuple):
 class Driver:
     """`plan` has each step after its inputs."""
 
-    def __init__(self, client: Client, plan: list[Planned], folder: Path) -> None:
+    def __init__(self, client: Client, plan: list[Planned], folder: Path, placer: Placer) -> None:
+        self._placer = placer
+        self._left: dict[str, Left | None] = {}
         self._client = client
         self._folder = folder
         self._plan = {one.step.name: one for one in plan}
@@ -93,12 +98,13 @@ class Driver:
                     self._advance(name, progress)
 
     def _begin(self, name: str) -> None:
-        step, parameters, stamp = self._plan[name]
+        step, parameters, stamp, place = self._plan[name]
         self._steps[name].status = "running"
         inputs = {source: self._values[source] for source in self._steps[name].inputs}
         stamp += tuple(state for source in inputs for state in self._files[source])
         own = self._folder.parent.parent
-        self._advance(name, perform(self._client, step, stamp, {**parameters, **inputs}, own))
+        place = self._placer.after(step, place, filter(None, map(self._left.get, inputs)))
+        self._advance(name, perform(self._client, step, place, stamp, {**parameters, **inputs}, own))
 
     def _advance(self, name: str, progress: Progress) -> None:
         try:
@@ -135,12 +141,14 @@ class Driver:
             _logger.warning("step %r: %s", name, stored.detail)
         record.status = "cached" if ended.is_cached else "computed"
         self._values[name], self._files[name] = ended.value, ended.files
+        self._left[name] = ended.left
+        record.host = self._plan[name].place.workers.hosts.get(stored.worker, "") if stored else ""
         del self._running[name]
         self._order.done(name)
 
     def _fail(self, name: str, error: BaseException) -> None:
         record = self._steps[name]
-        record.status, record.detail = "failed", f"{type(error).__name__}: {error}"
+        record.status, record.detail = "failed", without_secrets(f"{type(error).__name__}: {error}")
         self._running.pop(name, None)
         self._failure = self._failure or (name, error)
         if self._running:
@@ -165,7 +173,7 @@ class Driver:
 def _parameters(plan: list[Planned]) -> dict[str, Any]:
     """Where steps have different defaults for one name, each is recorded as "step.name"."""
     uses: dict[str, dict[str, Any]] = {}
-    for step, parameters, _ in plan:
+    for step, parameters, *_ in plan:
         for name, value in parameters.items():
             uses.setdefault(name, {})[f"{step.name}.{name}"] = records.recorded(value)
     found: dict[str, Any] = {}

@@ -10,3 +10,9 @@ RECORDED_CHARACTERS_MAX: Final = 1000
 
 #: Longer texts are cut in tables and pictures, so that a row fits a screen.
 SHOWN_CHARACTERS_MAX: Final = 48
+
+#: The files that a step is sent are in the memory of the client and of its executor at once.
+SENT_BYTES_MAX: Final = 256 << 20
+
+#: So many of the latest records are read to find the machine that has the values of a step.
+RECALLED_RUNS: Final = 20

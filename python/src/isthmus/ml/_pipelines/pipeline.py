@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import os
 from collections.abc import Callable, Mapping, Sequence
@@ -9,13 +10,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from isthmus import Client, get_client, task
+from isthmus.options import TaskOptions
+from isthmus_bridge.files.names import is_url, joined, text_of
 
 from . import records
 from .driver import Driver, Planned
+from .mirror import Mirror
+from .placing import Placer
 from .run import Run
 from .stamps import stamp_of
 from .steps import Step, check_parameters, inputs_of, language, ordered, parameters_of
-from .submitting import clear, require_files
+from .submitting import clear
 from .table import Table
 
 if TYPE_CHECKING:
@@ -39,7 +44,7 @@ class Pipeline:
     """Named steps, which run as a graph of cached tasks.
 
     Args:
-        directory: keeps the values of steps in `results`, and the record of each run in `runs`.
+        directory: keeps the values of steps in `results`, and the record of each run in `runs`. May be a URL.
         parameters: defaults for the parameters of runs. They have precedence over those of functions.
         options: task options for all steps; see `Client.options`. With `cache=True`, the values are kept in
             the memory of the workers and not in the directory.
@@ -54,9 +59,12 @@ class Pipeline:
     ) -> None:
         if not os.fspath(directory):
             raise ValueError("a pipeline needs the path of a directory, not an empty text")
-        self.directory: Path = Path(directory).expanduser().absolute()
+        name = text_of(directory)
+        self._mirror = Mirror(name) if is_url(name) else None
+        self.directory: Path = self._mirror.directory if self._mirror else Path(name).expanduser().absolute()
+        results = joined(name, "results") if self._mirror else self.directory / "results"
         self._defaults = dict(parameters or {})
-        self._options = _checked({"cache": self.directory / "results", **options})
+        self._options = _checked({"cache": results, **options})
         self._steps: dict[str, Step] = {}
 
     @overload
@@ -76,7 +84,7 @@ class Pipeline:
             inputs: the names of the steps and parameters that the function takes by position. A dict gives
                 other names for some of a Python function's parameters.
             metrics: the value is a number, or a dict whose numbers the run records.
-            files: files or folders of this machine; the step is computed again when they change.
+            files: files, folders, patterns or URLs; the step is computed again when they change.
             version: the step is computed again when this changes. A command needs this, or its program in
                 `files`. For a Swift function, either counts in place of the executable that runs it.
             settings: all others are task options. With `cache=False`, each run computes the step.
@@ -92,7 +100,8 @@ class Pipeline:
         inputs = inputs_of(name, function, settings.pop("inputs", None))
         files, version = settings.pop("files", ()), settings.pop("version", None)
         files = [files] if isinstance(files, (str, os.PathLike)) else files
-        paths = tuple(Path(file).expanduser().absolute() for file in files)
+        spelled = tuple(map(text_of, files))
+        paths = tuple(file if is_url(file) else Path(file).expanduser().absolute() for file in spelled)
         has_metrics = settings.pop("metrics", False)
         if not isinstance(has_metrics, bool):
             raise TypeError(f"metrics of the step {name!r} is True or False, not {has_metrics!r}")
@@ -103,7 +112,7 @@ class Pipeline:
                 "cannot be hashed. Give it files=[the path of its executable], or a version= that you change "
                 "with the code, or cache=False"
             )
-        self._steps[name] = Step(name, function, inputs, paths, version, has_metrics, options)
+        self._steps[name] = Step(name, function, inputs, paths, version, has_metrics, options, spelled)
         return function
 
     def run(
@@ -132,19 +141,26 @@ class Pipeline:
         steps = dict(self._steps)
         given = {**self._defaults, **(parameters or {}), **keywords}
         check_parameters(steps, given)
-        plan = []
-        for step in ordered(
-            steps, steps if targets is None else [targets] if isinstance(targets, str) else targets
-        ):
-            values = parameters_of(step, steps, given)
-            require_files(client, step)
-            stamp = stamp_of(step, values.values(), self.directory) if step.options["cache"] else ()
-            plan.append(Planned(step, values, stamp))
-        if not plan:
+        wanted = steps if targets is None else [targets] if isinstance(targets, str) else targets
+        due = [(step, parameters_of(step, steps, given)) for step in ordered(steps, wanted)]
+        if not due:
             raise ValueError("there is no step to run: add one with @pipeline.step")
-        client = client or get_client()
-        with records.new_folder(self.directory / "runs") as folder:
-            return Driver(client, plan, folder).run()
+        client, runs, plan = client or get_client(), self._runs(), []
+        placer = Placer(client, self.directory, records.hosts(runs))
+        for declared, values in due:
+            step, place = placer.placed(declared, values.values())
+            stamp = stamp_of(step, values.values(), self.directory) if step.options["cache"] else ()
+            plan.append(Planned(step, values, stamp, place))
+        with (
+            records.new_folder(self._runs()) as folder,
+            self._mirror.keeping(folder) if self._mirror else contextlib.nullcontext(),
+        ):
+            return Driver(client, plan, folder, placer).run()
+
+    def _runs(self) -> Path:
+        if self._mirror:
+            self._mirror.fetch()
+        return self.directory / "runs"
 
     def clear(self, *names: str, client: Client | None = None) -> None:
         """Remove the stored values of these steps, or of all, so that the next run computes them.
@@ -160,7 +176,7 @@ class Pipeline:
     def runs(self) -> list[Run]:
         """All runs in the directory, oldest first, without their values. This needs no cluster."""
         found = []
-        for folder in records.folders(self.directory / "runs"):
+        for folder in records.folders(self._runs()):
             try:
                 if (record := records.load(folder)) is not None:
                     found.append(Run(folder, record, {}))
@@ -198,7 +214,4 @@ def _checked(options: dict[str, Any]) -> dict[str, Any]:
     """Raises the errors of invalid task options now, and not in the middle of a run."""
     # They are checked apart, because a step can have both `cache` and an engine.
     task(**{**options, "cache": None})
-    task(cache=options["cache"])
-    if isinstance(options["cache"], (str, os.PathLike)):
-        return {**options, "cache": os.path.abspath(os.path.expanduser(options["cache"]))}
-    return options
+    return {**options, "cache": TaskOptions(cache=options["cache"]).cache}

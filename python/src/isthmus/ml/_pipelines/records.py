@@ -13,7 +13,9 @@ from dataclasses import asdict, dataclass, field, fields
 from pathlib import Path
 from typing import Any, Final
 
-from .limits import RECORDED_CHARACTERS_MAX
+from isthmus_bridge.files.names import shown, without_secrets
+
+from .limits import RECALLED_RUNS, RECORDED_CHARACTERS_MAX
 
 _VERSION: Final = 1
 _RECORD: Final = "run.json"
@@ -39,6 +41,8 @@ class StepRecord:
     detail: str = ""
     """The error, or why the value was not stored."""
     metrics: dict[str, float] = field(default_factory=dict)
+    host: str = ""
+    """The machine of the worker that has stored or loaded its value, if that is known."""
 
 
 @dataclass
@@ -59,6 +63,19 @@ class Record:
             step.status = {"waiting": "skipped", "running": "stopped"}.get(step.status, step.status)
 
 
+class _Description(reprlib.Repr):
+    """Secrets go before a text is cut, which could leave them without their URL."""
+
+    def repr_str(self, x: str, level: int) -> str:
+        return super().repr_str(shown(x), level)
+
+    def repr_instance(self, x: Any, level: int) -> str:
+        with contextlib.suppress(Exception):
+            if "://" in (text := repr(x)):
+                return without_secrets(text)
+        return super().repr_instance(x, level)
+
+
 def recorded(value: Any) -> Any:
     """A parameter as JSON: itself if it is small and plain, otherwise a description."""
     if getattr(value, "shape", None) == () and hasattr(value, "item"):
@@ -68,10 +85,10 @@ def recorded(value: Any) -> Any:
     is_long = isinstance(value, (list, tuple, dict)) and len(value) > RECORDED_CHARACTERS_MAX
     with contextlib.suppress(TypeError, ValueError, RecursionError):
         if not is_long and len(text := json.dumps(value, allow_nan=False)) <= RECORDED_CHARACTERS_MAX:
-            return json.loads(text)
+            return json.loads(without_secrets(text))
     if isinstance(shape := getattr(value, "shape", None), tuple):
         return f"{type(value).__name__} of shape {tuple(shape)}"
-    short = reprlib.Repr()
+    short = _Description()
     short.maxstring = short.maxother = RECORDED_CHARACTERS_MAX
     return short.repr(value)[:RECORDED_CHARACTERS_MAX]
 
@@ -80,6 +97,16 @@ def folders(runs: Path) -> list[Path]:
     """The folders of all runs, oldest first."""
     found = [path for path in runs.glob("*") if path.name.isascii() and path.name.isdigit()]
     return sorted(found, key=lambda path: int(path.name))
+
+
+def hosts(runs: Path) -> dict[str, str]:
+    """The latest machine of each step."""
+    found: dict[str, str] = {}
+    for folder in folders(runs)[-RECALLED_RUNS:]:
+        with contextlib.suppress(ValueError, TypeError):
+            if (record := load(folder)) is not None:
+                found |= {step.name: step.host for step in record.steps if step.host}
+    return found
 
 
 @contextlib.contextmanager

@@ -12,6 +12,9 @@ from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 from typing import Any, Final
 
+from isthmus_bridge.files.listing import files_of, walk
+from isthmus_bridge.files.reading import digest
+
 from .limits import HASHED_FILE_BYTES_MAX
 from .steps import Step
 
@@ -24,7 +27,7 @@ class Files:
     """The files that a step reads. As an argument, they count as the executor of the step sees them."""
 
     def __init__(self, step: Step, parameters: Iterable[Any], own: Path) -> None:
-        self.paths = (*step.files, *(one for one in _objects(parameters) if isinstance(one, Path)))
+        self.paths = (*step.files, *(one for one in objects_in(parameters) if isinstance(one, Path)))
         self._own = own
 
     def states(self) -> tuple[str | None, ...]:
@@ -42,12 +45,17 @@ def stamp_of(step: Step, parameters: Iterable[Any], own: Path) -> tuple[Any, ...
 
 def files_in(value: Any, own: Path) -> tuple[tuple[str | None, ...], bool]:
     """The states of the paths in a step's value, and whether it has a frame that will read files later."""
-    leaves = _objects([value])
+    leaves = objects_in([value])
     is_lazy = any(type(leaf).__name__ == "LazyFrame" for leaf in leaves)
     return tuple(_state(leaf, own) for leaf in leaves if isinstance(leaf, Path)), is_lazy
 
 
-def _objects(values: Iterable[Any]) -> list[Any]:
+def paths_in(value: Any) -> list[str]:
+    """Those at any depth."""
+    return [str(leaf) for leaf in objects_in([value]) if isinstance(leaf, Path)]
+
+
+def objects_in(values: Iterable[Any]) -> list[Any]:
     """Also those in the attributes of objects, such as settings."""
     seen: set[int] = set()
     due = list(_leaves(list(values), seen))
@@ -87,8 +95,18 @@ def _leaves(items: Collection[Any], seen: set[int]) -> Iterator[Any]:
             yield from _leaves(inner, seen)
 
 
-def _state(path: Path, own: Path) -> str | None:
+def _state_of_matches(name: str, own: Path) -> str:
+    """Of a pattern or a URL, which does not count itself: its key may be renewed."""
+    files = files_of(name, str(own))
+    if not files[0].tail and files[0].size <= HASHED_FILE_BYTES_MAX:
+        return digest(files[0].copies)
+    return hashlib.sha256(repr([(one.tail, one.copies[0][1]) for one in files]).encode()).hexdigest()
+
+
+def _state(path: Path | str, own: Path) -> str | None:
     try:
+        if isinstance(path, str) or not (path := Path(os.path.expanduser(path))).exists():
+            return _state_of_matches(str(path), own)
         found = path.stat()
         if stat.S_ISDIR(found.st_mode):
             return hashlib.sha256(repr(list(_listing(path.resolve(), own.resolve()))).encode()).hexdigest()
@@ -100,20 +118,11 @@ def _state(path: Path, own: Path) -> str | None:
 
 
 def _listing(folder: Path, own: Path) -> Iterator[tuple[str, str]]:
-    seen = {str(own)}
-    for place, folders, files in os.walk(folder, followlinks=True):
-        real = os.path.realpath(place)
-        if real in seen:
-            folders.clear()
+    for path in walk(folder, str(own)):
+        try:
+            yield os.path.relpath(path, folder), _facts(os.stat(path))
+        except OSError:
             continue
-        seen.add(real)
-        folders.sort()
-        for name in sorted(files):
-            path = os.path.join(place, name)
-            try:
-                yield os.path.relpath(path, folder), _facts(os.stat(path))
-            except OSError:
-                continue
 
 
 def _facts(found: os.stat_result) -> str:

@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from isthmus import Command, SwiftFunction
+from isthmus import Command, SwiftFunction, TaskFunction
+from isthmus.options import TaskOptions
 
 
 class Input(NamedTuple):
@@ -30,11 +31,25 @@ class Step:
     name: str
     function: Any
     inputs: tuple[Input, ...]
-    files: tuple[Path, ...]
+    #: Absolute paths, and URLs.
+    files: tuple[Path | str, ...]
     version: str | int | None
     has_metrics: bool
     #: Task options, always with `cache`.
     options: dict[str, Any]
+    #: `files` as they were given, which a worker may have in its own folder or home.
+    spelled: tuple[str, ...] = ()
+
+
+def option_of(step: Step, name: str) -> Any:
+    """The option of the step, or else that of its decorated function."""
+    own = step.function.merged_options(TaskOptions()) if isinstance(step.function, TaskFunction) else None
+    return getattr(own, name, None) if step.options.get(name) is None else step.options[name]
+
+
+def has_engine(step: Step) -> bool:
+    """Whether it runs on Ray, Dask or the like."""
+    return option_of(step, "backend") not in {None, "native"}
 
 
 def language(function: object) -> str:

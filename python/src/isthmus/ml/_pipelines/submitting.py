@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
-import os
 from collections.abc import Generator
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from isthmus import Client, Future, TaskFunction, TaskView, get_client
+from isthmus import Client, Future, TaskFunction, TaskRefused, TaskView
 from isthmus.options import TaskOptions
 
 from . import tasks
-from .stamps import Files, files_in
-from .steps import Step, language
+from .placing import Left, Place
+from .sending import parcels, with_copies
+from .stamps import Files, files_in, paths_in
+from .steps import Step, has_engine, language, option_of
 
 
 class Ended(NamedTuple):
@@ -28,6 +30,8 @@ class Ended(NamedTuple):
     is_cached: bool
     #: The state of the files that the value refers to. It counts in the keys of the steps that take it.
     files: tuple[Any, ...] = ()
+    #: Where these files are, if there are several workers.
+    left: Left | None = None
 
 
 #: Yields the futures that it has to wait for, and is resumed when they are done.
@@ -44,102 +48,138 @@ def _is_hit(future: Future[Any]) -> bool:
 
 
 def perform(
-    client: Client, step: Step, stamp: tuple[Any, ...], values: dict[str, Any], own: Path
+    client: Client, step: Step, place: Place, stamp: tuple[Any, ...], values: dict[str, Any], own: Path
 ) -> Progress:
-    """Find or compute the value of a step. `values` has a future or a parameter for each input.
+    """Find or compute the value of a step. `values` has a future or a parameter for each input."""
+    with contextlib.suppress(*[TaskRefused] * place.has_own_results):
+        ended = yield from _performed(client, step, place, stamp, values, own)
+        if not place.has_own_results or has_value(ended.value) or option_of(step, "idempotent") is False:
+            return ended
+        if ended.value.outcome is None or ended.value.outcome.status != "refused":
+            return ended
+    # The worker with its stored values has gone.
+    return (
+        yield from _performed(
+            client, step, replace(place, home=None, has_own_results=False), stamp, values, own
+        )
+    )
 
-    A stored value with paths only holds while these files are as the step has left them.
-    """
+
+def _performed(
+    client: Client, step: Step, place: Place, stamp: tuple[Any, ...], values: dict[str, Any], own: Path
+) -> Progress:
+    """A stored value with paths only holds while these files are as the step has left them."""
     given = stamp
     files = Files(step, [value for value in values.values() if not isinstance(value, Future)], own)
     remote = None
     if files.paths and step.options["cache"]:
-        look = _beside(client, step).submit(files.states)
+        look = _beside(client, step, place).submit(files.states)
         yield [look]
         states = look.result()
         # The stamp has the version, and then the states that the client has seen.
         if states != stamp[1 : 1 + len(states)]:
             stamp, remote = (*stamp, states), files
-        if _has_engine(step) and (None, None) in zip(states, stamp[1:], strict=False):
+        if has_engine(step) and (None, None) in zip(states, stamp[1:], strict=False):
             # Only the workers of the engine may have the file.
             step = replace(step, options={**step.options, "cache": False})
-    progress = _find_or_compute(client, step, stamp, values, remote)
-    ended = yield from _with_files(client, step, stamp, own, progress)
+    progress = _find_or_compute(client, step, place, stamp, values, remote)
+    ended = yield from _with_files(client, step, place, stamp, own, progress)
     if not ended.files or not step.options["cache"]:
         return ended
-    cached = _beside(client, step).options(cache=step.options["cache"], cache_refresh=not ended.is_cached)
+    writer = replace(place, home=ended.left.worker) if ended.left and place.has_own_results else place
+    cached = _beside(client, step, writer).options(
+        cache=step.options["cache"], cache_refresh=not ended.is_cached
+    )
     left = cached.submit(partial(tasks.kept, step.function), (stamp, values), tasks.Unkeyed(ended.files))
     yield [left]
     if not ended.is_cached or (has_value(left) and left.result() == ended.files):
         return ended
     again = replace(step, options={**step.options, "cache_refresh": True})
-    return (yield from perform(client, again, given, values, own))
+    return (yield from _performed(client, again, place, given, values, own))
 
 
-def require_files(client: Client | None, step: Step) -> None:
-    """Each of a step's `files` has to exist, here or on its workers."""
-    for path in step.files if step.options["cache"] else ():
-        if not (path.exists() or _beside(client or get_client(), step).submit(os.path.exists, path).result()):
-            raise FileNotFoundError(f"the step {step.name!r} depends on {path}, which does not exist")
-
-
-def _option(step: Step, name: str) -> Any:
-    """The option of the step, or else that of its decorated function."""
-    own = step.function.merged_options(TaskOptions()) if isinstance(step.function, TaskFunction) else None
-    return getattr(own, name, None) if step.options.get(name) is None else step.options[name]
-
-
-def _has_engine(step: Step) -> bool:
-    return _option(step, "backend") not in {None, "native"}
-
-
-def _beside(client: Client, step: Step) -> TaskView:
+def _beside(client: Client, step: Step, place: Place) -> TaskView:
     """For tasks that have to see the files which the step sees."""
-    # Other steps may ask for workers that run no Python.
-    names = (
-        ("affinity", "anti_affinity") if language(step.function) == "python" and not _has_engine(step) else ()
-    )
-    where: dict[str, Any] = {name: _option(step, name) for name in names}
-    return client.options(backend="native", name=f"{step.name} (files)", **where)
+    return client.options(backend="native", name=f"{step.name} (files)", **place.options())
 
 
 def clear(client: Client, step: Step) -> None:
     """Remove the stored values of a step."""
     if step.options["cache"]:
-        _beside(client, step).options(cache=step.options["cache"]).clear_cached(step.function)
+        client.options(cache=step.options["cache"], backend="native").clear_cached(step.function)
 
 
 def _with_files(
-    client: Client, step: Step, stamp: tuple[Any, ...], own: Path, progress: Progress
+    client: Client, step: Step, place: Place, stamp: tuple[Any, ...], own: Path, progress: Progress
 ) -> Progress:
     ended = yield from progress
     if language(step.function) != "python" or not has_value(ended.value):
         return ended
-    look = _beside(client, step).submit(files_in, ended.value, own)
+    look = _beside(client, step, replace(place, home=None)).submit(files_in, ended.value, own)
     yield [look]
     states, is_lazy = look.result() if has_value(look) else ((), False)
+    worker = ended.work.outcome.worker if ended.work.outcome else None
+    if (states or is_lazy) and place.workers.are_several and worker in place.workers.hosts:
+        # Only such a value waits for the worker that has made it, which may be busy again.
+        there = _beside(client, step, replace(place, home=worker))
+        look, paths = there.submit(files_in, ended.value, own), there.submit(paths_in, ended.value)
+        yield [look, paths]
+        if has_value(look) and has_value(paths):
+            is_bound = is_lazy and (place.sent or len(place.sessions) < len(place.workers.hosts))
+            readers = ([worker] if place.sent else place.sessions) if is_bound else None
+            states, ended = look.result()[0], ended._replace(left=Left(paths.result(), worker, readers))
+    if is_lazy and place.sent and ended.is_cached:
+        # The copies that it reads may be gone. This state equals no stored one, so the step runs again.
+        states += ("copies",)
     return ended._replace(files=states + (stamp if is_lazy else ()))
 
 
+def _options(step: Step, place: Place) -> dict[str, Any]:
+    return {"name": step.name, **step.options, **(place.options() if place.runs_step else {})}
+
+
+def _computed(
+    client: Client, step: Step, place: Place, args: list[Any], kwargs: dict[str, Any]
+) -> Future[Any]:
+    """Without the cache, and with the files that have to be sent."""
+    function = step.function
+    if place.sent:
+        function, args = with_copies, [function, parcels(place.sent), *args]
+        if isinstance(step.function, TaskFunction):
+            function = TaskFunction(function, step.function.merged_options(TaskOptions()))
+    options = _options(step, place) | {"cache": False}
+    future: Future[Any] = client.options(**options).submit(function, *args, **kwargs)
+    return future
+
+
 def _find_or_compute(
-    client: Client, step: Step, stamp: tuple[Any, ...], values: dict[str, Any], remote: Files | None = None
+    client: Client,
+    step: Step,
+    place: Place,
+    stamp: tuple[Any, ...],
+    values: dict[str, Any],
+    remote: Files | None,
 ) -> Progress:
     args = [values[one.source] for one in step.inputs if one.keyword is None]
     kwargs = {one.keyword: values[one.source] for one in step.inputs if one.keyword is not None}
-    options: dict[str, Any] = {"name": step.name, **step.options}
+    options = _options(step, place)
     function = step.function
     if language(function) == "swift" and not step.files and step.version is None:
         # Its executor knows the build, but cannot be told the state of files.
         options["cache"] = not stamp and options["cache"]
     elif options["cache"]:
-        if not _takes_cache(step, stamp):
-            return (yield from _between_cached_tasks(client, step, stamp, args, kwargs))
+        # That way, files are only sent for a miss.
+        if place.sent or not _takes_cache(step, stamp):
+            return (yield from _between_cached_tasks(client, step, place, stamp, args, kwargs))
         if remote is not None:
             # The step may run on yet another machine.
             function, args = partial(tasks.with_files, stamp, function), [remote, *args]
         elif stamp:
             function = partial(tasks.stamped, stamp, function)
-    future = client.options(**options).submit(function, *args, **kwargs)
+    if place.sent:
+        future = _computed(client, step, place, args, kwargs)
+    else:
+        future = client.options(**options).submit(function, *args, **kwargs)
     yield [future]
     return Ended(future, future, _is_hit(future))
 
@@ -159,17 +199,21 @@ def _takes_cache(step: Step, stamp: tuple[Any, ...]) -> bool:
 
 
 def _between_cached_tasks(
-    client: Client, step: Step, stamp: tuple[Any, ...], args: list[Any], kwargs: dict[str, Any]
+    client: Client, step: Step, place: Place, stamp: tuple[Any, ...], args: list[Any], kwargs: dict[str, Any]
 ) -> Progress:
-    cached = client.options(cache=step.options["cache"], backend="native")
+    cached = _beside(client, step, place).options(cache=step.options["cache"])
     call = partial(tasks.ticket, step.function, stamp, step.options.get("result"))
-    ageing: dict[str, Any] = {name: _option(step, name) for name in ("cache_ttl", "cache_refresh")}
+    ageing: dict[str, Any] = {name: option_of(step, name) for name in ("cache_ttl", "cache_refresh")}
     ticket = cached.options(name=f"{step.name} (key)", **ageing).submit(call, args, kwargs)
     yield [ticket]
     if not has_value(ticket):
         return Ended(ticket, ticket, False)
     if ticket.outcome is not None and ticket.outcome.detail not in {"", "cached"}:
         logging.getLogger("isthmus").warning("step %r: %s", step.name, ticket.outcome.detail)
+    if place.has_own_results and ticket.outcome is not None and ticket.outcome.worker in place.sessions:
+        # The value has to be where its ticket is.
+        place = replace(place, home=ticket.outcome.worker)
+        cached = cached.options(**place.options())
     keep = partial(tasks.kept, step.function)
     # Asking for a new ticket's value would show in the cluster's listings as a failure.
     if _is_hit(ticket):
@@ -177,8 +221,7 @@ def _between_cached_tasks(
         yield [found]
         if has_value(found):
             return Ended(found, found, True)
-    options: dict[str, Any] = {"name": step.name, **step.options, "cache": False}
-    work = client.options(**options).submit(step.function, *args, **kwargs)
+    work = _computed(client, step, place, args, kwargs)
     # It goes before waiting steps, since a value that is not stored yet is lost if the run is killed.
     storing = cached.options(name=f"{step.name} (store)", priority=10)
     stored = storing.submit(keep, ticket, tasks.Unkeyed(work))

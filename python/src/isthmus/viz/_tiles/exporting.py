@@ -10,6 +10,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from isthmus_bridge.files.names import is_url, shown, text_of
+
 from . import files, limits
 from .marks import Mark
 from .pyramid import Pyramid
@@ -34,6 +36,8 @@ def checked(folder: str | os.PathLike[str], levels: int | None) -> tuple[Path, i
             f"levels must be from 1 to {limits.EXPORTED_LEVELS_MAX}, not {count}. Each level has four times "
             "the tiles of the one before; serve() goes deeper, because it draws only what is looked at"
         )
+    if is_url(folder := text_of(folder)):
+        raise ValueError(f"an export needs a folder of this machine. Copy that to {shown(folder)} afterwards")
     path = Path(folder).expanduser()
     if path.exists() and not (path.is_dir() and ((path / _SIGN).exists() or not any(path.iterdir()))):
         raise FileExistsError(f"{str(path)!r} exists, and is neither an empty folder nor an earlier export")

@@ -1,0 +1,178 @@
+"""Files that only a laptop without kernels has, or only some workers, or all with different contents."""
+
+from __future__ import annotations
+
+import json
+import os
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+from kit.lab import connect, open_lab, pause
+
+import isthmus
+
+#: The machines that have each folder, with the number that is in its files.
+FOLDERS = {
+    "mine": {"laptop": 3},
+    "one": {"w2": 4},
+    "copies": {"w1": 5, "w2": 5},
+    "both": {"laptop": 6, "w1": 7, "w2": 7},
+    "split": {"w1": 8, "w2": 9},
+}
+
+
+def fill(folder, number):
+    folder.mkdir(exist_ok=True)
+    (folder / "n.txt").write_text(str(number))
+    (folder / "e.csv").write_text("source,target\n" + f"1,{number}\n" * 9)
+    (folder / "nodes.tsv").write_text(f"id\tage\n1\t{number}\n")
+    (folder / "h.json").write_text(json.dumps({"incidences": [{"edge": 1, "node": number}]}))
+    (folder / "p/kind=bus").mkdir(parents=True, exist_ok=True)
+    pq.write_table(pa.table({"x": [0, number], "y": [0, 1]}), folder / "p/kind=bus/0.parquet")
+    # As in an image, neither size nor time tells them apart.
+    for path in folder.rglob("*"):
+        os.utime(path, (0, 0))
+
+
+@pytest.fixture(scope="module")
+def machines():
+    with open_lab() as lab:
+        lab.cluster("w1", "w2")
+        for name, numbers in FOLDERS.items():
+            for host, number in numbers.items():
+                fill(lab[host].disk / name, number)
+                fill(lab[host].home / name, number)
+        yield lab
+
+
+def on_laptop(machines, program, *arguments):
+    return machines["laptop"].call(program, *arguments, env={"ISTHMUS_KERNELS": "/tmp/none.so"})
+
+
+def test_graphs_and_pictures_read_one_version(machines):
+    def program(folders):
+        import warnings
+
+        from isthmus import graph, viz
+        from isthmus._places import finding
+        from isthmus.graph._files import limits
+
+        limits.PIECE_BYTES, finding.BRIEF_SECONDS, finding.PATIENCE_SECONDS = 30, 60, 60
+
+        def ids(found):
+            return found.degrees().to_arrow()["id"].to_pylist()
+
+        def drawn(path):
+            scene = viz.points(path, by="kind")
+            assert (scene.aggregate(2, 2).sum(), scene.categories) == (2, ["bus"])
+            return scene.bounds.x1
+
+        def outcome(reader, path):
+            with warnings.catch_warnings(record=True) as said:
+                warnings.simplefilter("always")
+                try:
+                    return reader(path), any("is different on w1, w2" in str(one.message) for one in said)
+                except OSError as error:
+                    return str(error)
+
+        readers = {
+            "*.csv": lambda path: ids(graph.read(path))[1],
+            "e.csv": lambda path: ids(graph.scan(path))[1],
+            "h.json": lambda path: graph.read_hif(path).to_hif()["incidences"][0]["node"],
+            "p": drawn,
+        }
+        with connect():
+            mixed = graph.read(["mine/e.csv", "~/one/e.csv"], nodes="/tmp/copies/nodes.tsv")
+            assert (ids(mixed), mixed.node_attributes()[1]) == ([1, 3, 4], {"age": 5})
+            assert ids(graph.read("mine/e.csv", nodes="one/n.txt")) == [1, 3, 4]
+            return [[outcome(read, f"{at}/{name}") for name, read in readers.items()] for at in folders]
+
+    expected = {"mine": 3, "one": 4, "/tmp/one": 4, "~/copies": 5, "/tmp/both": 6}
+    *found, split, missing = on_laptop(machines, program, [*expected, "/tmp/split", "none"]).result()
+    assert found == [[(number, number == 6)] * 4 for number in expected.values()]
+    assert all("is not the same on w1 as on w2" in text for text in split), split
+    assert all("here or on a worker (w1, w2)" in text for text in missing), missing
+
+
+def test_workers_do_what_needs_kernels(machines):
+    def program():
+        from isthmus import graph, viz
+
+        with connect():
+            edges = graph.read("mine/e.csv")
+            edges.summary(), edges.pagerank(), graph.scan("one/e.csv").components()
+            scene = viz.graph(edges, size=edges.degrees()) + viz.points({"x": [0, 1], "y": [0, 1]})
+            scene.save("~/picture.png", 200)
+            return scene.aggregate(1, 1).tolist(), viz.points("one/p").export("map", levels=1).exists()
+
+    assert on_laptop(machines, program).result() == ([[2]], True)
+
+
+def test_steps_run_where_their_files_and_values_are(machines):
+    def program():
+        import warnings
+        from pathlib import Path
+
+        from isthmus._places import finding
+
+        finding.BRIEF_SECONDS = finding.PATIENCE_SECONDS = 60
+        pipeline, runs = isthmus.ml.Pipeline("pipeline"), []
+        pipeline.step(lambda own: (own["in"][0] / "n.txt").read_text(), name="sent")
+        pipeline.step(
+            lambda: Path("~/edited/n.txt").expanduser().read_text(), name="far", files="~/edited/*.txt"
+        )
+        pipeline.step(lambda clash: clash.read_text(), name="warned")
+
+        @pipeline.step(affinity={"host": "w2"})
+        def written(sent, far):
+            Path("/tmp/model").write_text(sent + far)
+            return Path("/tmp/model")
+
+        for name in "abc":
+            pipeline.step(lambda written: written.read_text(), name=name, version=name)
+        with connect(), warnings.catch_warnings(record=True) as said:
+            for turn in range(4):
+                if turn == 2:
+                    pause("edit")
+                if turn == 3:
+                    pipeline.clear()
+                run = pipeline.run(own={"in": [Path("own")]}, clash=Path("/tmp/both/n.txt"))
+                runs.append((len(run.computed), {run[name] for name in "abc"}, run["warned"]))
+            assert "is not the same on all machines" in str(said[0].message)
+            pipeline.step(lambda own: (own / "out").touch(), name="sent")
+            try:
+                pipeline.run(own=Path("own"), targets="sent")
+            except PermissionError as error:
+                return runs, "written to a copy of own" in str(error)
+
+    fill(machines["laptop"].home / "own", 1)
+    fill(machines["w2"].home / "edited", 2)
+    (machines["w1"].disk / "model").write_text("of an earlier run")
+    process = on_laptop(machines, program)
+    with process.paused("edit"):
+        fill(machines["laptop"].home / "own", 3)
+        fill(machines["w2"].home / "edited", 4)
+    runs = [(7, {"12"}, "7"), (0, {"12"}, "7"), (6, {"34"}, "7"), (7, {"34"}, "7")]
+    assert process.result() == (runs, True)
+
+
+@pytest.mark.long
+def test_a_busy_worker_is_not_waited_for_and_a_new_one_does_no_harm(machines):
+    def program():
+        import warnings
+
+        with connect() as client, warnings.catch_warnings(record=True) as said:
+            actor = client.options(affinity={"host": "w1"}, resources={"cpu": 1}).actor(list)
+            actor.copy().result()
+            scene = isthmus.viz.points("/tmp/split/p")
+            pause("join")
+            return scene.bounds.x1, {int(scene.aggregate(1, 1).sum()) for _ in range(6)}, str(said[0].message)
+
+    process = on_laptop(machines, program)
+    with process.paused("join"):
+        (worker := machines["w3"].worker()).ready()
+    found = process.result()
+    worker.signal(15)
+    worker.wait()
+    assert found == (9, {2}, "/tmp/split/p is read on w2; w1 had no slot to compare it")

@@ -1,0 +1,168 @@
+"""Lets each step run where its files are, and if possible where its stored values are."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import warnings
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from isthmus import Client, NodeInfo
+from isthmus.options import TaskOptions
+from isthmus_bridge.files.names import is_url, shown
+
+from ..._places import finding
+from ..._places.finding import Search, Source
+from ..._places.workers import ANY, Workers, answers
+from .._capacity import Demand, places_on
+from .stamps import paths_in
+from .steps import Step, has_engine, language, option_of
+
+
+class Left(NamedTuple):
+    """The files that the value of a step refers to."""
+
+    paths: list[str]
+    #: The worker whose files they are.
+    worker: str
+    #: For a lazy frame, whose paths are not known: the workers that have them.
+    readers: list[str] | None = None
+
+
+@dataclass(frozen=True)
+class Place:
+    """Where a step may run."""
+
+    workers: Workers
+    sessions: list[str]
+    #: Whether these workers run the step itself, and not only the tasks around it.
+    runs_step: bool
+    #: The paths of its parameters that only the client has.
+    sent: dict[str, Source] = field(default_factory=dict)
+    #: If the workers do not share the directory of results, the one that keeps those of this step.
+    home: str | None = None
+    has_own_results: bool = False
+
+    def options(self) -> dict[str, Any]:
+        """For tasks that have to see the files which the step sees."""
+        return self.workers.among([self.home] if self.home else self.sessions)
+
+    def within(self, sessions: Collection[str], step: Step, what: str) -> Place:
+        """Without the workers that lack a file."""
+        if both := [one for one in self.sessions if one in sessions]:
+            return replace(self, sessions=both, home=self.home if self.home in both else None)
+        _warn(f"the step {step.name!r} runs on {self.workers.named(self.sessions)}, without {what}")
+        return self
+
+
+def _warn(text: str) -> None:
+    # No error, because a path may also be a place for output, or never be opened.
+    warnings.warn(text, stacklevel=2)
+
+
+class Placer:
+    """For one run. `hosts` says where earlier runs have left the value of each step."""
+
+    def __init__(self, client: Client, own: Path, hosts: Mapping[str, str]) -> None:
+        self._client, self._own, self._hosts = client, str(own), hosts
+        self._view = client.options(backend="native", name="pipeline (files)")
+        self._all = Workers(client)
+        self._apart: dict[str, list[str]] = {}
+
+    def _everywhere(self, step: Step) -> Place:
+        if not has_engine(step):
+            demand = Demand(dict(TaskOptions(resources=option_of(step, "resources")).resources or ()))
+
+            def fits(node: NodeInfo) -> bool:
+                lacks = language(step.function) == "swift" and step.function.name not in node.swift_functions
+                return not lacks and places_on(node, demand) > 0
+
+            able = Workers(self._client, option_of(step, "affinity"), option_of(step, "anti_affinity"), fits)
+            # Other steps may ask for workers that run no Python.
+            if ANY not in able.hosts or language(step.function) == "python":
+                return Place(able, list(able.hosts), True)
+        return Place(self._all, list(self._all.hosts), False)
+
+    def placed(self, step: Step, parameters: Iterable[Any]) -> tuple[Step, Place]:
+        """The step with its `files` as its workers spell them. Each has to exist, here or there."""
+        place, files = self._everywhere(step), list(map(str, step.files))
+        passed = [] if place.workers.are_here or not place.runs_step else paths_in(list(parameters))
+        # As a folder, "." could be a worker's whole disk.
+        pairs = [
+            (one, one if os.path.isdir(one) else given)
+            for one, given in zip(files, step.spelled, strict=True)
+        ]
+        names = list(dict.fromkeys([*passed, *(name for pair in pairs for name in pair)]))
+        search, sources, errors = Search(self._view, place.workers, names, self._own), {}, {}
+        for name in names:
+            try:
+                sources[name] = search.source(name)
+            except OSError as error:
+                errors[name] = error
+        theirs = {name for name, source in sources.items() if source.holders or source.differing}
+        is_remote = not place.workers.are_here
+        files = [
+            given if is_remote and one not in theirs and given in theirs else one for one, given in pairs
+        ]
+        for name in files if step.options["cache"] else ():
+            if name in errors and not self._is_folder(place, name):
+                raise FileNotFoundError(
+                    f"the step {step.name!r} depends on {shown(name)}, which does not exist: "
+                    f"{errors[name].strerror}"
+                )
+        can_send = language(step.function) == "python" and not search.has_older
+        for name in dict.fromkeys([*passed, *files]):
+            if name in theirs:
+                source = sources[name] if sources[name].holders else search.source(name, ANY)
+                if sources[name].differing:
+                    _warn(
+                        f"{source.name} is not the same on all machines. The step {step.name!r} reads "
+                        f"that of {place.workers.named(source.holders)}"
+                    )
+                place = place.within(source.holders, step, source.name)
+            elif name in sources and name in passed and can_send:
+                place.sent[name] = sources[name]
+        step = replace(step, files=tuple(name if is_url(name) else Path(name) for name in files))
+        apart = [one for one in self._with_own_results(step.options["cache"]) if one in place.sessions]
+        home = next((one for one in apart if place.workers.hosts[one] == self._hosts.get(step.name)), None)
+        return step, replace(place, home=home, has_own_results=bool(apart))
+
+    def _is_folder(self, place: Place, name: str) -> bool:
+        """It may be empty."""
+        view = self._view.options(**place.options())
+        return not is_url(name) and (os.path.isdir(name) or view.submit(os.path.isdir, name).result())
+
+    def _with_own_results(self, cache: Any) -> list[str]:
+        """The workers that are free now, unless they share this directory."""
+        if not isinstance(cache, str) or is_url(cache) or len(set(self._all.hosts.values())) < 2:
+            return []
+        if cache not in self._apart:
+            views = {one: self._view.options(**self._all.at(one)) for one in self._all.hosts}
+            asked = {one: view.submit(folder_stamp, cache) for one, view in views.items()}
+            done = answers(asked, lambda _: 3 * finding.BRIEF_SECONDS)
+            stamps = {None if future.exception() else future.result() for future in done.values()}
+            self._apart[cache] = list(done) if len(stamps) > 1 or None in stamps else []
+        return self._apart[cache]
+
+    def after(self, step: Step, place: Place, inputs: Iterable[Left]) -> Place:
+        """With the files that earlier steps have written. Other workers may have those of earlier runs."""
+        for paths, worker, readers in inputs if place.runs_step and ANY not in place.sessions else ():
+            if readers is not None:
+                place = place.within(readers, step, "the files of a lazy frame")
+            search = Search(self._view, self._all, paths, self._own, worker)
+            for name in paths:
+                with contextlib.suppress(OSError):
+                    source = search.source(name, worker)
+                    place = place.within(source.holders, step, f"{name} of {self._all.named(source.holders)}")
+        return place
+
+
+def folder_stamp(path: str) -> tuple[int, int] | None:
+    """The task that tells whether workers share a folder."""
+    with contextlib.suppress(OSError):
+        status = os.stat(path)
+        return status.st_ino, status.st_ctime_ns
+    return None

@@ -1,0 +1,45 @@
+"""Makes pieces of files that every worker can count, wherever the files are."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from isthmus_bridge.files.listing import files_of
+
+from .. import _current
+from .._places.finding import Source, locate
+from ..graph._clients import resolve
+from ._counting import stopping, view_of
+from ._parquet import pieces_of
+from ._pieces import Columns, Piece
+
+if TYPE_CHECKING:
+    from ..client import Client
+
+
+def sources_of(names: Sequence[str], client: Client | None) -> dict[str, Source]:
+    """Without a client, the files can only be here."""
+    if client is None and not _current.open_clients():
+        return {name: Source(name, files_of(name)) for name in names}
+    return locate(resolve(client), "viz.read", names)
+
+
+def pieces_in(source: Source, columns: Columns, rows: int, client: Client | None) -> Iterator[Piece]:
+    """Files that some worker lacks are read once, and their tables are kept in the cluster."""
+    groups = source.peek(pieces_of, source.files, columns.named, rows)
+    if source.is_everywhere:
+        yield from (Piece(one, columns, is_file=True) for one in groups)
+        return
+    arguments = None if columns.details is None else columns.named, columns.by
+    with stopping() as futures:
+        begun = [source.submit(one.table, *arguments) for one in groups]
+        futures.extend(future for future in begun if future is not None)
+        for one, future in zip(groups, begun, strict=True):
+            table = source.settled(future, one.table, *arguments)
+            if table is None:
+                table = view_of(resolve(client), "put").put(one.table(*arguments))
+            # Waiting bounds what this process holds.
+            if (error := table.exception()) is not None:
+                raise error
+            yield Piece(table, columns)
