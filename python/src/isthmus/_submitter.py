@@ -421,7 +421,7 @@ class Submitter:
             if len(self._merged) >= limits.MERGED_OPTIONS_MAX:
                 self._merged.clear()
             both = function.merged_options(options.given)
-            cached = self.cached() if both.cache else None
+            cached = self.cached() if both.uses_cache() else None
             merged = self._merged[key] = option_set(both), both.time_limits, cached
         number, time_limits, cached = merged
         future: Future[T] = (cached or self).submit(function.importable(), args, kwargs, number)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import difflib
 import os
+import warnings
 from collections.abc import Mapping
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from typing import Any, Final, Literal, NamedTuple, TypedDict, get_args
 
 from . import _requirements as requirements
@@ -113,8 +114,8 @@ class TaskOptions:
     replicas: int | None = None
     #: Internal: the value is only used by other tasks and is not sent to the client.
     quiet: bool | None = None
-    #: True, False or the absolute path of a directory. It changes the function, and is not sent.
-    cache: Any = None
+    #: True, False, a URL or the absolute path of a directory. It changes the function, and is not sent.
+    cache: Any = field(default=None, repr=False)
     concurrency: int | None = None
     role: ActorRole | None = None
     cache_ttl: float | None = None
@@ -198,7 +199,14 @@ class TaskOptions:
     @property
     def is_plain(self) -> bool:
         """Whether `submit` has nothing to do for these options but to send their number."""
-        return self.time_limits is None and not self.cache
+        return self.time_limits is None and not (self.cache or self.cache_ttl or self.cache_refresh)
+
+    def uses_cache(self) -> bool:
+        """Whether a call with these options, which are final, is cached."""
+        if self.cache is None and (self.cache_ttl or self.cache_refresh):
+            name = "cache_ttl" if self.cache_ttl else "cache_refresh"
+            warnings.warn(f"the option {name} has no effect without cache: add cache=True", stacklevel=3)
+        return bool(self.cache)
 
     @property
     def may_fall_back(self) -> bool:
@@ -247,7 +255,7 @@ class TaskOptions:
 
 
 #: The names that users can set.
-_NAMES: Final = tuple(field.name for field in fields(TaskOptions) if field.name not in {"quiet", "role"})
+_NAMES: Final = tuple(one.name for one in fields(TaskOptions) if one.name not in {"quiet", "role"})
 
 
 def _instead_of(name: str) -> str:
@@ -283,6 +291,12 @@ def _checked_cache(cache: object, backend: str | None) -> bool | str:
     path = os.fspath(cache) if isinstance(cache, (str, os.PathLike)) else None
     if not isinstance(path, str):
         raise TypeError(f"cache is True, False or the path of a directory, not {cache!r}")
+    from isthmus_bridge.files.names import is_url, text_of
+
+    if is_url(path := text_of(path)):
+        if path.lower().startswith(("http:", "https:", "redis:", "rediss:", "tcp:")):
+            raise ValueError(f"cache needs a store for files, such as s3://, not {path.partition(':')[0]}://")
+        return path
     if not path or "\0" in path or "://" in path:
         raise ValueError(f"cache is True, False or the path of a directory, not {cache!r}")
     return os.path.abspath(os.path.expanduser(path))

@@ -125,7 +125,7 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods, C
                 options = self._submitter.options(given)
             if type(fn) is TaskFunction or type(fn) is TaskMethod:
                 return self._submitter.submit_task(fn, args, kwargs, options)
-            submitter = self._submitter.cached() if options.given.cache else self._submitter
+            submitter = self._submitter.cached() if options.given.uses_cache() else self._submitter
             future: Future[T] = submitter.submit(fn, args, kwargs, options)
             time_limits = self._time_limits if options is self._option_set else options.given.time_limits
             if time_limits is not None:

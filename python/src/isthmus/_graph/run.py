@@ -205,7 +205,7 @@ class Run:
             function = function if self._options.cache or is_foreign else constants.replaced(function)
         if is_foreign:
             function, given = resolved(self._engine, function, options.given)
-            calls = submitter.cached() if given.cache else submitter
+            calls = submitter.cached() if given.uses_cache() else submitter
             future = calls.submit(function, args, kwargs, submitter.options(given))
         elif function is not node.function or any(type(one) is Call for one in (*args, *kwargs.values())):
             options = submitter.named(node.function, options)

@@ -16,6 +16,8 @@ def swift_number(
     """The number of its definition. That has the options of the cache, which the executor carries out."""
     caching = None
     if options is not None and options.cache and options.role is None:
+        if "://" in str(options.cache):
+            raise ValueError("a Swift function cannot keep results at a URL: use cache=True or a directory")
         caching = (
             None if options.cache is True else options.cache,
             options.cache_ttl,

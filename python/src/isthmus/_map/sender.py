@@ -52,7 +52,7 @@ class Sender:
         #: Whether the function contains an object of an engine, so that each task has to contain it.
         self._has_handle = False
         name = function_name(function)
-        if options.cache and type(function) is not SwiftFunction:
+        if options.uses_cache() and type(function) is not SwiftFunction:
             function = submitter.cached().wrapped(function, options, is_whole_task=not chunked)
         if not isinstance(function, SwiftFunction):
             self._options = with_name(self._options, f"map({name})" if chunked else name)

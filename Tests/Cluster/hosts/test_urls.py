@@ -1,0 +1,51 @@
+"""URLs as inputs, outputs and places for results."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from isthmus_bridge.files.names import scrubbed, shown
+
+#: Without these, clients of S3 ask a metadata address.
+SETTINGS = {
+    "AWS_ACCESS_KEY_ID": "testing",
+    "AWS_SECRET_ACCESS_KEY": "testing",
+    "AWS_DEFAULT_REGION": "us-east-1",
+    "AWS_EC2_METADATA_DISABLED": "true",
+    "AWS_ENDPOINT_URL": "http://127.0.0.1:9000",
+}
+
+
+@pytest.mark.needs("namespaces", "iproute2")
+def test_graphs_pictures_results_and_pipelines_in_a_bucket(tmp_path):
+    alone = ["unshare", "-rn", "sh", "-ec", 'ip link set lo up; exec "$@"', "sh"]
+    own = {
+        name: one for name, one in os.environ.items() if "AWS_" not in name and "proxy" not in name.lower()
+    }
+    command = [*alone, sys.executable, Path(__file__).with_name("url_program.py")]
+    done = subprocess.run(
+        command, cwd=tmp_path, env=own | SETTINGS, capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stderr[-5000:]
+
+
+@pytest.mark.parametrize(
+    ("url", "expected"),
+    [
+        ("s3://key:hush/hush@bucket/a", "s3://bucket/a"),
+        ("s3://key:hush@bucket/a@2x.png", "s3://bucket/a@2x.png"),
+        ("s3://key:12/hush@bucket/a", "s3://bucket/a"),
+        ("ftp://me@mail:hush@hush@host/a", "ftp://host/a"),
+        ("https://hush@host:8000/a@b?signature=hush", "https://host:8000/a@b"),
+        ("https://host:8000/a@b?hush", "https://host:8000/a@b"),
+        ("zip://a.csv::sftp://me:hush@host/b.zip", "zip://a.csv::sftp://host/b.zip"),
+    ],
+)
+def test_secrets_are_left_out(url, expected):
+    assert shown(url) == expected
+    assert "hush" not in scrubbed(f"cannot open '{url}' with hush", url)
