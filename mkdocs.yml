@@ -56,6 +56,7 @@ nav:
       - guides/streams.md
       - guides/nested-tasks.md
       - guides/large-values.md
+      - guides/files.md
       - guides/cache.md
       - guides/cached-tasks.md
       - guides/grpc.md
