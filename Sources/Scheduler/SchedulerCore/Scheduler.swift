@@ -38,6 +38,8 @@ package struct Scheduler: ~Copyable {
     var policies = RetryPolicies()
     /// For unfinished tasks that are retried because they could not be loaded.
     var loadFailures: [TaskID: LoadFailures] = [:]
+    /// When workers have last failed with an error; see `UnfitWorkers.swift`.
+    var lacks: [Lack: [(worker: SessionID, at: Instant)]] = [:]
     /// Records that the store has not confirmed.
     var log: RecordLog
     /// Whether the store has not yet confirmed that this scheduler continues from a previous one. Nothing is

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import importlib
+import os
 import pickle
 import sys
 from typing import TYPE_CHECKING, Any
@@ -54,9 +55,13 @@ class Hinted(FromSwift):
         return self.func(*built, **named)
 
 
+def _here() -> str:
+    return f"{sys.executable} on {os.uname().nodename}"
+
+
 def loading_failed(what: str, error: BaseException) -> str:
     """The message for a part of a task that cannot be loaded here."""
-    words = f"{what} cannot be loaded by {sys.executable}: {type(error).__name__}: {error}"
+    words = f"{what} cannot be loaded by {_here()}: {type(error).__name__}: {error}"
     if not isinstance(error, ModuleNotFoundError):
         return words
     return (
@@ -255,13 +260,13 @@ def _imported(path: str) -> Callable[..., Any]:
         raise
     except Exception as error:
         raise FunctionError(
-            f"importing {module_name} in {sys.executable} raised {type(error).__name__}: {error}"
+            f"importing {module_name} in {_here()} raised {type(error).__name__}: {error}"
         ) from error
     try:
         for part in name.split("."):
             value = getattr(value, part)
     except AttributeError:
-        raise FunctionError(f"module {module_name} of {sys.executable} has no {name}") from None
+        raise FunctionError(f"module {module_name} of {_here()} has no {name}") from None
     return _callable(value, path)
 
 

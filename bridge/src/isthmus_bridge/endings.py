@@ -67,7 +67,9 @@ def of_error(error: BaseException) -> Ending:
     if isinstance(error, OutcomeError):
         # A result that is too large raised no exception of the user's, and the detail says everything.
         too_large = error.reason == LIMIT_EXCEEDED
-        parts = () if too_large else results.exception_parts(error.error.__cause__ or error.error)
+        is_loading = error.reason in {FUNCTION_NOT_LOADABLE, ARGUMENTS_NOT_LOADABLE}
+        cause = error.error.__cause__ or error.error
+        parts = () if too_large else results.exception_parts(cause, is_loading=is_loading)
         return error.status, error.reason, str(error.error), parts
     return EXCEPTION, NO_REASON, "", results.exception_parts(error)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import copyreg
 import os
 import pickle
-import sys
 import traceback
 from typing import Any, NamedTuple
 
@@ -21,8 +20,9 @@ from isthmus_bridge.pickles.pickling import dump_by_value
 __all__ = ["MISSING_MODULE", "Failure", "describe", "exception_name"]
 
 MISSING_MODULE = (
-    "Install the module there, or send it with Client(py_modules=[...]). Or add its folder to the path "
-    "(PYTHONPATH, sys.path) before you start the worker, or create the client that starts the cluster."
+    "Install the module on the worker, have it installed with Client(packages=[...]), or send it with "
+    "Client(py_modules=[...]). Or add its folder to the path (PYTHONPATH, sys.path) before you start the "
+    "worker, or create the client that starts the cluster."
 )
 """What to do if an executor cannot import a module."""
 
@@ -47,6 +47,8 @@ class Failure(NamedTuple):
     """The names of the class and its base classes, in the order of the MRO, without `object`."""
     attributes: tuple[tuple[str, bytes | None], ...] = ()
     """See `values.exception_fields`."""
+    lack: str = ""
+    """Unless it is empty, the scheduler may try another worker; see `lacks.lack`."""
 
     def summary(self) -> dict[str, object]:
         """What the scheduler and clients in other languages learn, besides the traceback."""
@@ -55,6 +57,7 @@ class Failure(NamedTuple):
             "message": self.message,
             "bases": list(self.bases),
             "attributes": [list(pair) for pair in self.attributes],
+            **({"lack": self.lack} if self.lack else {}),
         }
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -73,16 +76,34 @@ def _class_name(kind: type) -> str:
     return f"{kind.__module__}.{kind.__qualname__}"
 
 
-def describe(error: BaseException) -> Failure:
-    """Describe an exception of a task. Does not raise, whatever the methods of the exception's class do."""
+def describe(error: BaseException, *, is_loading: bool = False) -> Failure:
+    """Describe an exception of a task. Does not raise, whatever the methods of the exception's class do.
+
+    `is_loading` says that it was raised while the function or the arguments were loaded.
+    """
+    lack, place = _environment(error, is_loading=is_loading)
     return Failure(
         pickled=_bounded(error),
         class_name=exception_name(error),
         message=_message(error),
-        traceback=_traceback(error),
+        traceback=place + _traceback(error),
         bases=tuple(_class_name(kind) for kind in type(error).__mro__[:-1][:EXCEPTION_BASES_MAX]),
         attributes=_attributes(error),
+        lack=lack,
     )
+
+
+def _environment(error: BaseException, *, is_loading: bool) -> tuple[str, str]:
+    """What this worker may lack, and the first line of the traceback."""
+    try:
+        suspects = (ImportError, AttributeError, TypeError)
+        if not is_loading and not isinstance(error, suspects) and error.__cause__ is None:
+            return "", ""
+        from isthmus_bridge import lacks
+
+        return lacks.lack(error, is_loading=is_loading), _cut(lacks.first_line(error, is_loading=is_loading))
+    except _RAISED_BY_CLASSES:
+        return "", ""
 
 
 def _attributes(error: BaseException) -> tuple[tuple[str, bytes | None], ...]:
@@ -107,7 +128,7 @@ def _traceback(error: BaseException) -> str:
         _cut_own_frames(told)
         text = "".join(told.format())
         if isinstance(error, ModuleNotFoundError) and told.stack:
-            text += f"The task ran in {sys.executable}. {MISSING_MODULE}\n"
+            text += f"{MISSING_MODULE}\n"
         return _cut(text)
     except _RAISED_BY_CLASSES as problem:
         return f"{exception_name(error)}: <no traceback: formatting it raised {exception_name(problem)}>\n"

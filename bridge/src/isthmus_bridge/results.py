@@ -120,9 +120,9 @@ def _check(size: int, function: Any) -> None:
         )
 
 
-def exception_parts(error: BaseException) -> tuple[Part, ...]:
+def exception_parts(error: BaseException, *, is_loading: bool = False) -> tuple[Part, ...]:
     """Encode an exception: its pickle if possible, its traceback, and its class, base classes and message."""
-    return failure_parts(describe(error))
+    return failure_parts(describe(error, is_loading=is_loading))
 
 
 def failure_parts(failure: Failure) -> tuple[Part, ...]:

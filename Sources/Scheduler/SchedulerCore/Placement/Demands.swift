@@ -28,6 +28,8 @@ package struct Demand: Hashable, Sendable {
     package var requestedBase: RequirementID?
     /// For tasks that have turned out to be too large for some object stores.
     package var store: StoreDemand?
+    /// For tasks that some workers have turned out to lack something for.
+    package var unfit: UnfitWorkers?
     /// Whether the worker must be able to keep an executor for guests.
     package var needsHost = false
 
@@ -106,6 +108,8 @@ struct Offer {
     /// The size of its object store; 0 without one.
     var storeBytes = 0
     var canHost = true
+    /// Nil for a worker that is only expected.
+    var worker: SessionID?
 
     /// Whether the worker could run a task with this requirement if it had no other tasks.
     func serves(_ requirement: RequirementID, _ demands: borrowing Demands) -> Bool {
@@ -114,6 +118,7 @@ struct Offer {
                 && Resources.plain.fits(in: resources)
         }
         if let store = demand.store, storeBytes <= store.exceeds { return false }
+        if let worker, demand.unfit?.workers.contains(worker) == true { return false }
         if demand.needsHost, !canHost { return false }
         let isChosen =
             byChoice.contains(demand.base) && demand.resources == .plain && !demand.isNative

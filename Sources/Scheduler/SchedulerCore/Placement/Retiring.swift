@@ -59,7 +59,8 @@ extension Scheduler {
         }
         while let requirement = reached.popLast() {
             let original = demands[requirement]?.store?.original ?? .none
-            for other in [backends.profile(requirement).substitute, original]
+            let withUnfit = demands[requirement]?.unfit?.original ?? .none
+            for other in [backends.profile(requirement).substitute, original, withUnfit]
             where other != .none && other < isNeeded.count && !isNeeded[Int(other)] {
                 isNeeded[Int(other)] = true
                 reached.append(other)

@@ -112,6 +112,7 @@ extension Scheduler {
         tasks[task].retriesLeft -= 1
         counters.retried += 1
         if stored.isInUse { stored.postponed[taskID(task)] = nil }
+        if !loadFailures.isEmpty { forgetUnfitWorkers(of: task) }
         if report.isLoadError { return retryLoading(task, after: report.worker, now: now) }
         if !loadFailures.isEmpty { loadFailures[taskID(task)] = nil }
         let row = tasks[task]
@@ -125,7 +126,7 @@ extension Scheduler {
     }
 
     /// Charges the session for the real run time. If the executor was lost, the run time is unknown.
-    private mutating func settleShare(_ task: TaskRow, _ report: AttemptReport) {
+    mutating func settleShare(_ task: TaskRow, _ report: AttemptReport) {
         guard report.status != .lost, let holding = tasks[task].phase.holding else { return }
         // Guests take no slot, and the whole life of an actor would be charged at once.
         if tasks[task].isGuest || shared.isActorHost(task) { return }

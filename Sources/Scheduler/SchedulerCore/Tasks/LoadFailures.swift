@@ -23,6 +23,9 @@ struct LoadFailures {
     /// The workers to avoid, the latest last.
     var workers: [WorkerHandle] = []
     var patienceEnd = Instant.origin
+    /// The attempts since its last retry that were dropped; see `UnfitWorkers.swift`.
+    var unfit: [SessionID] = []
+    var unfitMicroseconds: Int64 = 0
 }
 
 extension AttemptReport {
@@ -79,9 +82,9 @@ extension Scheduler {
 
     /// A limited number of them; none for a task without load errors.
     private func untriedWorkers(for task: TaskRecord, in backends: BackendSet) -> [WorkerRow] {
-        guard let tried = loadFailures[taskID(task)]?.workers, placement.isServed(task.requirement) else {
-            return []
-        }
+        guard let tried = loadFailures[taskID(task)]?.workers, !tried.isEmpty,
+            placement.isServed(task.requirement)
+        else { return [] }
         var found: [WorkerRow] = []
         for group in placement.providers[Int(task.requirement)]
         where backends.contains(placement.groups[group].backend) {

@@ -56,9 +56,13 @@ extension Scheduler {
     }
 
     /// The requirement without its demand for a store, if no worker meets that any more. The task then fails
-    /// with an error that names the sizes, like one for which there never was a store.
+    /// with an error that names the sizes, like one for which there never was a store. Likewise for
+    /// `UnfitWorkers`.
     func relaxedIfUnserved(_ requirement: RequirementID) -> RequirementID {
-        placement.isServed(requirement) ? requirement : demands[requirement]?.store?.original ?? requirement
+        guard !placement.isServed(requirement), let demand = demands[requirement],
+            let original = demand.unfit?.original ?? demand.store?.original
+        else { return requirement }
+        return relaxedIfUnserved(original)
     }
 
     /// Applies `relaxedIfUnserved` to the ready tasks. Returns whether any of them has changed its queue.

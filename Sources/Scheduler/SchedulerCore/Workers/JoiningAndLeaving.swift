@@ -26,7 +26,7 @@ extension Scheduler {
         let offer = Offer(
             provides: provides.sorted(),
             resources: resources ?? Resources(cpu: UInt64(slots) * Resources.plain[Resources.cpu]),
-            labels: labels, byChoice: byChoice, storeBytes: storeBytes ?? 0, canHost: canHost)
+            labels: labels, byChoice: byChoice, storeBytes: storeBytes ?? 0, canHost: canHost, worker: id)
         placement.add(worker, offer, demands, load: load(worker), backend: backend)
         return workers.handle(worker)
     }

@@ -92,7 +92,7 @@ extension SchedulerLoop {
             return describeAbsence(requirement, since: since, until: until, mayFallBack: mayFallBack)
         case .waitsForPausedWorker(let worker, let paused, let workers):
             return core.pauses(of: worker).explanation(worker: name(worker), paused: paused, workers: workers)
-        case .waitsForSlot(_, let wait): return describe(wait)
+        case .waitsForSlot(let requirement, let wait): return describe(wait) + unfitWorkers(requirement)
         case .waitsForResources(let requirement, let workers, let keptFree):
             return describeResourceWait(requirement, workers: workers, keptFree: keptFree)
         case .recordsDispatch(let worker):
@@ -127,6 +127,14 @@ extension SchedulerLoop {
             let because = cause.map { ", because of task \(core.id(of: $0))" } ?? ""
             return "ended: \(describe(status, reason))\(because)"
         }
+    }
+
+    private func unfitWorkers(_ requirement: RequirementID) -> String {
+        guard case .refined(let demand) = requirements[requirement], let unfit = demand.unfit else {
+            return ""
+        }
+        return
+            "; it needs a package that is missing on \(counted(UInt32(unfit.workers.count), "other worker"))"
     }
 
     private func describeExpectedWorker(_ requirement: RequirementID) -> String {

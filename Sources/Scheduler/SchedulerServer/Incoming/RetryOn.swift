@@ -1,5 +1,5 @@
-// Compares exceptions with the option `retry_on` of their tasks. Only the names of classes are compared, so
-// nothing is unpickled here.
+// Which exceptions let a task run again: by its option `retry_on`, or on another worker. Only their summaries
+// are read, so nothing is unpickled here.
 
 import SchedulerCore
 import SessionTransport
@@ -29,6 +29,19 @@ extension SchedulerLoop {
             names += ["Exception", "BaseException"]
         }
         return names.contains { wanted.contains($0) }
+    }
+
+    /// What the task requires from now on, if its executor blames its own environment and another worker
+    /// can be tried. The summary may also be that of a call in a chunk of `map`.
+    @inline(never) mutating func requirement(avoidingWorkerOf ended: EndedAttempt) -> RequirementID? {
+        guard let cause = ended.outcome.exceptionSummary()?["lack"]?.string else { return nil }
+        makeRoomForRequirements()
+        guard let demand = core.noteLack(String(cause.prefix(256)), of: ended.report, now: now) else {
+            return nil
+        }
+        // The last quarter of the table is left to what users ask for.
+        let hasRoom = requirements.refinements < Limits.refinementsMax / 4 * 3
+        return hasRoom ? try? intern(demand) : requirements.known(demand)
     }
 
     /// The class that the Python client raises for an exit status, and its base classes in that package.

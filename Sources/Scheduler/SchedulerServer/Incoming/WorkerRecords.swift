@@ -156,9 +156,13 @@ extension SchedulerLoop {
         if head.reason == .limitExceeded, !ended.isInside, repeatAtLargerStore(ended) { return false }
         let submitted = core.isCurrent(task) ? core.submitted(task) : now
         let verdict =
-            ended.isInside
-            ? core.finishInside(ended.report, now: now, into: &actions)
-            : core.finish(ended.report, storage: storage, now: now, into: &actions)
+            if ended.hasOutput, let requirement = requirement(avoidingWorkerOf: ended) {
+                core.move(ended.report, to: requirement, now: now, into: &actions)
+            } else if ended.isInside {
+                core.finishInside(ended.report, now: now, into: &actions)
+            } else {
+                core.finish(ended.report, storage: storage, now: now, into: &actions)
+            }
         observer?.finished(head.attempt, head.status, verdict)
         if verdict != .stale {
             if ended.hasOutput { keepOutput(of: head.attempt, ended.outcome, isLast: verdict == .committed) }

@@ -187,6 +187,9 @@ extension RequirementTable {
             parts += demand.labels.map { "the label \(labels[Int($0)])" }
             parts += demand.avoids.map { "not the label \(labels[Int($0)])" }
             if let store = demand.store { parts.append("an object store above \(sizeText(store.exceeds))") }
+            if let unfit = demand.unfit {
+                parts.append("the packages that it has missed on \(unfit.workers.count) of the workers")
+            }
             return parts.joined(separator: ", ")
         }
     }
