@@ -25,7 +25,7 @@ LAYERS = {
     "features": "_code _services metrics _streams _actors _cache _redis_broker _netcdf",
     "client": "_methods _cached_tasks _client client _current_client swift_bindings",
     "libraries": "graph viz __init__ ml celery",
-    "entry points": "_hosting _backend_worker backend_worker _for_bridge __main__",
+    "entry points": "_doctor _hosting _backend_worker backend_worker _for_bridge __main__",
 }
 ORDER = [part for parts in LAYERS.values() for part in parts.split()]
 MODULES = {

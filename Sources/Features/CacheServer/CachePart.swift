@@ -16,6 +16,7 @@ package final class CachePart: WorkerPart {
     private let thread = Mutex<OSThread?>(nil)
     private let mailbox = Mutex<Mailbox<NodeCommand>?>(nil)
     private let hasShards = Atomic(false)
+    private let listening = Mutex("")
 
     /// - Parameter bytesMax: the memory for all its replicas.
     package init(for worker: WorkerConfiguration, bytesMax: Int, logger: Logger) {
@@ -31,6 +32,8 @@ package final class CachePart: WorkerPart {
     package var service: String { ServiceNote.service }
 
     package var environment: [String: String] { [CacheLine.variable: "\(description.id)"] }
+
+    package var address: String? { listening.withLock { $0 } }
 
     package var mayStop: Bool { !hasShards.load(ordering: .acquiring) }
 
@@ -52,6 +55,8 @@ package final class CachePart: WorkerPart {
             let loop = try NodeLoop(
                 description, host: host, usesNeighbours: usesNeighbours, commands: commands, logger: logger
             ) { send($0.bytes) }
+            let address = loop.address
+            listening.withLock { $0 = address }
             while try loop.turn() {
                 guard loop.mayStop != mayStop else { continue }
                 hasShards.store(!loop.mayStop, ordering: .releasing)

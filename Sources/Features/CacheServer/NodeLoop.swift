@@ -62,6 +62,9 @@ final class NodeLoop {
 
     var mayStop: Bool { core.mayStop }
 
+    /// Empty if it has no port.
+    var address: String { String(pipes.contact.prefix { $0 != " " }) }
+
     /// Returns false when it is time to stop.
     func turn() throws -> Bool {
         let wakeUp = min(core.wakeUp, pipes.wakeUp, listensAgainAt)

@@ -28,7 +28,7 @@ struct Verbs: AsyncParsableCommand {
                     Status.self, Top.self, Alerts.self, Timeline.self, Nodes.self, Backends.self, Tasks.self,
                     Members.self, Explain.self, Output.self,
                     Results.self, Actors.self, Queues.self, Locks.self, Schedules.self, Caches.self,
-                    Scaling.self,
+                    Scaling.self, Doctor.self,
                 ]),
             CommandGroup(
                 name: "Acting on it:", subcommands: [Cancel.self, Drain.self, RestartExecutors.self]),

@@ -18,11 +18,19 @@ package protocol WorkerPart: Sendable {
     /// Whether it has handed everything over. It sends a message after this becomes true, to wake the loop.
     var mayStop: Bool { get }
     func stop()
+    /// Where other workers connect to it: empty until it listens, and nil for a part that never does.
+    var address: String? { get }
+}
+
+extension WorkerPart {
+    package var address: String? { nil }
 }
 
 /// The parts of one worker.
 final class RunningParts {
     var host: String?
+    var objectAddress: String?
+    let checks = Checks()
     private let parts: [any WorkerPart]
     private let mailbox: Mailbox<WorkerCommand>
     private var started: [any WorkerPart] = []
@@ -39,7 +47,9 @@ final class RunningParts {
         [
             Field(
                 "services",
-                .string((parts.map(\.service) + [ExecutorRestarts.service]).joined(separator: "\n")))
+                .string(
+                    (parts.map(\.service) + [ExecutorRestarts.service, Checks.service]).joined(
+                        separator: "\n")))
         ]
     }
 
@@ -53,16 +63,37 @@ final class RunningParts {
     func take(_ message: ServiceMessage) {
         let service = message.service
         guard let part = parts.first(where: { $0.service == service }) else { return }
-        if !started.contains(where: { $0.service == service }) {
-            started.append(part)
-            part.start(host: host) { [mailbox] in
-                // The mailbox only refuses when the loop has ended.
-                try? mailbox.post(.send(ServiceMessage(service: service, $0)))
-            }
-            if isDraining { part.drain() }
-        }
+        start(part)
         heard.insert(service)
         part.take(message.bytes)
+    }
+
+    private func start(_ part: any WorkerPart) {
+        if started.contains(where: { $0.service == part.service }) { return }
+        started.append(part)
+        part.start(host: host, send: sender(to: part.service))
+        if isDraining { part.drain() }
+    }
+
+    private func sender(to service: String) -> @Sendable ([UInt8]) -> Void {
+        // The mailbox only refuses when the loop has ended.
+        { [mailbox] in try? mailbox.post(.send(ServiceMessage(service: service, $0))) }
+    }
+
+    /// How any thread can answer a service that has just spoken.
+    func answering(_ service: String) -> @Sendable ([UInt8]) -> Void {
+        heard.insert(service)
+        return sender(to: service)
+    }
+
+    /// Starts the parts that listen, so that their ports can be tried. Returns the addresses by service.
+    func openPorts() -> [String: String] {
+        var addresses: [String: String] = [:]
+        for part in parts where host != nil && part.address != nil {
+            start(part)
+            addresses[part.service] = part.address
+        }
+        return addresses
     }
 
     func endSession() { heard = [] }

@@ -11,6 +11,11 @@ from .errors import ClusterError
 
 def main() -> None:
     """Replace this process by the executable, so that it gets the signals and sets the exit code."""
+    if sys.argv[1:2] == ["doctor"] and not any(word.startswith("--python") for word in sys.argv):
+        # It needs no executable, which an installation may lack.
+        from ._doctor.command import main as doctor
+
+        sys.exit(doctor(sys.argv[2:]))
     try:
         binary = str(find_binary())
     except ClusterError as error:

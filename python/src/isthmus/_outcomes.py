@@ -209,6 +209,21 @@ def unreadable(error: BaseException) -> errors.ResultNotLoadable:
     return made
 
 
+#: How the engine of a client asks a worker for its packages. A higher layer provides it.
+surveyors: list[Callable[[Any, int], Any]] = []
+
+
+def add_versions(error: BaseException, engine: object, head: wire.OutcomeHead | None) -> None:
+    """Add to an error of `unreadable` what differs on the worker. Values do not carry that along."""
+    if type(error) is not errors.ResultNotLoadable or head is None or head.status or not head.worker:
+        return
+    from ._base import differences
+
+    for ask in surveyors:
+        if error.__cause__ is not None and (survey := ask(engine, head.worker)):
+            error.args = (f"{error} {differences.of_result(error.__cause__, survey)}",)
+
+
 _NOT_LOADABLE = ("functionNotLoadable", "argumentsNotLoadable")
 
 
@@ -228,11 +243,12 @@ def _exception(
         made.__cause__ = _rebuilt(payload)
     elif status == "exception" and reason in _NOT_LOADABLE and head.detail:
         cause = _raised(head, payload, parts, traceback)
+        words = f"{head.detail}\n{_differences(traceback)}".removesuffix("\n")
         if isinstance(cause, ModuleNotFoundError):
-            made = errors.TaskModuleNotFound(head.detail)
+            made = errors.TaskModuleNotFound(words)
             made.name = cause.name
         else:
-            made = errors.TaskNotLoadable(head.detail)
+            made = errors.TaskNotLoadable(words)
         if traceback and cause.__cause__ is None:
             cause.__cause__ = remote_traceback(traceback)
         made.__cause__ = cause
@@ -276,9 +292,19 @@ def initializer_words(detail: str) -> str:
 
 def remote_traceback(text: str) -> Exception:
     """An exception that prints `text` as a cause. `ProcessPoolExecutor` uses the same class."""
+    if differences := _differences(text):
+        text = f"{text.rstrip()}\n{differences}\n"
     kind: Any = process._RemoteTraceback
     cause: Exception = kind(f'\n"""\n{with_source(text)}"""')
     return cause
+
+
+def _differences(traceback: str) -> str:
+    if "The task ran on " not in traceback:
+        return ""
+    from ._base import differences
+
+    return differences.in_traceback(traceback)
 
 
 def _by_reason(status: str, reason: str) -> type[Exception]:

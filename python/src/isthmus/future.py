@@ -395,6 +395,8 @@ class Future(Entry[T], pickling.Dependency):
             value, error = outcomes.result_of(details, parts, self.task_id, getattr(self, "_limits", None))
             if details.head.detail and error is None and type(getattr(self, "_kept", None)) is outcomes.OnHit:
                 self._kept.report(details, parts)
+        if error is not None:
+            outcomes.add_versions(error, self._owner, self._outcome_head())
         with outcome_lock:
             # Another thread may have been faster. All callers must get the same object.
             if self._stage == PICKLED or self._stage == RAW:

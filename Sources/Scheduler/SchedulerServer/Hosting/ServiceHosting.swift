@@ -18,6 +18,7 @@ final class ServiceHosting {
     let actors = ActorService()
     let executors = ExecutorService()
     let nodes: NodeService
+    let checks = CheckService()
     let lines = WaitingLines()
     var isInUse = false
     var guests: [SessionID: AsyncStream<ServiceReply>.Continuation] = [:]
@@ -39,7 +40,8 @@ final class ServiceHosting {
         let writer = state.writer
         nodes = NodeService(expectsMore: !configuration.expected.isEmpty)
         host = ServiceHost(
-            configuration.services() + [actors, executors, nodes], bytesMax: configuration.serviceBytesMax,
+            configuration.services() + [actors, executors, nodes, checks],
+            bytesMax: configuration.serviceBytesMax,
             problem: { $0.problem },
             write: state.isDurable ? { writer.write($0) } : nil)
     }

@@ -1,5 +1,6 @@
 // Connects the service `actors` with the tasks that are the actors.
 
+import ObjectStore
 import SchedulerCore
 import Services
 import TaskModel
@@ -63,6 +64,9 @@ extension SchedulerLoop {
             hosting.executors.workers = peers.allWorkers().namesBySession
         } else if call.service == hosting.nodes.name {
             hosting.nodes.workers = Array(zip(peers.allWorkers(), workerNodes()))
+        } else if call.service == hosting.checks.name {
+            hosting.checks.workers = peers.allWorkers()
+            hosting.checks.chunkAddress = objects?.store.sealedAddress
         }
         let service = hosting.actors
         guard call.service == service.name else {

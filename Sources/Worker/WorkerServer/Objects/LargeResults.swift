@@ -99,6 +99,7 @@ extension WorkerLoop {
                 let address = try store.listen(host: host, port: port)
                 logger.info("serving objects", metadata: ["address": "\(address)"])
                 parts.host = host
+                parts.objectAddress = address
             } catch {
                 throw WorkerError("The worker cannot serve objects at --transfer-listen: \(error)")
             }
@@ -112,6 +113,7 @@ extension WorkerLoop {
             }
             logger.info("serving objects", metadata: ["address": "\(address)"])
             parts.host = own.contains(":") ? "[\(own)]" : own
+            parts.objectAddress = address
         }
         do throws(TransportError) {
             if let host = parts.host { try store.listenForSealedReads(host: host) }

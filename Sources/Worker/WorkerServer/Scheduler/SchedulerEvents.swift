@@ -204,6 +204,9 @@ extension WorkerLoop {
             var body = ByteReader(body: record, of: bytes)
             return try ServiceMessage(decoding: &body)
         }
+        if message.service == Checks.service {
+            return parts.checks.take(message.bytes, configuration, store, parts)
+        }
         guard message.service == ExecutorRestarts.service else { return parts.take(message) }
         let answer = try restarts.take(message, processes, &core, now: now, into: &actions)
         connector?.link.write(answer)

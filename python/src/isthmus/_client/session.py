@@ -15,6 +15,7 @@ import cloudpickle
 from .._code.shipment import Shipment
 from .._engine.engine import Engine
 from .._link.outage import Timeout
+from .._outcomes import surveyors
 from .._submitter import Submitter
 from .._ties.values import Tie
 from .._transport.addresses import check_address, search_at
@@ -51,6 +52,8 @@ def new_session(
     submitter = Submitter(engine)
     if forward_output:
         engine.when_closed(engine.forward_output())
+    if getattr(shipment, "packages", None):
+        _with_packages.add(engine)
     shipment.begin(engine)
     engine.ledger.ships_code = shipment.has_code
     if initializer is not None:
@@ -76,6 +79,20 @@ def take_over(engine: Engine, lost: Engine) -> None:
     if old.detached and not old.has_accepted(old.sequence):
         ledger.lacking_task = f"the batch {old.detached!r} may lack tasks: {old.refusal}"
     engine.later(partial(logging.getLogger("isthmus").warning, "%s", str(old.refusal)))
+
+
+#: Their tasks do not run with the packages that a worker tells of.
+_with_packages: weakref.WeakSet[Engine] = weakref.WeakSet()
+
+
+def _survey(engine: Engine, worker: int) -> Any:
+    from .._services import checks
+
+    found = checks.survey_of(engine, worker)
+    return found | {"packages": {}} if found and engine in _with_packages else found
+
+
+surveyors.append(_survey)
 
 
 def send_main_by_value() -> None:

@@ -100,14 +100,14 @@ class Engine(Cancelling):
         """Whether its client has to open another session, unless it was shut down."""
         return self.is_inherited or (self.ledger.has_failed and self.link.is_renewable())
 
-    def start(self) -> None:
+    def start(self, seconds: float | None = None) -> None:
         """Connect and wait until the scheduler has accepted the session. Raises `ClusterError`."""
         link = self.link
         link.open()
         assert self._thread is not None
         self._thread.start()
         if not link.is_renewal:
-            self.wait_for(Condition(link.is_answered), limits.CONNECT_SECONDS)
+            self.wait_for(Condition(link.is_answered), seconds or limits.CONNECT_SECONDS)
             if not link.is_answered() or link.channel.is_key_refused:
                 self._fail(link.why_unanswered())
             if self.ledger.refusal is not None:

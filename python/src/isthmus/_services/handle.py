@@ -41,11 +41,18 @@ def engine_of(client: Owner) -> Engine:
 def calls_of(client: Owner, service: str) -> Calls:
     """The table of a client's calls. Raises the reason if it cannot call this service."""
     engine = engine_of(client)
+    return calls_in(
+        engine, service, is_of_task=engine.ledger.calls is None and client in _current.task_clients
+    )
+
+
+def calls_in(engine: Engine, service: str, *, is_of_task: bool) -> Calls:
+    """Like `calls_of`. `is_of_task` counts only if the table is new."""
     ledger = engine.ledger
     if ledger.calls is None:
         with ledger.outbox_lock:
             if ledger.calls is None:
-                ledger.calls = Calls(engine, is_of_task=client in _current.task_clients)
+                ledger.calls = Calls(engine, is_of_task=is_of_task)
     calls = ledger.calls
     assert isinstance(calls, Calls)
     calls.check(service)

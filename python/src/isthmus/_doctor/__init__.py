@@ -1,0 +1,1 @@
+"""`isthmus doctor`: `connecting` and `asking` gather facts, `judging` and `ports` find what is wrong."""
