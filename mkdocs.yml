@@ -81,6 +81,7 @@ nav:
   - Deploy:
       - deploy/cluster.md
       - deploy/new-code.md
+      - deploy/doctor.md
       - deploy/security.md
       - deploy/durable-state.md
       - deploy/engines.md
