@@ -49,7 +49,7 @@ def test_a_busy_cluster_that_is_well(lab):
 
     user = lab["laptop"].call(program)
     with user.paused("busy"):
-        report = lab["laptop"].start(BINARY, "doctor", ADDRESS, *KEYS, "--timeout", 20)
+        report = lab["laptop"].start(BINARY, "doctor", ADDRESS, *KEYS, "--timeout", "20s")
         assert report.wait() == 0
     topics = ["scheduler", "keys", "versions", "clocks", "packages", "ports", "workers"]
     assert [line.split()[:2] for line in report.log.splitlines()] == [["ok", topic] for topic in topics]

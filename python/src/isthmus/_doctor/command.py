@@ -6,6 +6,7 @@ import argparse
 import json
 import os
 import platform
+import re
 import sys
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -56,13 +57,20 @@ def _print(text: str) -> None:
     sys.stdout.flush()
 
 
+def _seconds(text: str) -> float:
+    found = re.fullmatch(r"(\d*\.?\d+) ?(ms|s|m|min)?", text)
+    if found is None:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a duration like 250ms, 30s")
+    return float(found[1]) * {"ms": 0.001, "m": 60, "min": 60}.get(found[2], 1)
+
+
 def _options(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         "isthmus doctor", description="Check keys, versions, clocks, packages and ports, and name the cures."
     )
     parser.add_argument("address", help="the scheduler, as for a client; standbys follow after commas")
     parser.add_argument("--keys", metavar="FILE", help="the client.key, for a tcp address")
-    parser.add_argument("--timeout", type=float, default=5.0, metavar="SECONDS", help="of each step (5)")
+    parser.add_argument("--timeout", type=_seconds, default=5.0, metavar="SECONDS", help="of each step (5)")
     parser.add_argument("--json", action="store_true", help="print JSON, in which no list is shortened")
     options = parser.parse_args(arguments)
     if not 0 < options.timeout <= _TIMEOUT_MAX:
