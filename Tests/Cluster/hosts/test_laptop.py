@@ -43,6 +43,14 @@ def test_the_wheel_is_pure_and_says_that_it_starts_no_cluster(laptop):
     assert "can only connect to a cluster" in refusal
 
 
+def test_the_command_has_only_the_doctor(laptop):
+    laptop.give_keys("client.key")
+    doctor = laptop.start("isthmus", "doctor", "tcp://head:7077", "--keys", "keys/client.key")
+    status = laptop.start("isthmus", "status")
+    assert (doctor.wait(), status.wait()) == (0, 1), doctor.log
+    assert "only a client" in status.log
+
+
 def test_large_values_travel_both_ways(laptop):
     def program():
         import numpy as np
@@ -61,7 +69,8 @@ def test_the_examples_of_a_guide(laptop, page):
         import doctest
         import re
 
-        text = re.sub(r"(?m)^```.*", "", text).replace("isthmus.Client(slots=1, ", "connect(")
+        text = re.sub(r"(?m)^```.*", "", text)
+        text = re.sub(r"(isthmus\.)?Client\(slots=1,? ?", "connect(", text)
         with connect() as client:
             names = {"__name__": "__main__", "isthmus": isthmus, "client": client, "connect": connect}
             examples = doctest.DocTestParser().get_doctest(text, names, "guide", None, 0)

@@ -6,6 +6,7 @@ the child stops immediately with everything that it started.
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import fcntl
 import json
@@ -57,14 +58,24 @@ def find_binary() -> Path:
     if os.access(local, os.X_OK):
         return local
     on_path = shutil.which("isthmus")
-    # Skip this package's console script: it would search for the executable in the same way.
-    if on_path and Path(on_path).resolve() != Path(sys.prefix, "bin", "isthmus").resolve():
+    if on_path and not _is_own_script(on_path):
         return Path(on_path)
     raise ClusterError(
         "the executable `isthmus` is missing, so this installation can only connect to a cluster: "
         'Client("tcp://HOST:PORT", keys=...). To start one, which needs Linux, run `make build` in the '
         "repository and install the package again with `pip install ./python`, or set ISTHMUS_BINARY"
     )
+
+
+def _is_own_script(path: str) -> bool:
+    """This package's console script would search for the executable in the same way."""
+    if Path(path).resolve() == Path(sys.prefix, "bin", "isthmus").resolve():
+        return True
+    # After `pip install --user` it is elsewhere, and names this Python.
+    with contextlib.suppress(OSError), open(path, "rb") as file:
+        start = b"#!" + os.fsencode(Path(sys.executable).with_name("python"))
+        return file.read(len(start)) == start
+    return False
 
 
 def base_directory() -> Path:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import itertools
 import math
-import os
 import threading
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -18,6 +17,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
+
+from isthmus_bridge.runtime import machine
 
 from ..graph._kernels import library
 from . import _limits as limits
@@ -85,7 +86,7 @@ def _added(grids: Iterable[Grid], layer: Layer, *, owned: bool) -> Grid:
 def _in_threads(
     layer: Layer, places: list[int], counter: Callable[..., Grid], cells: int, grid_bytes: int
 ) -> Grid:
-    threads = min(len(os.sched_getaffinity(0)), max(limits.GRID_BYTES_MAX // max(grid_bytes, 1), 1))
+    threads = min(machine.cores(), max(limits.GRID_BYTES_MAX // max(grid_bytes, 1), 1))
     shares = _shares(layer, places, threads, cells, math.inf)
     if len(shares) == 1:
         return counter(layer.parts[place] for place in places)

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from typing import Any, Final
 
 import numpy as np
+
+from isthmus_bridge.runtime import machine
 
 from ..graph._data import GraphData
 from ..graph.graph import Graph
@@ -33,7 +34,7 @@ def lines(graph: GraphData, nodes: Part, start: int, end: int) -> Part:
 def extent_of(part: Part) -> Extent:
     """What a layer knows about a partition of lines."""
     stored = 4 * part.x.nbytes + (0 if part.category is None else part.category.nbytes)
-    return Extent(len(part), part.bounds(), stored, cores=len(os.sched_getaffinity(0)))
+    return Extent(len(part), part.bounds(), stored, cores=machine.cores())
 
 
 def layer_of_edges(graph: Graph, nodes: Part, style: Style, categories: Sequence[Any]) -> Layer:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
+
+from isthmus_bridge.runtime import machine
 
 from . import _tables as tables
 from ._layers import Extent, Part
@@ -134,7 +135,7 @@ class Piece:
                 if count or (is_declared and value is not None):
                     sizes[value] = sizes.get(value, 0) + count
         stored = 0 if self.is_file else tables.bytes_of(table)
-        extent = Extent(len(part), part.bounds(), stored, cores=len(os.sched_getaffinity(0)))
+        extent = Extent(len(part), part.bounds(), stored, cores=machine.cores())
         return Survey(extent, sizes, is_declared, times), part
 
 

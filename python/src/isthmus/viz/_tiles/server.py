@@ -202,7 +202,7 @@ class _Handler(BaseHTTPRequestHandler):
     def _is_wanted(self) -> bool:
         """A browser closes the connection of a tile that has left the view."""
         poll = select.poll()
-        poll.register(self.connection, select.POLLRDHUP)
+        poll.register(self.connection, getattr(select, "POLLRDHUP", select.POLLHUP))
         return not poll.poll(0)
 
     def _refuse(self, status: HTTPStatus, reason: str) -> None:
