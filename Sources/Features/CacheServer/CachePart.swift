@@ -6,25 +6,32 @@ import Posix
 import SessionTransport
 import Synchronization
 package import TaskModel
+import Wire
 package import WorkerServer
 
-/// A worker's node of the cache. It has no thread and no socket until the cluster has a cache.
+/// A worker's node of the cache. Until the cluster has a cache, it has no thread, and only a named port.
 package final class CachePart: WorkerPart {
     private let description: Peer
     private let usesNeighbours: Bool
     private let logger: Logger
+    private let portNumber: UInt16
+    /// Until the thread takes it.
+    private let namedPort = Mutex<TransferPort?>(nil)
     private let thread = Mutex<OSThread?>(nil)
     private let mailbox = Mutex<Mailbox<NodeCommand>?>(nil)
     private let hasShards = Atomic(false)
 
-    /// - Parameter bytesMax: the memory for all its replicas.
-    package init(for worker: WorkerConfiguration, bytesMax: Int, logger: Logger) {
+    /// - Parameters:
+    ///   - bytesMax: the memory for all its replicas.
+    ///   - port: where other workers reach it; 0 lets the system choose.
+    package init(for worker: WorkerConfiguration, bytesMax: Int, port: UInt16, logger: Logger) {
         // Positive also as a signed number, for the clients.
         var description = Peer(id: randomUInt64() >> 1 | 1, bytesMax: bytesMax)
         (description.name, description.host) = (worker.name, hostName())
         description.zone = worker.labels["zone"] ?? ""
         self.description = description
         self.logger = logger
+        portNumber = port
         usesNeighbours = worker.objects.sharesWithNeighbours
     }
 
@@ -33,6 +40,43 @@ package final class CachePart: WorkerPart {
     package var environment: [String: String] { [CacheLine.variable: "\(description.id)"] }
 
     package var mayStop: Bool { !hasShards.load(ordering: .acquiring) }
+
+    package func openPorts(host: String?) throws(WorkerError) {
+        guard portNumber != 0 else { return }
+        guard let host else {
+            return logger.warning(
+                "the worker opens no --cache-port without --transfer-listen tcp://HOST:PORT")
+        }
+        do {
+            try namedPort.withLock { $0 = try listen(at: host) }
+        } catch {
+            throw WorkerError(
+                "The worker cannot open --cache-port \(portNumber): \(error). Give another one.")
+        }
+    }
+
+    private func listen(at host: String) throws -> sending TransferPort {
+        let port = try TransferPort(requestBytesMax: Limits.pieceBytesMax + Limits.storeRequestBytesMax)
+        try port.listen(host: host, port: portNumber)
+        let address = port.endpoint?.address ?? host
+        logger.info("serving caches", metadata: ["address": "\(address)"])
+        return port
+    }
+
+    private func takePort(at host: String?) -> TransferPort? {
+        guard let host else { return nil }
+        let named = namedPort.withLock { kept -> sending TransferPort? in
+            let port = kept
+            kept = nil
+            return port
+        }
+        do {
+            return try named ?? listen(at: host)
+        } catch {
+            logger.warning("caches are replicated through the scheduler", metadata: ["why": "\(error)"])
+            return nil
+        }
+    }
 
     package func start(host: String?, send: @escaping @Sendable ([UInt8]) -> Void) {
         do {
@@ -50,7 +94,8 @@ package final class CachePart: WorkerPart {
         defer { commands.close() }
         do {
             let loop = try NodeLoop(
-                description, host: host, usesNeighbours: usesNeighbours, commands: commands, logger: logger
+                description, port: takePort(at: host), usesNeighbours: usesNeighbours, commands: commands,
+                logger: logger
             ) { send($0.bytes) }
             while try loop.turn() {
                 guard loop.mayStop != mayStop else { continue }

@@ -1,6 +1,7 @@
 import CacheCore
 import CacheWire
 import Logging
+import ObjectStore
 import Posix
 import SessionTransport
 import TaskModel
@@ -36,12 +37,12 @@ final class NodeLoop {
     private var now = MonotonicClock.now
     private var timeOfDay = WallClock.sinceUnixEpoch
 
-    /// - Parameter host: where other machines can reach this one.
+    /// - Parameter port: where other machines can reach this one.
     init(
-        _ description: Peer, host: String?, usesNeighbours: Bool, commands: Mailbox<NodeCommand>,
+        _ description: Peer, port: TransferPort?, usesNeighbours: Bool, commands: Mailbox<NodeCommand>,
         logger: Logger, tell: @escaping (ServiceNote) -> Void
     ) throws {
-        let pipes = Pipes(of: description.id, host: host, logger: logger, tell: tell)
+        let pipes = Pipes(of: description.id, port: port, logger: logger, tell: tell)
         let lines = Lines(dialsNeighbours: usesNeighbours)
         let listener = try UnixListener(
             abstractName: CacheLine.socketName(of: description.id), backlog: Int32(Limits.connectionBacklog))

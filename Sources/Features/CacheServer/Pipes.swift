@@ -80,7 +80,7 @@ final class Pipes {
     private let secret = (randomUInt64(), randomUInt64())
     private let logger: Logger
     private let tell: (ServiceNote) -> Void
-    private var port: TransferPort?
+    private let port: TransferPort?
     private var outgoing: [NodeID: Outgoing] = [:]
     private var incoming: [NodeID: Incoming] = [:]
     /// The pipes with something to send.
@@ -88,16 +88,8 @@ final class Pipes {
     private var checkAt = Instant.distantFuture
     var hasInput = false
 
-    init(of node: NodeID, host: String?, logger: Logger, tell: @escaping (ServiceNote) -> Void) {
-        (me, self.logger, self.tell) = (node, logger, tell)
-        guard let host else { return }
-        do {
-            let opened = try TransferPort(requestBytesMax: Limits.pieceBytesMax + Limits.storeRequestBytesMax)
-            try opened.listen(host: host, port: 0)
-            port = opened
-        } catch {
-            logger.warning("caches are replicated through the scheduler", metadata: ["why": "\(error)"])
-        }
+    init(of node: NodeID, port: TransferPort?, logger: Logger, tell: @escaping (ServiceNote) -> Void) {
+        (me, self.port, self.logger, self.tell) = (node, port, logger, tell)
     }
 
     var descriptor: Int32? { port?.descriptor }

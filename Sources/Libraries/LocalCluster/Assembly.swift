@@ -36,8 +36,9 @@ package struct Assembly {
     }
 
     /// Runs a scheduler and a worker.
+    /// - Parameter chunkPort: that of the worker.
     /// - Parameter isEmbedded: whether to stop when standard input ends, and then remove the directory.
-    package func run(with worker: WorkerOptions, isEmbedded: Bool) async throws {
+    package func run(with worker: WorkerOptions, chunkPort: UInt16? = nil, isEmbedded: Bool) async throws {
         let inproc = "inproc://scheduler"
         var workerConfiguration = try worker.configuration(scheduler: inproc, name: scheduler.clusterName)
         let scaledMax = parts.scaledWorkersMax
@@ -50,7 +51,9 @@ package struct Assembly {
         var configuration = scheduler.configuration(directory: directory, inproc: hasNoWorkers ? nil : inproc)
         configuration.objects = try store.settings(cipher: parts.cipher)
         workerConfiguration.objects = configuration.objects
-        if configuration.addresses.contains(where: { $0.hasPrefix("tcp://") }) {
+        if let chunkPort, let cipher = parts.cipher {
+            workerConfiguration.objects.sealing = Sealing(port: chunkPort, cipher: cipher)
+        } else if configuration.addresses.contains(where: { $0.hasPrefix("tcp://") }) {
             // A port that was named is the scheduler's.
             workerConfiguration.objects.sealing = configuration.objects.sealing?.onFreePort
         }

@@ -91,6 +91,7 @@ final class ClientPeer {
     /// Whether a service submits its tasks; see `JobSessions.swift`.
     let isJob: Bool
     let isInsideTask: Bool
+    let access: TaskAccess?
     var jobTasks = JobTasks()
     var batch: Batch?
     /// Whether it has left its session to the batch.
@@ -120,6 +121,7 @@ final class ClientPeer {
         self.isDurable = isDurable
         isJob = hello.keyName == Self.keyNameOfJobs
         isInsideTask = hello.fields["parent"] != nil
+        access = TaskAccess(hello)
         batch = Batch(hello, isDurable: isDurable)
         self.hello = hello
         self.handle = handle
@@ -147,6 +149,10 @@ final class WorkerPeer {
     /// The resources that its attempts share.
     let resources: Resources
     let gpuNames: [String]
+    /// For the access of its tasks.
+    let pass: TaskPass?
+    let keyName: String?
+    var lastAttemptEnd: Instant?
     var lastHeard: Instant
 
     var reportedRunning = 0
@@ -207,6 +213,7 @@ final class WorkerPeer {
         gpuNames = WorkerPeer.names(hello.fields["gpus"]?.string)
         memoryLimit = hello.fields["memory"]?.unsigned ?? 0
         processToken = hello.fields["life"]?.unsigned
+        (pass, keyName) = (TaskPass(hello.fields), hello.keyName)
         quiet = (now, 0)
         lastHeard = now
     }

@@ -13,6 +13,8 @@ package struct SchedulerConfiguration: Sendable {
     package var addresses: [String]
     /// The folder that `isthmus keys` has created. Required for tcp addresses.
     package var keysDirectory: String?
+    /// Whether running tasks may be clients with the key of their worker.
+    package var givesTasksAccess = true
     /// Maximum number of unfinished tasks, and of their payload bytes, per client.
     package var sessionTasks: Int
     package var sessionBytes: Int

@@ -113,6 +113,7 @@ final class WorkerLoop {
     var memoryAt = Instant.distantFuture
     let selfWatch: SelfWatch
     let parts: RunningParts
+    var access: ExecutorAccess
     var restarts = ExecutorRestarts()
     var busy: [ExecutorIndex] = []
     var now = MonotonicClock.now
@@ -136,6 +137,7 @@ final class WorkerLoop {
         guard configuration.devices.count <= Limits.devicesPerWorkerMax else {
             throw WorkerError("A worker has at most \(Limits.devicesPerWorkerMax) gpus.")
         }
+        access = try ExecutorAccess(configuration)
         self.configuration = configuration
         self.context = context
         self.logger = logger
@@ -162,6 +164,7 @@ final class WorkerLoop {
         defer { endProcesses() }
         adoptOrphans()
         try listenForTransfers()
+        for part in configuration.parts { try part.openPorts(host: parts.host) }
         try prepareExecutors()
         core.absorb(.workerStarted, now: now, into: &actions)
         runActions()

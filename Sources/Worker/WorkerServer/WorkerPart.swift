@@ -8,6 +8,8 @@ package protocol WorkerPart: Sendable {
     /// The variables by which tasks find it.
     var environment: [String: String] { get }
 
+    /// Opens the ports that were named, so that a worker which cannot have them fails at its start.
+    func openPorts(host: String?) throws(WorkerError)
     /// - Parameters:
     ///   - host: an address of this machine that other workers can reach; nil if there is none.
     ///   - send: passes a message to the service from any thread. Without a scheduler, it is lost.
@@ -18,6 +20,10 @@ package protocol WorkerPart: Sendable {
     /// Whether it has handed everything over. It sends a message after this becomes true, to wake the loop.
     var mayStop: Bool { get }
     func stop()
+}
+
+extension WorkerPart {
+    package func openPorts(host: String?) throws(WorkerError) {}
 }
 
 /// The parts of one worker.

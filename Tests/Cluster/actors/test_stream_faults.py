@@ -84,7 +84,6 @@ def test_the_task_of_a_killed_reader_is_stopped(cluster, tmp_path):
 def test_large_items_cross_tcp(cluster):
     keys, address = cluster.make_keys(), f"tcp://127.0.0.1:{free_port()}"
     cluster.scheduler("--listen", address, "--keys", str(keys))
-    cluster.environment["ISTHMUS_CLIENT_KEY"] = str(keys / "client.key")
     cluster.worker("--keys", str(keys / "worker.key"), address=address)
     sizes = [1, 100 << 20, 2 << 20]
     with isthmus.Client(address, keys=keys / "client.key") as client:

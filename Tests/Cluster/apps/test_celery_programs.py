@@ -192,9 +192,10 @@ def test_celery_beat_works_unless_the_cluster_does_its_work(cluster, project):
 
 def test_django_over_tcp(cluster, project):
     keys, address = cluster.make_keys(), f"tcp://127.0.0.1:{free_port()}"
-    cluster.environment |= {"ADDRESS": address, "ISTHMUS_CLIENT_KEY": str(keys / "client.key")}
+    cluster.environment |= {"ADDRESS": address}
     cluster.scheduler("--listen", address, "--keys", str(keys))
     cluster.worker("--keys", str(keys / "worker.key"), address=address)
+    cluster.environment["ISTHMUS_CLIENT_KEY"] = str(keys / "client.key")
     project.write(DJANGO)
     output = project.run("""
         import django, django.db, site_

@@ -165,14 +165,10 @@ def test_small_tasks_pass_a_transfer_on_a_slow_link_with_loss(
     assert "worker lost" not in cluster.log("scheduler")
 
 
-def test_a_recursion_with_large_arguments_needs_no_process_for_each_level(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_recursion_with_large_arguments_needs_no_process_for_each_level(cluster: Cluster) -> None:
     def descend(depth: int, value: Any) -> Any:
         return isthmus.get_client().submit(descend, depth - 1, value).result() if depth else value
 
     network = Network.start(cluster)
-    with monkeypatch.context() as environment:
-        environment.setenv("ISTHMUS_CLIENT_KEY", str(cluster.directory / "keys" / "client.key"))
-        network.workers("a", arguments=("--waiting-max", "8"))
+    network.workers("a", arguments=("--waiting-max", "8"))
     assert number_of(cluster.client().submit(descend, 20, block(7)).result(120)) == 7

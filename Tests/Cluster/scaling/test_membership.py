@@ -41,7 +41,6 @@ def test_a_worker_follows_a_failover_to_a_scheduler_it_was_never_told_of(
     redis: str, cluster: Cluster
 ) -> None:
     members = Members(cluster)
-    cluster.environment["ISTHMUS_CLIENT_KEY"] = str(members.keys / "client.key")
     members.worker("one", members.scheduler("first", "--state", redis)["addresses"][-1])
     members.worker("two", members.ready("one")["gossip"], "--label", "zone=a", "--swift", FUNCTIONS)
     members.worker("engine", members.ready("two")["gossip"], "--backend", "futures?slots=1")

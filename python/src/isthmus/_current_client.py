@@ -12,9 +12,8 @@ from ._transport.addresses import needs_keys
 from .client import Client
 from .errors import ClusterError
 
-#: Set by workers for their executors: the schedulers' addresses and, for TCP, a client's key file.
+#: Set by workers for their executors: the schedulers' addresses.
 _ADDRESS: Final = "ISTHMUS_SCHEDULER"
-_KEYS: Final = "ISTHMUS_CLIENT_KEY"
 
 _task_clients: Final[list[Client]] = _current.task_clients
 #: Tasks in threads of one executor have to share one client.
@@ -66,13 +65,12 @@ def _connected() -> Client:
             "the worker of this task does not say where its scheduler is: give the address to "
             "`isthmus.Client(address)` in the task"
         )
-    keys = os.environ.get(_KEYS) if needs_keys(address) else None
-    if needs_keys(address) and not keys:
-        raise ClusterError(
-            f"a client of {address} needs a key: start the worker with {_KEYS}=FILE, the client.key that "
-            "`isthmus keys` made, so that its tasks may submit others"
-        )
-    _task_clients[:] = [Client(address, keys=keys)]
+    if needs_keys(address):
+        from ._transport.task_keys import access_of_task, lacks_access
+
+        if access_of_task()[0] is None:
+            raise ClusterError(lacks_access("worker"))
+    _task_clients[:] = [Client(address)]
     return _task_clients[0]
 
 

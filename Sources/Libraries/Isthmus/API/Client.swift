@@ -120,7 +120,8 @@ public final class Client: Sendable {
     /// - Parameters:
     ///   - address: `ipc:///…/scheduler.ipc` or `tcp://host:port`, as printed by `isthmus up` and
     ///     `isthmus scheduler`. The addresses of a leader and its standbys are separated by commas.
-    ///   - keys: the path of a client's key file (`isthmus keys` writes `client.key`); required for `tcp`.
+    ///   - keys: the path of a client's key file (`isthmus keys` writes `client.key`); required for `tcp`,
+    ///     except in a task of that cluster.
     ///   - name: the name of this client in listings. A durable client with a name is a batch: its tasks go
     ///     on after it has closed, and `attach` finds their results.
     ///   - initializer: called once in each executor before its first task of this client.

@@ -10,8 +10,8 @@ extension TaskContext {
     /// A client of the cluster that runs this task. All tasks in this process share it. While a task awaits
     /// other tasks, its slot is available to them, so tasks can be nested to any depth.
     ///
-    /// - Throws: `IsthmusError.connection` if the scheduler cannot be reached from this process. Over
-    ///   `tcp`, the client needs a key: start the worker with `ISTHMUS_CLIENT_KEY=FILE` in its environment.
+    /// - Throws: `IsthmusError.connection` if the scheduler cannot be reached from this process;
+    ///   `IsthmusError.sessionRefused` if it runs with `--no-task-access`.
     public var client: Client {
         get async throws { try await ClientOfTasks.shared.client() }
     }
@@ -45,16 +45,8 @@ private actor ClientOfTasks {
         guard let address = environmentVariable("ISTHMUS_SCHEDULER") else {
             throw IsthmusError.connection("the worker of this task does not say where its scheduler is")
         }
-        // One environment may serve workers of both kinds, and an `ipc` address takes no key.
-        let needsKey = address.hasPrefix("tcp:")
-        let keys = needsKey ? environmentVariable("ISTHMUS_CLIENT_KEY") : nil
-        if needsKey, keys == nil {
-            throw IsthmusError.connection(
-                "a client of \(address) needs a key: start the worker with ISTHMUS_CLIENT_KEY=FILE, the "
-                    + "client.key that `isthmus keys` made, so that its tasks may submit others")
-        }
         return try await Client(
-            ClientSettings(address: address, keys: keys, name: "task", purpose: .tasks), cluster: nil)
+            ClientSettings(address: address, name: "task", purpose: .tasks), cluster: nil)
     }
 }
 

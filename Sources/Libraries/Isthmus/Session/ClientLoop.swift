@@ -64,7 +64,8 @@ final class ClientLoop {
         self.cluster = cluster
         self.settings = settings
         let now = MonotonicClock.now
-        patienceEnds = now + Limits.connectTimeout
+        // A task's scheduler exists, so its silence is an outage.
+        patienceEnds = now + (settings.purpose == .tasks ? Limits.returnTimeMax : Limits.connectTimeout)
         do {
             connector = try Connector(configuration, session: session.id, context: Context(), now: now)
         } catch {
@@ -146,6 +147,8 @@ final class ClientLoop {
                 isReturning = true
             } else if refusal.code == RefusalCode.session.rawValue, isWelcomed {
                 loseForgottenSession()
+            } else if refusal.field == "role", TaskPass(configuration.fields) != nil {
+                end(.sessionRefused(code: refusal.code, message: ClientSettings.lacksTaskAccess("scheduler")))
             } else {
                 end(.sessionRefused(code: refusal.code, message: refusal.description))
             }

@@ -68,17 +68,28 @@ struct ClientSettings: Sendable {
                 configuration.list = environmentVariable(SchedulerList.variable)
             }
             if let keys { configuration.keys = try PeerKeys(reading: keys) }
+            if keys == nil, case .tcp = configuration.addresses[0], let task = try TaskKeyFile.ofThisProcess()
+            {
+                configuration.keys = task.keys
+                configuration.fields += task.fields
+            }
         } catch {
             throw .connection("\(error)")
         }
         guard case .tcp = configuration.addresses[0] else { return configuration }
         guard configuration.keys != nil else {
+            if purpose == .tasks { throw .connection(Self.lacksTaskAccess("worker")) }
             throw .connection(
                 "\(address) needs a key: pass keys: with the path of the client.key that `isthmus keys` wrote"
             )
         }
         configuration.fields.append(Field("transfers", .flag(true)))
         return configuration
+    }
+
+    static func lacksTaskAccess(_ peer: String) -> String {
+        "the \(peer) is of a release that gives tasks no access to their cluster: upgrade it, or start the "
+            + "worker with ISTHMUS_CLIENT_KEY=FILE, a client.key"
     }
 
     private var fields: [Field] {

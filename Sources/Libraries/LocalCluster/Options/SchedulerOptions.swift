@@ -81,6 +81,12 @@ package struct SchedulerOptions: ParsableArguments {
         transform: Seconds.clientLease)
     var clientLeaseMax: Interval?
 
+    @Flag(
+        help: ArgumentHelp(
+            "Do not let tasks be clients with the key of their worker. Over tcp, nested tasks, streams, "
+                + "queues and locks then need ISTHMUS_CLIENT_KEY on the worker."))
+    var noTaskAccess = false
+
     package init() {}
 
     package func validate() throws {
@@ -177,6 +183,7 @@ package struct SchedulerOptions: ParsableArguments {
         configuration.place(by: placement)
         if let workerLease { configuration.lease(workers: workerLease) }
         configuration.expected = expect.map(\.offer)
+        configuration.givesTasksAccess = !noTaskAccess
         if let clientLease { configuration.clientLease = clientLease }
         if let clientLeaseMax { configuration.clientLeaseMax = clientLeaseMax }
         if let unservableGrace {

@@ -116,6 +116,19 @@ package struct WorkerOptions: ParsableArguments {
         transform: Self.transferAddress)
     var transferListen = TransferAddress.automatic
 
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
+            "The tcp port on which other workers reach this one's part of the caches. Default: a free one.",
+            valueName: "port"),
+        transform: Self.port)
+    var cachePort: UInt16?
+
+    package static func port(_ text: String) throws -> UInt16 {
+        guard let port = UInt16(text) else { throw ValidationError("give a port up to \(UInt16.max)") }
+        return port
+    }
+
     private static func pause(_ text: String) throws -> MemoryPause {
         if text == "never" { return .never }
         if text.hasSuffix("%"), let percent = Double(text.dropLast()), percent > 0, percent <= 100 {
@@ -254,7 +267,8 @@ package struct WorkerOptions: ParsableArguments {
         let memory = try cacheMemory ?? StoreOptions.variable("ISTHMUS_CACHE_MEMORY", ByteCount.parse)
         let bytesMax = memory.map { Int($0.bytes) } ?? Machine.memoryBytes / 100 * Limits.cacheMemoryPercent
         configuration.parts = [
-            CachePart(for: configuration, bytesMax: bytesMax, logger: Logger(label: "cache"))
+            CachePart(
+                for: configuration, bytesMax: bytesMax, port: cachePort ?? 0, logger: Logger(label: "cache"))
         ]
     }
 

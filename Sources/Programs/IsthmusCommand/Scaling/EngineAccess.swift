@@ -90,13 +90,11 @@ final class EngineAccess: Sendable {
 
     private static func keys(in folder: String) throws -> [String: String] {
         do {
-            return try ["worker", "client"].reduce(into: [:]) {
-                $0[$1] = String(decoding: try readSmallFile("\(folder)/\($1).key"), as: UTF8.self)
-            }
+            return ["worker": String(decoding: try readSmallFile("\(folder)/worker.key"), as: UTF8.self)]
         } catch {
             throw CommandFailure(
-                "nodes on an engine get worker.key and client.key from the folder of --keys: \(error). Put "
-                    + "them there, or name a file on the nodes with `keys`")
+                "nodes on an engine get worker.key from the folder of --keys: \(error). Put "
+                    + "it there, or name a file on the nodes with `keys`")
         }
     }
 }

@@ -20,10 +20,18 @@ struct Up: AsyncParsableCommand {
     @Flag(help: "Stop at once when standard input ends, and remove the directory: for a client that owns it.")
     var embedded = false
 
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
+            "The chunk port of the worker, when --chunk-port is the scheduler's. Default: a free one.",
+            valueName: "port"),
+        transform: WorkerOptions.port)
+    var workerChunkPort: UInt16?
+
     func run() async throws {
         log.bootstrap(isEmbedded: embedded)
         let parts = AllParts(scheduler: scheduler, state: state, options: parts)
         try await Assembly(scheduler: scheduler, store: store, parts: parts)
-            .run(with: worker, isEmbedded: embedded)
+            .run(with: worker, chunkPort: workerChunkPort, isEmbedded: embedded)
     }
 }

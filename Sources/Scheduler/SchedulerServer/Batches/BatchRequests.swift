@@ -16,6 +16,10 @@ struct DelayedAnswer {
 
 extension SchedulerLoop {
     mutating func answer(_ request: BatchRequest, of client: ClientPeer) {
+        if let access = client.access, access.isSuspended(in: self) {
+            let denial = Self.map([("sessions", .array([])), ("error", .string(TaskAccess.endedText))])
+            return Self.write(.batchReport, request.number, denial, over: client.link)
+        }
         var members =
             request.verb == .list
             ? peers.allClients().filter { $0.batch != nil && !$0.isKeptForJobs }

@@ -85,6 +85,9 @@ extension SchedulerLoop {
     }
 
     mutating func take(_ call: ServiceCall, from client: ClientPeer) throws(WireError) {
+        if let access = client.access, access.isSuspended(in: self) {
+            return Self.write(TaskAccess.denial(of: call), over: client.link)
+        }
         let about = client.about
         try take(call, from: about.session) {
             Caller(

@@ -24,6 +24,9 @@ extension SchedulerLoop {
             try Self.expectEnd(body, record, attachments: submission.arguments.attachments)
             client.lastSubmission = max(client.lastSubmission, submission.sequence)
             if client.hasReturned { noteLoss(before: submission.sequence, of: client) }
+            if let access = client.access, access.isSuspended(in: self) {
+                return try deny(submission.sequence, flags: record.flags, of: client)
+            }
             guard record.flags & Submission.isAttached == 0 else {
                 return try submitAttached(submission, StoredRecord(record, of: frame), from: client)
             }
@@ -71,6 +74,12 @@ extension SchedulerLoop {
         case .workerFinished:
             try finish(record, bytes, of: frame, inside: client)
         }
+    }
+
+    private mutating func deny(_ sequence: UInt64, flags: UInt8, of client: ClientPeer) throws(WireError) {
+        let refusal = SubmitRefusal(reason: .sessionClosed, message: TaskAccess.endedText)
+        try refuse(sequence, refusal, named: "", of: client)
+        if flags & Submission.isUploaded != 0 { client.link.write(.ended(sequence)) }
     }
 
     private mutating func release(_ body: inout ByteReader, of client: ClientPeer) throws(WireError) {

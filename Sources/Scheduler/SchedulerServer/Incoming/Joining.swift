@@ -18,6 +18,7 @@ struct HelloRefusal: Error {
 
 extension SchedulerLoop {
     mutating func open(_ transport: TransportHandle, _ hello: Hello) {
+        if TaskAccess.putsOff(hello, transport, in: self) { return }
         guard hello.role == .worker, hello.fields["resumes"]?.flag == true else {
             return admit(transport, hello, returningFrom: nil)
         }
@@ -36,7 +37,10 @@ extension SchedulerLoop {
                     message: "the scheduler is stopping; connect to another one, or later")
             }
             switch hello.role {
-            case .client: try openClient(transport, hello)
+            case .client:
+                try TaskAccess.check(hello, in: self)
+                try openClient(transport, hello)
+                if let client = client(hello.session) { TaskAccess.joined(client, in: self) }
             case .worker: try openWorker(transport, hello, returningFrom: epoch)
             case .driver, .operator, .scheduler:
                 throw HelloRefusal(
@@ -182,6 +186,7 @@ extension SchedulerLoop {
             welcome(worker: hello, transport)
             stopAwaiting(worker)
         }
+        TaskAccess.joined(worker, in: self)
         recordJoining(of: worker, hello)
         clearBlameIfRejoined(hello)
         WorkerWatch.applySuspicion(to: worker, in: &self)

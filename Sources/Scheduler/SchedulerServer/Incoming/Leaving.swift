@@ -92,6 +92,7 @@ extension SchedulerLoop {
         if worker.store != nil { objects?.absorb(.left(worker.about.session), now) }
         peers.disconnect(worker)
         closedPeers.append(.worker(worker))
+        TaskAccess.left(worker, in: &self)
         let level: Logger.Level = lost ? .warning : .info
         logger.log(level: level, lost ? "worker lost" : "worker left", metadata: metadata(worker.about))
         publish(.workerLeft(worker.about.session, lost: lost))

@@ -57,7 +57,11 @@ extension SchedulerLoop {
             try takeStoreRecord(record, of: frame, from: worker)
         case .serviceMessage:
             var body = Self.body(record, bytes)
-            services.take(try ServiceMessage(decoding: &body), from: worker.about.session)
+            let message = try ServiceMessage(decoding: &body)
+            if message.service == AccessNote.service {
+                return TaskAccess.take(try AccessNote(decoding: message), from: worker, in: &self)
+            }
+            services.take(message, from: worker.about.session)
         }
     }
 
@@ -161,6 +165,7 @@ extension SchedulerLoop {
             : core.finish(ended.report, storage: storage, now: now, into: &actions)
         observer?.finished(head.attempt, head.status, verdict)
         if verdict != .stale {
+            if let worker = peers.worker(ended.report.worker) { worker.lastAttemptEnd = now }
             if ended.hasOutput { keepOutput(of: head.attempt, ended.outcome, isLast: verdict == .committed) }
             feed?.finished(ended, isLast: verdict == .committed, submitted: submitted, at: now)
         }

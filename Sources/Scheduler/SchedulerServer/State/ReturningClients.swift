@@ -50,7 +50,7 @@ extension SchedulerLoop {
     /// Gives up the clients inside tasks if no worker is back. These tasks start again, and submit everything
     /// anew. Call it before they are placed.
     mutating func dismissClientsOfLostAttempts() {
-        // The tasks of an executor share one client, and nothing says which worker has it.
+        // The tasks of an executor share one client, and over ipc nothing says which worker has it.
         if returning.isAnyWorkerBack { return }
         for (client, _) in returning.absentClients {
             guard let parent = client.hello.fields["parent"]?.string.flatMap({ TaskID($0) }) else { continue }

@@ -74,6 +74,7 @@ extension SchedulerLoop {
                 "workers of the previous scheduler have not returned; their tasks run elsewhere",
                 metadata: ["workers": "\(missing.count)"])
         }
+        TaskAccess.endWithoutWorker(in: &self)
         dismissClientsOfLostAttempts()
         absorb(.workersReturned)
     }

@@ -88,7 +88,7 @@ extension Acceptor {
             return malformed("a scheduler does not take a \(hello.kind) of a \(hello.role)", route, now)
         }
         let isKeyed = listeners[route.listener].isKeyed
-        let key = isKeyed ? keyOwner(user) : nil
+        let key = isKeyed ? keyOwner(user, of: hello) : nil
         if isKeyed && key?.role.mayActAs(hello.role) != true {
             let role = key.map { "\($0.role)" } ?? "nobody"
             return sendRefusal(
@@ -175,11 +175,16 @@ extension Acceptor {
         absorb(.connectionLost, other, now)
     }
 
-    /// The role and the name that the allow-list gives to the key of a connection.
-    private func keyOwner(_ user: String?) -> (role: Role, name: String)? {
+    /// The role and the name that the allow-list gives to the key of a connection. A worker's key counts as
+    /// a client's if the hello has a pass, which the server has to check; see `Hello.hasBorrowedKey`.
+    private func keyOwner(_ user: String?, of hello: Handshake) -> (role: Role, name: String)? {
         guard let user, let space = user.firstIndex(of: " "), let role = Role(name: user[..<space]) else {
             return nil
         }
-        return (role, String(user[user.index(after: space)...]))
+        let name = String(user[user.index(after: space)...])
+        guard role == .worker, hello.role == .client, let pass = TaskPass(hello.fields) else {
+            return (role, name)
+        }
+        return (.client, pass.keyName(withWorkerKey: name))
     }
 }

@@ -242,6 +242,7 @@ extension WorkerLoop {
         process.closeDeadline = .distantFuture
         unwatchEnd(of: process)
         if case .leaving = stage { return }
+        access.ended(process, tellingOver: connector?.link)
         if !process.isRetired { executorsLostCounter.increment() }
         var told: Logger.Metadata = [
             "executor": "\(process.index.rawValue)", "pid": "\(process.processID)",

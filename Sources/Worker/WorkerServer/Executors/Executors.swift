@@ -23,7 +23,7 @@ extension WorkerLoop {
         if let list = configuration.schedulerList {
             environment.append("\(SchedulerList.variable)=\(list.path)")
         }
-        environment = parts.adding(to: environment)
+        environment = access.adding(to: parts.adding(to: environment))
         environment += NativeThreads.variables(beside: environment, cpus: cpusPerSlot)
         if !configuration.devices.isEmpty {
             environment = environment.filter { !Devices.isListed($0) } + Devices.none
@@ -301,7 +301,7 @@ extension WorkerLoop {
             fields.append(Field("gpus", .string(configuration.devices.joined(separator: "\n"))))
         }
         if let memory = configuration.executorMemoryMax { fields.append(Field("memory", .unsigned(memory))) }
-        return fields + parts.helloFields
+        return fields + parts.helloFields + access.helloFields
     }
 
     private func readyFields(_ kind: ExecutorKind) -> [Field]? {

@@ -204,6 +204,13 @@ extension WorkerLoop {
             var body = ByteReader(body: record, of: bytes)
             return try ServiceMessage(decoding: &body)
         }
+        if message.service == AccessNote.service {
+            let note = try AccessNote(decoding: message)
+            for executor in access.take(note, processes, answeringOver: connector?.link) {
+                core.absorb(.executorOutdated(executor), now: now, into: &actions)
+            }
+            return
+        }
         guard message.service == ExecutorRestarts.service else { return parts.take(message) }
         let answer = try restarts.take(message, processes, &core, now: now, into: &actions)
         connector?.link.write(answer)

@@ -17,7 +17,7 @@ from .._engine.engine import Engine
 from .._link.outage import Timeout
 from .._submitter import Submitter
 from .._ties.values import Tie
-from .._transport.addresses import check_address, search_at
+from .._transport.addresses import check_address, needs_keys, search_at
 from .._transport.keys import Keys
 from ..options import TaskOptions
 from .arguments import Durability, introduction
@@ -40,8 +40,13 @@ def new_session(
     renews: bool = False,
 ) -> tuple[Engine, Submitter]:
     """The parts of a client for one session, which is not connected yet."""
+    hello: dict[str, Any] = {}
+    if keys is None and needs_keys(address):
+        from .._transport.task_keys import access_of_task
+
+        keys, hello = access_of_task()
     check_address(address, keys)
-    hello = introduction(address, name, lease, durability, is_detached)
+    hello |= introduction(address, name, lease, durability, is_detached)
     if discards:
         hello["discard"] = True
     engine = Engine(search_at(address, keys), secrets.randbits(64) | 1, hello, reconnect_timeout)

@@ -107,7 +107,7 @@ class Engine(Cancelling):
         assert self._thread is not None
         self._thread.start()
         if not link.is_renewal:
-            self.wait_for(Condition(link.is_answered), limits.CONNECT_SECONDS)
+            self.wait_for(Condition(link.is_answered), link.connect_seconds)
             if not link.is_answered() or link.channel.is_key_refused:
                 self._fail(link.why_unanswered())
             if self.ledger.refusal is not None:

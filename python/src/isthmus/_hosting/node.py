@@ -114,7 +114,8 @@ def serve(order: Order, memory: int, variables: dict[str, str], is_held: Callabl
     with contextlib.ExitStack() as stack:
         if order.keys:
             command += ["--keys", _unnamed_file(order.keys["worker"], stack)]
-            environment["ISTHMUS_CLIENT_KEY"] = _unnamed_file(order.keys["client"], stack)
+            # One in the engine's environment may be for another cluster.
+            environment.pop("ISTHMUS_CLIENT_KEY", None)
         try:
             # It ends with its standard input, and so with this process.
             worker = subprocess.Popen(

@@ -8,6 +8,7 @@ welcome shows that the session was restored. Values that were on their way are f
 from __future__ import annotations
 
 import logging
+import os
 import time
 from collections import deque
 from collections.abc import Iterator, Mapping
@@ -45,6 +46,9 @@ class Joining(Ending):
         #: Only a durable session has one.
         self.history: History | None = None
         self._hello = hello
+        is_own = "parent" in hello and search.address == os.environ.get("ISTHMUS_SCHEDULER")
+        #: How long the first welcome may take. The scheduler of a task exists, so its silence is an outage.
+        self.connect_seconds = limits.RETURN_SECONDS if is_own else limits.CONNECT_SECONDS
         #: The field `begun` of the last welcome, and whether the link that it belongs to has ended.
         self._begun = 0
         self._is_returning = False
@@ -135,6 +139,10 @@ class Joining(Ending):
             # A scheduler that stops refuses new sessions, and the next one may take this one.
             self.search.refused(self.session, f"refuses this client: {message}", now)
             return
+        if field == "role" and "pass" in self._hello:
+            from .._transport.task_keys import lacks_access
+
+            message += f"; {lacks_access('scheduler')}"
         if code == "session" and self.welcomed:
             self.session_forgotten()
         elif code != "hello":

@@ -61,7 +61,7 @@ class Link(Joining):
             return SessionRefused(f"{channel.trouble}. {limits.KEY_ADVICE}", "key")
         why = f": {search.trouble}" if search.trouble else ". Is it running there?"
         return ClusterError(
-            f"no scheduler answered at {search.address} within {limits.CONNECT_SECONDS:.0f} s{why}"
+            f"no scheduler answered at {search.address} within {self.connect_seconds:.0f} s{why}"
         )
 
     def turn(self) -> float:

@@ -52,7 +52,10 @@ class Link:
     ) -> None:
         self.app = app
         self.address = address
-        self.keys = (keys or os.environ.get("ISTHMUS_CLIENT_KEY")) if "tcp://" in address else None
+        # On a worker, the client finds a key by itself, and its session then ends with the executor.
+        self._needs_keys = "tcp://" in address and "ISTHMUS_TASK_KEY" not in os.environ
+        default = os.environ.get("ISTHMUS_CLIENT_KEY") if self._needs_keys else None
+        self.keys = (keys or default) if "tcp://" in address else None
         self.settings = settings
         self._calls = calls
         self._is_worker = is_worker
@@ -72,7 +75,7 @@ class Link:
             if self._client is None or not self._client.is_open:
                 _checks.check_settings(self.app)
                 self.settings["app"] = self.settings["app"] or _import_name(self.app)
-                if "tcp://" in self.address and not self.keys:
+                if self._needs_keys and not self.keys:
                     raise ClusterError(
                         f"start {'the workers' if self._is_worker else 'this program'} with "
                         f"ISTHMUS_CLIENT_KEY=FILE, the client.key for {self.address}"

@@ -33,7 +33,7 @@ def _client() -> isthmus.Client:
 
 @cache
 def _client_of_process(_: int, address: str) -> isthmus.Client:
-    return isthmus.Client(address, keys=os.environ.get("ISTHMUS_CLIENT_KEY") if "tcp://" in address else None)
+    return isthmus.Client(address)
 
 
 class Line:
