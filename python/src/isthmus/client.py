@@ -100,7 +100,7 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         autoscale: the least and the most local workers, as `(0, 8)`; they come and go with the tasks. `slots`
             is then for each of them, and 1 by default.
         on: a cluster that hosts these workers, 0 to 8 by default: "ray://head:10001" or "dask://head:8786".
-        keys: for TCP, the file `client.key` created by `isthmus keys`.
+        keys: for TCP, the file `client.key` created by `isthmus keys`. A task of that cluster needs none.
         python: the interpreter for tasks of the embedded cluster. Default: the one that runs this program.
         swift: an executable whose registered functions the embedded cluster runs.
         backends: other engines that the embedded cluster uses, for example `["dask", "ray://host:10001"]`.
