@@ -8,6 +8,8 @@ package protocol WorkerPart: Sendable {
     /// The variables by which tasks find it.
     var environment: [String: String] { get }
 
+    /// Opens the ports that were named, so that a worker which cannot have them fails at its start.
+    func openPorts(host: String?) throws(WorkerError)
     /// - Parameters:
     ///   - host: an address of this machine that other workers can reach; nil if there is none.
     ///   - send: passes a message to the service from any thread. Without a scheduler, it is lost.
@@ -24,6 +26,10 @@ package protocol WorkerPart: Sendable {
 
 extension WorkerPart {
     package var address: String? { nil }
+}
+
+extension WorkerPart {
+    package func openPorts(host: String?) throws(WorkerError) {}
 }
 
 /// The parts of one worker.

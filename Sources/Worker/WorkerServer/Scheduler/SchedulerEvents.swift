@@ -207,6 +207,13 @@ extension WorkerLoop {
         if message.service == Checks.service {
             return parts.checks.take(message.bytes, configuration, store, parts)
         }
+        if message.service == AccessNote.service {
+            let note = try AccessNote(decoding: message)
+            for executor in access.take(note, processes, answeringOver: connector?.link) {
+                core.absorb(.executorOutdated(executor), now: now, into: &actions)
+            }
+            return
+        }
         guard message.service == ExecutorRestarts.service else { return parts.take(message) }
         let answer = try restarts.take(message, processes, &core, now: now, into: &actions)
         connector?.link.write(answer)
