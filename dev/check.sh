@@ -26,3 +26,5 @@ check_page fmt --line-width 110 --check
 check_page lint
 if command -v shellcheck >/dev/null; then check_shell; else echo "Left out: shellcheck is not installed."; fi
 .venv/bin/mypy
+# A client may be a Mac.
+.venv/bin/mypy --platform darwin --cache-dir .mypy_cache/darwin python/src bridge/src

@@ -278,6 +278,8 @@ class Keeper:
                 trace = profile = None
 
     def _snapshot(self) -> Baseline:
+        if sys.platform != "linux":
+            raise OSError("executors run only on Linux")
         directory = os.open(".", os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
         mask = os.umask(0o22)
         os.umask(mask)
@@ -320,7 +322,7 @@ class Keeper:
         if _place() != base.place:
             _try("the working directory", os.fchdir, base.directory)
         os.umask(base.mask)
-        if frozenset(os.sched_getaffinity(0)) != base.cpus:
+        if sys.platform == "linux" and frozenset(os.sched_getaffinity(0)) != base.cpus:
             _try("the cpus", os.sched_setaffinity, 0, base.cpus)
         if os.getpriority(os.PRIO_PROCESS, 0) != base.priority:
             _try("the priority", os.setpriority, os.PRIO_PROCESS, 0, base.priority)

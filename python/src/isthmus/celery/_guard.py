@@ -14,6 +14,7 @@ import os
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from collections.abc import Iterator
@@ -38,7 +39,8 @@ class Guard:
     """The executor's side."""
 
     def __init__(self, address: str, keys: str | None) -> None:
-        self._file = os.memfd_create("isthmus-celery")
+        with tempfile.TemporaryFile() as file:
+            self._file = os.dup(file.fileno())
         self._arguments = [str(self._file), str(os.getpid()), address, keys or ""]
         self._process: subprocess.Popen[bytes] | None = None
 
