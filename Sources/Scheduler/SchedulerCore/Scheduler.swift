@@ -44,6 +44,8 @@ package struct Scheduler: ~Copyable {
     /// placed until then. Otherwise, after another restart, the next scheduler would use the same attempt
     /// numbers again.
     var awaitsRestart = false
+    /// See `Handover.swift`.
+    var isHandingOver = false
     /// Whether workers of the previous scheduler may still return; see `Adoption.swift`.
     var awaitsWorkers = false
     /// Orphans and attached tasks. An entry means nothing once its task has ended.
@@ -186,7 +188,7 @@ package struct Scheduler: ~Copyable {
         if backends.isInUse { fallBack(now: now, into: &actions) }
         // While expired deadlines are left to be handled, nothing is started, because it could be one of the
         // expired tasks.
-        if isOnTime, !awaitsRestart {
+        if isOnTime, mayPlace {
             if !shared.dirty.isEmpty { tendGroups(now: now, into: &actions) }
             if !placement.reservations.isEmpty { dropReservations() }
             place(now: now, into: &actions)
@@ -213,7 +215,7 @@ package struct Scheduler: ~Copyable {
     /// When `decide` must run even if there is no event. Leases are handled by the session, and execution
     /// timeouts by the worker.
     package var wakeUp: Instant? {
-        if !closing.isEmpty || !shared.dirty.isEmpty && !awaitsRestart { return .origin }
+        if !closing.isEmpty || !shared.dirty.isEmpty && mayPlace { return .origin }
         let wakeUp = min(unservedWakeUp, timers.heap.first?.at ?? .distantFuture, backends.wakeUp)
         return wakeUp == .distantFuture ? nil : wakeUp
     }

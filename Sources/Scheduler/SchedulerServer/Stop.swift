@@ -1,6 +1,7 @@
 // Stops the scheduler. A graceful stop refuses new sessions and tasks, finishes the accepted tasks if there
 // are workers for them, delivers the outcomes, and says goodbye to all peers. Its duration is limited.
 // It does not wait for durable sessions, and does not end them: the next scheduler takes them over.
+// See `Handover.swift` of the core for what has to happen before that.
 
 import Logging
 import SchedulerCore
@@ -30,6 +31,8 @@ enum StopProgress: Equatable {
     case serving
     /// Accepted tasks are being finished.
     case finishing(until: Instant)
+    /// Recorded attempts are on their way. Once all are sent, `frames` has what workers must acknowledge.
+    case handingOver(until: Instant, frames: [WorkerHandle: UInt64]?)
     /// The goodbyes are being sent.
     case closing(until: Instant)
     case done
@@ -39,7 +42,7 @@ enum StopProgress: Equatable {
     var wakeUp: Instant {
         switch self {
         case .serving: .distantFuture
-        case .finishing(let until), .closing(let until): until
+        case .finishing(let until), .handingOver(let until, _), .closing(let until): until
         case .done: .origin
         }
     }
@@ -61,6 +64,8 @@ extension SchedulerLoop {
             finishOrClose(until: now + configuration.stopTimeout)
         case .finishing(let until):
             finishOrClose(until: until)
+        case .handingOver(let until, let frames):
+            handOver(until: until, frames: frames)
         case .closing(let until):
             if now >= until || signal.isUrgent { stop = .done }
         case .done:
@@ -86,16 +91,46 @@ extension SchedulerLoop {
         if unfinished > 0 {
             logger.warning("scheduler ends with unfinished tasks", metadata: ["tasks": "\(unfinished)"])
         }
-        for client in clients {
-            if let transport = client.transport { acceptor.close(transport, now: now) }
-        }
-        if state.isDurable {
-            confirmOutcomesAtStop()
-            acceptor.standBy(now: now)
-            stop = .done
-            return
-        }
+        if state.isDurable { return handOver(until: now + configuration.stopTimeout, frames: nil) }
+        closePassingClients()
         for worker in peers.allWorkers() { acceptor.close(worker.transport, now: now) }
         stop = signal.isUrgent ? .done : .closing(until: now + Self.closingTime)
+    }
+
+    private func closePassingClients() {
+        for client in peers.allClients() where !client.isDurable {
+            if let transport = client.transport { acceptor.close(transport, now: now) }
+        }
+    }
+
+    private mutating func handOver(until: Instant, frames: [WorkerHandle: UInt64]?) {
+        var (frames, hasArrived) = (frames, false)
+        if let receivers = core.handOver()?.compactMap({ peers.worker($0) }), actions.isEmpty {
+            let sent =
+                frames ?? Dictionary(uniqueKeysWithValues: receivers.map { ($0.handle, $0.link.lastWritten) })
+            hasArrived = receivers.allSatisfy { $0.link.acknowledged >= sent[$0.handle] ?? 0 }
+            frames = sent
+        }
+        stop = .handingOver(until: until, frames: frames)
+        if !hasArrived {
+            guard now >= until || signal.isUrgent else { return }
+            logger.warning("scheduler ends before workers have all tasks that must not start twice")
+        }
+        recordUndispatched()
+        closePassingClients()
+        confirmOutcomesAtStop()
+        acceptor.standBy(now: now)
+        stop = .done
+    }
+
+    /// Takes back the dispatches of attempts that workers have returned. The store writes this as it closes.
+    private func recordUndispatched() {
+        for client in peers.allClients() where state.sessions.contains(client.about.session) {
+            for task in core.tasks(of: client.handle) {
+                let attempt = core.facts(of: task).undispatched
+                if attempt > 0 { state.writer.write(dispatchOf: core.id(of: task), attempt, isUndone: true) }
+            }
+        }
+        state.commit()
     }
 }

@@ -2,7 +2,7 @@
 // snapshot, and these are compared. They may differ in the following:
 //
 //   - Times, because a reader moves those of other clocks that are in its future.
-//   - The leader leaves out the dispatch of a task that must not start twice, if that was returned.
+//   - The leader takes back the dispatch of a task that must not start twice, if that was returned.
 //   - Definitions, which are only stored with the next submission or snapshot. `StoredState` covers them.
 //   - The watermark, because refused submissions are not stored.
 //   - The order of `fetched`, and its repetitions, because both forget cancelled retentions at other times.
@@ -61,7 +61,7 @@ extension StoredEntry {
         snapshot.flatMap(all).compactMap { entry -> StoredEntry? in
             var content = entry.content
             switch entry.kind {
-            case .snapshot, .defined, .watermark: return nil
+            case .snapshot, .defined, .watermark, .undispatched: return nil
             case .submitted, .ended, .endedWithObject: content.removeSubrange(0..<8)
             case .sessionOpened, .submittedAndEnded, .fetched: content.removeSubrange(8..<16)
             case .sessionClosed, .dispatched, .cancelled, .released, .clientLeft, .clientReturned, .restarted,

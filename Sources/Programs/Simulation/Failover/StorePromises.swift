@@ -36,7 +36,8 @@ extension FailoverAuditor {
         case .submittedByJob: world.count(.submittedByJob)
         case .clientLeft: world.note("the store has that client \(client.session) has left")
         case .clientReturned: world.count(.takenFromBatch)
-        case .defined, .cancelled, .watermark, .restarted, .snapshot, .workerJoined, .workerLeft, .service:
+        case .defined, .cancelled, .watermark, .restarted, .snapshot, .workerJoined, .workerLeft, .service,
+            .undispatched:
             return
         }
     }

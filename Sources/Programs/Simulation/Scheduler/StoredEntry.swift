@@ -10,6 +10,7 @@ struct StoredEntry: Hashable {
         case watermark, clientLeft, clientReturned, fetched, restarted, snapshot, workerJoined, workerLeft
         case endedWithObject, service
         case submittedByJob = 128
+        case undispatched
     }
 
     let kind: Kind

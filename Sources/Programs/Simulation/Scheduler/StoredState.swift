@@ -59,7 +59,7 @@ struct StoredState {
         case .clientReturned: sessions[id]?.hasLeft = false
         case .workerJoined: workers.insert(content.number(at: 0))
         case .workerLeft: workers.remove(content.number(at: 0))
-        case .watermark, .fetched, .restarted, .snapshot, .service: return
+        case .watermark, .fetched, .restarted, .snapshot, .service, .undispatched: return
         }
     }
 

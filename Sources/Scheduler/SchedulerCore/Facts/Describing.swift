@@ -10,6 +10,8 @@ package struct TaskFacts: Sendable, BitwiseCopyable {
     package var ended: Instant?
     /// The attempt of its last `dispatched`; 0 if it needs none.
     package var dispatched: UInt32
+    /// For a task that must not start twice and that no worker has: its last number of an attempt. Else 0.
+    package var undispatched: UInt32
     package var isCancelled: Bool
     package var isReleased: Bool
 }
@@ -40,8 +42,14 @@ extension Scheduler {
         let ended = row.phase.ending?.at
         return TaskFacts(
             submitted: row.submitted, ended: ended, dispatched: ended == nil ? dispatched(task) : 0,
+            undispatched: ended == nil ? undispatched(task) : 0,
             isCancelled: ended == nil && row.flags.contains(.cancelled),
             isReleased: row.flags.contains(.released))
+    }
+
+    private func undispatched(_ task: TaskHandle) -> UInt32 {
+        guard !tasks[task.row].flags.contains(.idempotent), dispatched(task) == 0 else { return 0 }
+        return attemptsBeforeAdoption[task] ?? tasks[task.row].attempt
     }
 
     private func dispatched(_ task: TaskHandle) -> UInt32 {

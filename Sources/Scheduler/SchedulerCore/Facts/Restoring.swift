@@ -22,6 +22,8 @@ package struct StoredFact: Sendable {
     package var dependencies: [UInt64]
     /// How the value of an ended task is kept.
     package var storage: ValueStorage
+    /// For a dispatch: no worker has the attempt, so only its number is used up.
+    package var isUndone = false
 
     package init(_ fact: Fact, dependencies: [UInt64] = [], storage: ValueStorage = .outcome) {
         self.fact = fact
@@ -94,6 +96,7 @@ extension Scheduler {
             tasks[task].attempt = attempt
             // For other tasks, the fact only says which numbers are used up.
             if !tasks[task].flags.contains(.idempotent) { tasks[task].flags.insert(.started) }
+            if stored.isUndone { tasks[task].flags.remove(.started) }
         case .cancelled(let id):
             guard let task = unended(id) else { return }
             tasks[task].flags.insert(.cancelled)

@@ -8,13 +8,19 @@ import TaskModel
 import Wire
 
 extension SchedulerLoop {
+    /// An outcome names the last attempt that a worker had. The core may have placed a later one by then.
+    mutating func note(attempt: UInt32, of task: TaskHandle, on worker: WorkerPeer) {
+        tasks[task].attempt = attempt
+        tasks[task].worker = worker.handle
+        (tasks[task].choice, tasks[task].estimatedMicroseconds) = core.placement(of: task)
+    }
+
     mutating func assign(
         _ task: TaskHandle, attempt: UInt32, rank: Int8, isCounted: Bool, to worker: WorkerPeer,
         flags: UInt8 = 0
     ) {
         ensureEntry(task)
-        tasks[task].attempt = attempt
-        tasks[task].worker = worker.handle
+        note(attempt: attempt, of: task, on: worker)
         let entry = tasks[task]
         guard let client = peers.client(entry.client) else { return }
         let function = functions[entry.function]
@@ -66,8 +72,7 @@ extension SchedulerLoop {
     /// inside the task that waits for it. The function is sent every time, because the client does not keep
     /// it.
     mutating func runInside(_ task: TaskHandle, attempt: UInt32, on worker: WorkerPeer) {
-        tasks[task].attempt = attempt
-        tasks[task].worker = worker.handle
+        note(attempt: attempt, of: task, on: worker)
         let entry = tasks[task]
         guard let client = peers.client(entry.client) else { return }
         guard let plan = planDependencies(besides: entry.submission, hasStore: false) else {

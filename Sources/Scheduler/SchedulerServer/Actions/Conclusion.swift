@@ -17,9 +17,6 @@ extension SchedulerLoop {
         ensureEntry(task)
         let watchedName = feed?.name(of: task)
         releaseArguments(of: task)
-        if tasks[task].attempt > 0 {
-            (tasks[task].choice, tasks[task].estimatedMicroseconds) = core.placement(of: task)
-        }
         let entry = tasks[task]
         keepEndedName(of: entry)
         let detail: String

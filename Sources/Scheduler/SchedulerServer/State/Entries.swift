@@ -53,6 +53,9 @@ enum EntryKind: UInt8 {
     case service = 19
     /// u64 sequence, text of the batch: a job has submitted the task that follows in the same commit.
     case submittedByJob = 128
+    /// u64 sequence, u32 attempt: no worker has this task, which must not start twice. A reader that skips
+    /// this errs on the safe side.
+    case undispatched = 129
 
     /// A reader may skip kinds from this number on if it does not know them.
     static let firstOptional: UInt8 = 128

@@ -119,8 +119,8 @@ extension CommitWriter {
         }
     }
 
-    func write(dispatchOf task: TaskID, _ attempt: UInt32) {
-        write(.dispatched, task.session) {
+    func write(dispatchOf task: TaskID, _ attempt: UInt32, isUndone: Bool = false) {
+        write(isUndone ? .undispatched : .dispatched, task.session) {
             bytes.uint64(task.sequence)
             bytes.uint32(attempt)
         }

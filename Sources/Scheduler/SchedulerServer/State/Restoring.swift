@@ -74,9 +74,11 @@ extension SchedulerLoop {
         case .submittedByJob:
             let (client, sequence, batch) = (try owner(session), try entry.number(), try entry.text())
             peers.addJobTask(sequence, of: client, to: batch)
-        case .dispatched:
+        case .dispatched, .undispatched:
             let task = TaskID(session: session, sequence: try entry.number())
-            replay(.dispatched(task, attempt: try entry.content.uint32("attempt")))
+            var stored = StoredFact(.dispatched(task, attempt: try entry.content.uint32("attempt")))
+            stored.isUndone = kind == .undispatched
+            core.replay(stored, into: &actions)
         case .cancelled: replay(.cancelled(TaskID(session: session, sequence: try entry.number())))
         case .ended, .endedWithObject: try restoreEnd(&entry)
         case .released: replay(.released(session, first: try entry.number(), count: try entry.number()))

@@ -162,8 +162,7 @@ extension SchedulerLoop {
             wasKnown: isAwaited && epoch >= leadership.previousEpoch)
         guard core.adopt(survivor, now: now, into: &actions) else { return false }
         observer?.adopted(attempt, by: worker.about.session)
-        tasks[task].attempt = attempt.number
-        tasks[task].worker = worker.handle
+        note(attempt: attempt.number, of: task, on: worker)
         return true
     }
 

@@ -77,6 +77,7 @@ extension SchedulerLoop {
             } else {
                 writeSubmission(of: task, at: facts.submitted, by: client, writer)
             }
+            if facts.undispatched > 0 { writer.write(dispatchOf: id, facts.undispatched, isUndone: true) }
             if let time = facts.ended { writeEnd(of: task, at: time, writer) }
             if facts.dispatched > 0 { writer.write(dispatchOf: id, facts.dispatched) }
             if facts.isCancelled { writer.write(.cancelled, id.session, id.sequence) }

@@ -38,7 +38,7 @@ package final class OutgoingLink {
     /// Whether frames are kept until `noteRecorded`, also beyond the end of the session. An acknowledgement
     /// only says that they have reached the memory of a scheduler that may still die.
     package var retainsFrames = false
-    private var acknowledged: UInt64 = 0
+    package private(set) var acknowledged: UInt64 = 0
     private var recorded: UInt64 = 0
     private var unrecorded: [ReceivedFrame] = []
 
@@ -168,6 +168,11 @@ package final class OutgoingLink {
 
     /// Whether nothing is waiting to be sent or acknowledged.
     package var isDrained: Bool { records == 0 && closed.isEmpty && session.unacknowledged == 0 }
+
+    /// The number of the frame with the last record so far.
+    package var lastWritten: UInt64 {
+        acknowledged + UInt64(session.unacknowledged + closed.count + (records > 0 ? 1 : 0))
+    }
 
     /// Closes the current frame, if it contains any records.
     func closeFrame() {

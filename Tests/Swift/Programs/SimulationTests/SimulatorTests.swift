@@ -33,6 +33,15 @@ import Testing
         #expect(campaign.coverage.missing(.heavy) == [])
     }
 
+    /// Seeds that have found a bug. After a change to the simulator, a seed gives another run.
+    @Test func guaranteesHoldForSeedsThatFailed() {
+        var campaign = Campaign()
+        for (seed, faults) in [(UInt64(644), FaultLevel.heavy), (1_040, .heavy), (127, .light)] {
+            let result = Simulator.run(SimulationOptions(seed: seed, nodes: 5, faults: faults))
+            if !campaign.add(result) { Issue.record(Comment(rawValue: result.report(commit: "this one"))) }
+        }
+    }
+
     /// The seeds change with the behaviour of the cores, so the same commit always gets the same verdict.
     @Test func guaranteesHoldForNewSeeds() {
         let first = Simulator.run(SimulationOptions(seed: 1, nodes: 8, faults: .heavy)).traceHash >> 16
