@@ -14,7 +14,7 @@ extension Socket {
         case reconnectInterval, reconnectIntervalMax
         /// The interval of libzmq's own pings, and the time after which a silent connection is dropped, in
         /// milliseconds.
-        case heartbeatInterval, heartbeatTimeout
+        case heartbeatInterval, heartbeatTimeout, retransmitTimeout
         /// The maximum number of connections that wait to be accepted.
         case backlog
         case ipv6
@@ -34,6 +34,7 @@ extension Socket {
             case .reconnectIntervalMax: ZMQ_RECONNECT_IVL_MAX
             case .heartbeatInterval: ZMQ_HEARTBEAT_IVL
             case .heartbeatTimeout: ZMQ_HEARTBEAT_TIMEOUT
+            case .retransmitTimeout: ZMQ_TCP_MAXRT
             case .backlog: ZMQ_BACKLOG
             case .ipv6: ZMQ_IPV6
             case .immediate: ZMQ_IMMEDIATE

@@ -54,6 +54,9 @@ class Scheduler:
 
     has_received = is_readable
 
+    def report_progress(self, session, now):
+        pass
+
     def receive(self) -> tuple[bytes, list[wire.Bytes]]:
         return self._inbox.pop(0)
 

@@ -12,6 +12,7 @@ final class AcceptedSession {
     var route: Route?
     /// The attachments that are arriving over this connection.
     var pieces = PieceAssembly()
+    var arriving: ArrivingBytes?
     /// The fields that the server granted. They are sent again when the session resumes.
     var grantedFields: [Field] = []
     /// Whether the server was notified of the session, so that it must also be notified of its end.

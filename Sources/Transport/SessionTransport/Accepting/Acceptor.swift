@@ -236,6 +236,9 @@ package final class Acceptor {
         scanDue = .distantFuture
         for place in table.places {
             guard let entry = table.at(place) else { continue }
+            if let sign = entry.arriving?.signOfLife(for: entry.link.session, now: now) {
+                absorb(sign, entry, now)
+            }
             if entry.link.session.wakeUp <= now {
                 if entry.link.session.leaseEnd <= now && now < graceUntil {
                     scanDue = min(scanDue, graceUntil)

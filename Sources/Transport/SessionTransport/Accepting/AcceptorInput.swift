@@ -29,6 +29,9 @@ extension Acceptor {
         do {
             if raw.isHandshake {
                 greeted(try raw.handshake(), user: raw.frame.property("User-Id"), route, now)
+                let listener = listeners[route.listener]
+                let arriving = listener.connections.watch(raw.frame, of: route.peer, at: listener.address)
+                if let entry = table[route] { entry.arriving = arriving }
                 return nil
             }
             let header = try raw.header()

@@ -22,6 +22,7 @@ final class Listener {
     let isLocal: Bool
     /// Whether the channel is known to have had no input when this turn began.
     var isQuiet = false
+    var connections = AcceptedConnections()
     private let path: ListeningPath?
     private let unix: UnixAcceptingChannel?
     private let keyed: KeyedListener?
@@ -111,7 +112,9 @@ final class Listener {
         try socket.set(.receiveHighWaterMark, Int32(Limits.receivedMessagesMax))
         try socket.set(.handshakeInterval, Int32(configuration.handshakeTimeout.nanoseconds / 1_000_000))
         try socket.set(.heartbeatInterval, Int32(Limits.connectionHeartbeat.nanoseconds / 1_000_000))
-        try socket.set(.heartbeatTimeout, Int32(Limits.connectionHeartbeat.nanoseconds / 1_000_000 * 3))
+        // The answer to a ping may wait behind a large frame, but the peer's kernel acknowledges it at once.
+        try socket.set(.retransmitTimeout, Int32(Limits.connectionStallMax.nanoseconds / 1_000_000))
+        try socket.set(.heartbeatTimeout, Int32(Limits.messageTimeMax.nanoseconds / 1_000_000))
         try socket.set(.backlog, Int32(Limits.connectionBacklog))
         try socket.setMessageBytesMax(Limits.messagePartBytesMax)
         if case .tcp(let host, _) = address { try socket.set(.ipv6, host.contains(":") ? 1 : 0) }

@@ -68,6 +68,7 @@ package final class Connector {
     private var turn = TurnBudget()
     /// The attachments that are arriving over this connection.
     private var pieces = PieceAssembly()
+    private var arriving: ArrivingBytes?
 
     /// Starts to connect. Nothing is sent before the first `flush`. `session` must be 64 random bits.
     package init(
@@ -143,6 +144,7 @@ package final class Connector {
                 link.kept.append(frame)
                 absorb(.frameClosed(bytes: frame.bytes), now)
             }
+            if let sign = arriving?.signOfLife(for: link.session, now: now) { absorb(sign, now) }
             let greeted = link.session.isGreeting && link.session.search.isQuick ? place : nil
             link.session.decide(now: now, into: &actions)
             if let greeted, !link.session.isGreeting {
@@ -174,6 +176,7 @@ package final class Connector {
     private func take(_ raw: consuming RawFrame, _ now: Instant) -> ReceivedFrame? {
         do {
             if raw.isHandshake {
+                if case .tcp = address { arriving = SourceConnection(of: raw.frame).map(ArrivingBytes.init) }
                 greeted(try raw.handshake(), now)
                 return nil
             }
@@ -316,6 +319,7 @@ package final class Connector {
         guard let connection else { return }
         for descriptor in connection.descriptors { try? poller.unwatch(descriptor) }
         self.connection = nil
+        arriving = nil
         pieces = PieceAssembly()
     }
 

@@ -115,6 +115,7 @@ class WorkerLink:
                 session.connection_lost(now)
                 self._act()
                 channel.close()
+            channel.report_progress(session, now)
             if now >= session.wake_up:
                 session.decide(now)
                 self._act()

@@ -274,6 +274,9 @@ LEASE_SECONDS_MIN: Final = 3.0
 LEASE_SECONDS_MAX: Final = 2_000_000.0
 #: How often a client that uses TCP asks libzmq for the state of the connection.
 MONITOR_SECONDS: Final = 0.1
+#: Less between two looks at a connection may be libzmq's pings, which go on even if a scheduler hangs.
+PROGRESS_BYTES_MIN: Final = 512
+PROGRESS_SEGMENTS_MIN: Final = 3
 START_SECONDS: Final = 30.0
 #: Longer than the cluster waits for an engine that hosts its workers, so that it can say what is wrong.
 HOSTED_START_SECONDS: Final = 120.0
@@ -332,8 +335,10 @@ REDIS_LEASE_SECONDS_MIN: Final = 0.1
 REDIS_RECONNECT_SECONDS: Final = 60.0
 #: For both options. Redis keeps the receipt of a call, which makes its repetition harmless, twice as long.
 REDIS_SECONDS_MAX: Final = 1800
-#: The time to connect, or to send a few MiB and get the answer. After it, a new connection is tried.
+#: The longest silence while a reply is due. After it, a new connection is tried.
 REDIS_REPLY_SECONDS: Final = 10.0
+#: The slowest link that a request is given time for: 256 kbit/s.
+REDIS_BYTES_PER_SECOND_MIN: Final = 32_000
 #: The pause after a failed try. It adds to the gap in service after a restart of Redis.
 REDIS_RETRY_SECONDS: Final = 0.05
 #: Failures that nobody looks at are logged at most this often, because they come in thousands.

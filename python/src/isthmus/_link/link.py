@@ -172,6 +172,8 @@ class Link(Joining):
             self._answer()
         if session.phase != "established" and (self.welcomed or self.is_renewal) and self._has_given_up(now):
             return 1.0
+        if now >= session.last_heard + session.policy.heartbeat:
+            self.channel.report_progress(session, now)
         if now >= session.wake_up:
             session.decide(now)
             self._act()

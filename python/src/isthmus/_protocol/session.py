@@ -272,6 +272,11 @@ class Session:
                 self._send_acknowledge(now)
 
     @property
+    def last_heard(self) -> int:
+        """When the peer last gave a sign of life."""
+        return self._last_heard
+
+    @property
     def wake_up(self) -> int:
         """The earliest time at which `decide` has something to do."""
         if self.phase in ("waiting", "greeting"):

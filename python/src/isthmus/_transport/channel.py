@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Protocol
 
+from .._protocol.session import Session
 from .._protocol.wire import Bytes
 
 
@@ -56,6 +57,9 @@ class Channel(Protocol):
 
     def receive_short(self) -> bytes | None:
         """A message with one short frame, if nothing else has arrived. If None, call `is_readable`."""
+
+    def report_progress(self, session: Session, now: int) -> None:
+        """Tell the session if a message is still arriving. Call it before the session decides."""
 
     def has_received(self) -> bool:
         """Whether received data is waiting for which `descriptor` will not become readable again."""

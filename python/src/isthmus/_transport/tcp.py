@@ -12,8 +12,10 @@ from zmq.utils.monitor import parse_monitor_message
 from isthmus_bridge import oldest
 
 from .._base import limits
+from .._protocol.session import Session
 from .._protocol.wire import Bytes
 from ..errors import ClusterError
+from .arriving import ArrivingBytes
 from .keys import Keys
 from .pieces import Assembly, split
 
@@ -32,6 +34,7 @@ _WATCHED: Final = (
     | zmq.EVENT_HANDSHAKE_FAILED_AUTH
     | zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL
     | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL
+    | zmq.EVENT_CONNECTED
     | zmq.EVENT_DISCONNECTED
     | zmq.EVENT_CLOSED
 )
@@ -58,6 +61,7 @@ class ZeroMQChannel:
         self._was_ready = self._is_lost = False
         self._looked = 0.0
         self._assembly = Assembly()
+        self._arriving: ArrivingBytes | None = None
         self._monitor: zmq.Socket[bytes] | None = None
         self._context: zmq.Context[zmq.Socket[bytes]] | None = None
         self._socket: zmq.Socket[bytes] | None = None
@@ -120,7 +124,7 @@ class ZeroMQChannel:
             socket.close(linger)
         if monitor is not None:
             monitor.close(0)
-        self._is_lost = False
+        self._is_lost, self._arriving = False, None
 
     @property
     def is_lost(self) -> bool:
@@ -138,11 +142,14 @@ class ZeroMQChannel:
     def _ask_monitor(self) -> None:
         monitor = self._monitor
         while monitor is not None and monitor.poll(0):
-            event = parse_monitor_message(monitor.recv_multipart(_NOBLOCK))["event"]
-            if event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
+            report = parse_monitor_message(monitor.recv_multipart(_NOBLOCK))
+            event = report["event"]
+            if event == zmq.EVENT_CONNECTED:
+                self._arriving = ArrivingBytes(int(report["value"]))
+            elif event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
                 self._was_ready, self.trouble, self.is_key_refused = True, "", False
             elif event == zmq.EVENT_DISCONNECTED:
-                self._is_lost = self._was_ready
+                self._is_lost, self._arriving = self._was_ready, None
             elif event == zmq.EVENT_HANDSHAKE_FAILED_AUTH:
                 self.is_key_refused = True
                 self.trouble = f"the scheduler at {self.address} does not accept this client's key"
@@ -187,6 +194,11 @@ class ZeroMQChannel:
     def is_readable(self) -> bool:
         """Whether `receive` has a message. This also clears the signal of `descriptor`."""
         return self._socket is not None and self._get(_EVENTS) & _POLLIN != 0
+
+    def report_progress(self, session: Session, now: int) -> None:
+        """Tell the session if a message is still arriving. Call it before the session decides."""
+        if self._arriving is not None:
+            self._arriving.tell(session, now)
 
     def has_received(self) -> bool:
         """Whether received data is waiting for which `descriptor` will not become readable again."""

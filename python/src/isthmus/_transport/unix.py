@@ -18,6 +18,7 @@ from itertools import islice, takewhile
 from typing import Final
 
 from .._base import limits
+from .._protocol.session import Session
 from .._protocol.wire import Bytes, Missing, WireError
 from . import segments, zmtp
 from .memory import allocate
@@ -277,6 +278,9 @@ class UnixChannel:
             unsent.popleft()
 
     # Receiving.
+
+    def report_progress(self, session: Session, now: int) -> None:
+        """Do nothing: a Unix socket is never slow."""
 
     def has_received(self) -> bool:
         """Whether a complete message has been read that `receive` has not returned."""
