@@ -68,7 +68,7 @@ extension Limits {
     static let streamLeaseSecondsMin = 0.1
     static let streamReconnectTimeout = Duration.seconds(60)
     static let streamSecondsMax = 1_800.0
-    /// The time to connect, send a few MiB and get the answer. After it, a new connection is tried.
+    /// The longest silence while a reply is due. After it, a new connection is tried.
     static let streamReplyTimeout = Interval.seconds(10)
     /// How long one blocking read waits. Well below the time for a reply.
     static let streamWatchMilliseconds = 1_000

@@ -10,24 +10,23 @@ final class RedisConnection: StreamConnection {
     private let commands: ConnectionPool
     private let watcher: RedisClient
     private let kind: String
+    private let wasPutOff = Atomic(false)
 
-    private static let advice: [(words: String, code: ServiceError.Code, text: String)] = [
+    private static let advice: [(reply: String, code: ServiceError.Code, text: String)] = [
         (
             "WRONGTYPE", .invalid,
             "has a key of this name, or with .dead, that is no stream; choose another name"
         ),
-        ("OOM ", .limit, "is out of memory (OOM); raise its maxmemory, or lower the bound of the queue"),
+        ("OOM", .limit, "is out of memory (OOM); raise its maxmemory, or lower the bound of the queue"),
         (
             "NOPERM", .invalid,
             "denies access; allow the user scripts, the queue's keys and the keys isthmus:*"
         ),
-        ("Invalid stream ID", .invalid, "is too old; queues and topics need Redis 6.2 or later"),
+        ("STREAMID", .invalid, "is too old; queues and topics need Redis 6.2 or later"),
         ("CROSSSLOT", .invalid, "is part of a Redis Cluster, which queues and topics do not support"),
-        ("ISTHMUS_REDIS_PASSWORD", .invalid, refusesPassword), ("NOAUTH", .invalid, refusesPassword),
-        ("unauthenticated", .invalid, refusesPassword),
+        ("WRONGPASS", .invalid, refusesPassword), ("NOAUTH", .invalid, refusesPassword),
     ]
     private static let refusesPassword = "refuses the user or the password in the broker's URL"
-    private static let passing = ["LOADING", "BUSY ", "READONLY", "MISCONF", "MASTERDOWN", "NOSCRIPT"]
 
     init(_ broker: RedisBroker, _ kind: StreamKind) {
         self.broker = broker
@@ -36,6 +35,8 @@ final class RedisConnection: StreamConnection {
         commands = .of(broker)
         watcher = RedisClient(broker.settings)
     }
+
+    var hasDeclined: Bool { wasPutOff.load(ordering: .relaxed) }
 
     func run(keys: [String], arguments: [[UInt8]]) async throws(ServiceError) -> [StreamValue] {
         let words = (["\(keys.count)"] + keys).map { Array($0.utf8) } + arguments
@@ -52,10 +53,12 @@ final class RedisConnection: StreamConnection {
             }
         }
         if case .error(let text) = reply {
-            throw explain("answers: \(text)", isPassing: Self.passing.contains { text.contains($0) })
+            let error = ErrorReply(text)
+            throw explain(
+                "answers: \(text)", code: error.code, isPassing: error.isPassing || error.code == "NOSCRIPT")
         }
         guard case .array(let values) = reply, !values.isEmpty else {
-            throw explain("sends a reply that cannot be read", isPassing: false)
+            throw explain("sends a reply that cannot be read", code: nil, isPassing: false)
         }
         return values.map {
             switch $0 {
@@ -81,12 +84,13 @@ final class RedisConnection: StreamConnection {
         do {
             return try await commands.send(command)
         } catch {
-            throw explain(error.text, isPassing: error.isPassing)
+            throw explain(error.text, code: error.code, isPassing: error.isPassing)
         }
     }
 
-    private func explain(_ text: String, isPassing: Bool) -> ServiceError {
-        guard let known = Self.advice.first(where: { text.contains($0.words) }) else {
+    private func explain(_ text: String, code: String?, isPassing: Bool) -> ServiceError {
+        if code != nil, isPassing { wasPutOff.store(true, ordering: .relaxed) }
+        guard let known = Self.advice.first(where: { $0.reply == code }) else {
             return ServiceError(isPassing ? .unreachable : .invalid, "\(broker) \(text)")
         }
         return ServiceError(known.code, "\(broker) \(known.text)")

@@ -13,23 +13,27 @@ struct Fault: Error {
 
     let kind: Kind
     let text: String
+    /// That of the `ErrorReply`, if Redis has answered.
+    let code: String?
 
-    init(_ kind: Kind, _ text: String) {
+    init(_ kind: Kind, _ text: String, code: String? = nil) {
+        self.code = code
         self.kind = kind
         self.text = text
     }
 
-    /// Explains an error reply. Redis 6 puts other words before the code of an error in a script.
+    /// Explains an error reply.
     init(reply: String) {
-        let words = reply.split { $0 == " " || $0 == "-" }
-        let known = Self.explanations.first { words.contains($0.code[...]) }
-        self.init(known?.kind ?? .passing, known?.text ?? "answers: \(reply)")
+        let code = ErrorReply(reply).code
+        let known = Self.explanations.first { $0.code == code }
+        self.init(known?.kind ?? .passing, known?.text ?? "answers: \(reply)", code: code)
     }
 
     private static let explanations: [(code: String, kind: Kind, text: String)] = [
         ("OOM", .passing, "is out of memory (OOM); raise its maxmemory"),
         ("READONLY", .passing, "is a replica (READONLY); the address must lead to the primary"),
         ("LOADING", .passing, "is loading its data (LOADING); this ends by itself"),
+        ("NOREPLICAS", .passing, "has fewer replicas than min-replicas-to-write (NOREPLICAS); check them"),
         ("MISCONF", .passing, "cannot write to its disk (MISCONF); see its log"),
         ("NOAUTH", .settings, "needs a password; set ISTHMUS_REDIS_PASSWORD"),
         ("NOPERM", .settings, "denies access (NOPERM); allow the user scripts and the keys isthmus:*"),

@@ -3,8 +3,12 @@
 //
 //     closed ──send──▶ connecting ──▶ greeting (AUTH, SELECT) ──▶ open ──failure, timeout──▶ closed
 //
+// A slow link is no failure. Each byte of a reply renews the timeout. A request gets time for its size, since
+// buffers on the way hide its progress; meanwhile the kernel ends a connection whose other end is silent.
+//
 // Everything here runs on one event loop.
 
+internal import Glibc
 internal import NIOCore
 internal import NIOPosix
 internal import NIOSSL
@@ -20,7 +24,7 @@ final class Connection {
 
     private struct Request {
         let commands: [Command]
-        let timer: Scheduled<Void>
+        let timeout: TimeAmount
         let completion: Completion
     }
 
@@ -34,6 +38,8 @@ final class Connection {
     private var generation = 0
     private var isGreeting = false
     private var request: Request?
+    private var timer: Scheduled<Void>?
+    private var deadline = NIODeadline.distantFuture
     private var parser = RESPParser()
     private var replies: [Reply] = []
     private var expected = 0
@@ -63,11 +69,17 @@ final class Connection {
     /// Sends the commands together. `completion` gets a reply for each. An unanswered request is abandoned.
     func send(_ commands: [Command], timeout: Interval, completion: @escaping Completion) {
         abandon()
-        let timer = loop.assumeIsolated().scheduleTask(in: TimeAmount(timeout)) {
+        request = Request(commands: commands, timeout: TimeAmount(timeout), completion: completion)
+        deadline = .now() + TimeAmount(timeout)
+        watchDeadline()
+        if channel == nil { connect(timeout: timeout) } else { write(commands) }
+    }
+
+    private func watchDeadline() {
+        timer = loop.assumeIsolated().scheduleTask(deadline: deadline) {
+            guard self.deadline <= .now() else { return self.watchDeadline() }
             self.fail(Fault(.passing, "does not answer in time; check that it runs and can be reached"))
         }
-        request = Request(commands: commands, timer: timer, completion: completion)
-        if channel == nil { connect(timeout: timeout) } else { write(commands) }
     }
 
     /// Forgets the unanswered request, if there is one. Redis may still execute it.
@@ -78,7 +90,8 @@ final class Connection {
     /// No completion is called after this.
     func close() {
         generation += 1
-        request.take()?.timer.cancel()
+        request = nil
+        timer.take()?.cancel()
         channel.take()?.close(promise: nil)
         (parser, replies, expected) = (RESPParser(), [], 0)
     }
@@ -94,6 +107,12 @@ final class Connection {
         ClientBootstrap(group: loop)
             .connectTimeout(TimeAmount(timeout))
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
+            .channelOption(.socketOption(.so_keepalive), value: 1)
+            .channelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: Limits.redisProbeSeconds)
+            .channelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: Limits.redisProbeSeconds)
+            .channelOption(
+                .tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: Limits.redisUnacknowledgedMilliseconds
+            )
             .connect(host: settings.host, port: settings.port)
             .assumeIsolated()
             .whenComplete { result in
@@ -128,11 +147,9 @@ final class Connection {
         var replies = replies[...]
         if settings.password != nil, case .error(let text) = replies.popFirst() {
             // The reply is not quoted, because it can contain the password.
-            let isFull = text.hasPrefix("ERR max number of clients")
+            let advice = "refuses the password; check the user and ISTHMUS_REDIS_PASSWORD"
             return fail(
-                isFull
-                    ? Fault(reply: text)
-                    : Fault(.settings, "refuses the password; check the user and ISTHMUS_REDIS_PASSWORD"))
+                ErrorReply(text).isPassing ? Fault(reply: text) : Fault(.settings, advice, code: "WRONGPASS"))
         }
         if case .error(let text) = replies.popFirst() {
             let isMissing = text.hasPrefix("ERR DB index") || text.hasPrefix("ERR SELECT")
@@ -156,10 +173,12 @@ final class Connection {
             }
         }
         expected = commands.count
+        deadline = deadline + .seconds(Int64(buffer.readableBytes / Limits.redisBytesPerSecondMin))
         channel?.writeAndFlush(buffer, promise: nil)
     }
 
     private func received(_ bytes: [UInt8]) {
+        if let request { deadline = max(deadline, .now() + request.timeout) }
         parser.feed(bytes)
         do {
             while replies.count <= expected, let reply = try parser.next() { replies.append(reply) }
@@ -172,7 +191,7 @@ final class Connection {
         (replies, expected) = ([], 0)
         guard !isGreeting else { return greeted(complete) }
         let answered = request.take()
-        answered?.timer.cancel()
+        timer.take()?.cancel()
         answered?.completion(.success(complete))
     }
 

@@ -71,6 +71,7 @@ extension Engine {
         term.round = round
         let wait = command("WAIT", "\(settings.replicas)", "\(Limits.redisReplicaTimeout.wholeMilliseconds)")
         let commands = round.commands + (settings.replicas > 0 ? [wait] : [])
+        let sentAt = MonotonicClock.now
         data.send(commands, timeout: Limits.redisReplyTimeout) { result in
             do throws(Fault) {
                 let replies = try result.get()
@@ -78,6 +79,8 @@ extension Engine {
                     if let reason = try Answer(reply).dismissal { return self.resign(reason) }
                 }
                 if replies.count > round.commands.count { try self.countReplicas(replies[replies.count - 1]) }
+                term.writer.size.note(
+                    round.bytes, took: MonotonicClock.now - sentAt, lease: self.settings.lease)
                 self.confirm(round, in: term)
             } catch {
                 self.suffer(error, on: .data) { self.send(round, in: term) }

@@ -28,16 +28,17 @@ struct PartCutter {
 
     mutating func add(_ commit: [UInt8]) { waiting.append(commit) }
 
-    /// The next part. It ends early when `finished` reaches `limit`.
-    mutating func cut(limit: UInt64 = .max) -> [UInt8] {
+    /// The next part, with about `room` bytes at most. It ends early when `finished` reaches `limit`.
+    mutating func cut(limit: UInt64 = .max, room: Int) -> [UInt8] {
         var part = header
-        while finished < limit, part.count + lengthBytes < Limits.redisPartBytes, let commit = waiting.first {
+        let size = min(header.count + lengthBytes + room, Limits.redisPartBytes)
+        while finished < limit, part.count + lengthBytes < size, let commit = waiting.first {
             if offset == 0 {
                 for byte in 0..<lengthBytes {
                     part.append(UInt8(truncatingIfNeeded: commit.count >> (8 * byte)))
                 }
             }
-            let end = min(commit.count, offset + Limits.redisPartBytes - part.count)
+            let end = min(commit.count, offset + size - part.count)
             part.append(contentsOf: commit[offset..<end])
             offset = end
             guard end == commit.count else { break }

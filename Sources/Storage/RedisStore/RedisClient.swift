@@ -8,6 +8,8 @@ package struct RedisFailure: Error {
     /// Whether another try may succeed. Redis may have executed the command.
     package let isPassing: Bool
     package let text: String
+    /// That of the `ErrorReply`, if Redis has answered the greeting with one.
+    package let code: String?
 }
 
 /// A `Connection` for async code. It carries one command at a time.
@@ -50,8 +52,12 @@ package final class RedisClient: Sendable {
             }
         }
         switch result {
-        case .success(let replies): return replies[0]
-        case .failure(let fault): throw RedisFailure(isPassing: fault.kind == .passing, text: fault.text)
+        case .success(let replies):
+            // The host name may lead to another server by now, such as a replica that has been promoted.
+            if case .error(let text) = replies[0], ErrorReply(text).isPassing { interrupt() }
+            return replies[0]
+        case .failure(let fault):
+            throw RedisFailure(isPassing: fault.kind == .passing, text: fault.text, code: fault.code)
         }
     }
 }

@@ -17,7 +17,14 @@ extension Limits {
     static let redisTrimDelay = Interval.seconds(1)
     /// The pause after a request has failed. It adds to the gap in service after a restart of Redis.
     static let redisRetryDelay = Interval.milliseconds(50)
-    /// The time to connect, send a few MiB and get the answer. After it, a new connection is tried.
+    /// The slowest link that a request is given time for: 256 kbit/s.
+    static let redisBytesPerSecondMin = 32_000
+    /// The kernel probes a quiet connection so often, and ends one whose other end acknowledges nothing.
+    static let redisProbeSeconds = 5
+    static let redisUnacknowledgedMilliseconds = 10_000
+    /// The first and the smallest rounds of a term carry so much: an eighth of a second at 1 Mbit/s.
+    static let redisRoundBytesMin = 16 << 10
+    /// The longest silence while a reply is due. After it, a new connection is tried.
     static let redisReplyTimeout = Interval.seconds(5)
     /// How long one WAIT waits for replicas before the trouble is reported. Well below the reply timeout.
     static let redisReplicaTimeout = Interval.seconds(1)

@@ -11,6 +11,8 @@ struct Writer {
         /// How many commits of this term, and how many parts of the log, are stored after this round.
         var commits: UInt64 = 0
         var parts: Int64 = 0
+        /// The size of its parts of the log, or of the snapshot if those are larger.
+        var bytes = 0
         /// The snapshot that this round completes.
         var adopted: (serial: Int, base: Int64)?
     }
@@ -27,6 +29,7 @@ struct Writer {
     }
 
     let term: String
+    var size = RoundSize()
     private let scripts: Scripts
     private var cutter: PartCutter
     private var parts: Int64
@@ -63,9 +66,11 @@ struct Writer {
                 reached.base = (parts, bytes)
                 draft = reached
             }
-            guard !cutter.isEmpty, cut.count < Limits.redisPartsPerCall else { break }
+            guard !cutter.isEmpty, round.bytes < size.bytes else { break }
             // Readers of the snapshot go on at its base, so a part must end there.
-            let part = cutter.cut(limit: draft?.base == nil ? draft?.replaces ?? .max : .max)
+            let part = cutter.cut(
+                limit: draft?.base == nil ? draft?.replaces ?? .max : .max, room: size.bytes - round.bytes)
+            round.bytes += part.count
             parts += 1
             bytes += Int64(part.count)
             cut.append(part)
@@ -79,12 +84,15 @@ struct Writer {
     /// Adds the next parts of the snapshot to the round. True if they complete it.
     private func advance(_ draft: inout Draft, in round: inout Round) -> Bool {
         var cut: [[UInt8]] = []
+        var taken = 0
         // Even an empty snapshot has a part, because Redis has no empty lists.
-        while cut.count < Limits.redisPartsPerCall, !draft.cutter.isEmpty || draft.size == 0 {
-            let part = draft.cutter.cut()
+        while taken < size.bytes, !draft.cutter.isEmpty || draft.size == 0 {
+            let part = draft.cutter.cut(room: size.bytes - taken)
+            taken += part.count
             draft.size += Int64(part.count)
             cut.append(part)
         }
+        round.bytes = max(round.bytes, taken)
         round.commands.append(scripts.draft(term: term, serial: draft.serial, index: draft.parts, parts: cut))
         draft.parts += Int64(cut.count)
         guard draft.cutter.isEmpty, let base = draft.base else { return false }

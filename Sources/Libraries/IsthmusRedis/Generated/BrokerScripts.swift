@@ -175,7 +175,10 @@ enum BrokerScripts {
 
         local function create(key, its_meta)
           local made = redis.pcall('XGROUP', 'CREATE', key, GROUP, '0', 'MKSTREAM')
-          if made.err and not made.err:find('BUSYGROUP') then error(made) end
+          -- Unlike `error`, `call` fails with the code of Redis in every version.
+          if made.err and not made.err:find('^BUSYGROUP') then
+            call('XGROUP', 'CREATE', key, GROUP, '0', 'MKSTREAM')
+          end
           call('HSETNX', its_meta, 'layout', LAYOUT)
         end
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 from .._base import limits
 from ..errors import ServiceError
 from .address import Address
-from .connection import Connection, Outage, script
+from .connection import Connection, Declined, Outage, script
 
 _logger: Final = logging.getLogger("isthmus")
 
@@ -65,15 +65,16 @@ class Caller:
     def call(self, verb: str, *arguments: Any, has_effect: bool = True) -> list[Any]:
         """Repeat the call until Redis answers, or until `reconnect_timeout` has passed."""
         self._number += has_effect
-        since = None
+        since, is_there = None, self.has_answered
         while True:
             try:
                 reply = self._run(verb, self._number if has_effect else 0, arguments)
-            except Outage:
+            except Outage as outage:
+                is_there |= isinstance(outage, Declined)
                 since = since or time.monotonic()
                 waited = time.monotonic() - since
                 # A server that has never answered most likely has another address.
-                if not self.has_answered or waited >= self._address.reconnect_timeout:
+                if not is_there or waited >= self._address.reconnect_timeout:
                     raise
                 self._during_outage(waited)
                 time.sleep(limits.REDIS_RETRY_SECONDS)

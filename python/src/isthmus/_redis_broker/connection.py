@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import math
 import socket
 from functools import cache
 from importlib.resources import files
@@ -14,19 +15,23 @@ from isthmus_bridge import oldest
 from .._base import limits
 from ..errors import ServiceError
 from .address import Address
+from .codes import PASSING, code_of
 
-_REFUSALS: Final = ("WRONGPASS", "AUTH", "unauthenticated")
 _ADVICE: Final = {
     "WRONGTYPE": "has a key of this name, or of this name with .dead, that is no stream; choose another name",
-    "maxmemory": "is out of memory (OOM); raise its maxmemory, or lower the bound of the queue",
-    "permissions": "denies access (NOPERM); allow the user scripts, the queue's keys and the keys isthmus:*",
-    "Invalid stream ID": "is too old; queues and topics need Redis 6.2 or later",
-    "hash to the same slot": "is part of a Redis Cluster, which queues and topics do not support",
+    "OOM": "is out of memory (OOM); raise its maxmemory, or lower the bound of the queue",
+    "NOPERM": "denies access (NOPERM); allow the user scripts, the queue's keys and the keys isthmus:*",
+    "STREAMID": "is too old; queues and topics need Redis 6.2 or later",
+    "CROSSSLOT": "is part of a Redis Cluster, which queues and topics do not support",
 }
 
 
 class Outage(ServiceError):
     """Redis cannot serve at the moment. The request may have been executed."""
+
+
+class Declined(Outage):
+    """Redis itself has answered so."""
 
 
 class Script(NamedTuple):
@@ -55,6 +60,13 @@ def _library() -> Any:
     return redis
 
 
+def _probing() -> dict[int, int]:
+    """The options with which the kernel ends a connection whose other end is silent."""
+    seconds = limits.REDIS_REPLY_SECONDS
+    wanted = {"TCP_KEEPIDLE": seconds / 2, "TCP_KEEPINTVL": seconds / 2, "TCP_USER_TIMEOUT": seconds * 1000}
+    return {getattr(socket, name): math.ceil(time) for name, time in wanted.items() if hasattr(socket, name)}
+
+
 class Connection:
     """It is opened when it is needed. Only one thread may use it."""
 
@@ -71,6 +83,7 @@ class Connection:
             "socket_timeout": limits.REDIS_REPLY_SECONDS,
             "socket_connect_timeout": limits.REDIS_REPLY_SECONDS,
             "socket_keepalive": True,
+            "socket_keepalive_options": _probing(),
         }
         if int(redis.__version__.partition(".")[0]) >= 5:
             # Later versions prefer RESP3, in which some replies have another form.
@@ -84,13 +97,24 @@ class Connection:
     def command(self, *words: Any) -> Any:
         """The reply. Raises `Outage` if another try may succeed, and `ServiceError` if not."""
         try:
-            self._raw.send_command(*words)
+            packed = self._raw.pack_command(*words)
+            self._allow_time(sum(map(len, packed)))
+            self._raw.send_packed_command(packed)
             return self._raw.read_response()
         except (self._errors.RedisError, OSError) as error:
             explained = self._explained(error)
         # Raised here, it has no context, which could quote the password.
         self.close()
         raise explained
+
+    def _allow_time(self, size: int) -> None:
+        """Each byte of a reply renews the timeout, but buffers on the way hide the progress of a request."""
+        if getattr(self._raw, "_sock", None) is None:
+            self._raw.connect()
+        opened = getattr(self._raw, "_sock", None)
+        seconds = limits.REDIS_REPLY_SECONDS + size // limits.REDIS_BYTES_PER_SECOND_MIN
+        if opened is not None and opened.gettimeout() != seconds:
+            opened.settimeout(seconds)
 
     def run(self, code: Script, keys: list[str], arguments: list[Any]) -> Any:
         """Like `command`, for a script."""
@@ -122,19 +146,18 @@ class Connection:
 
     def _explained(self, error: Exception) -> ServiceError:
         errors, text, where = self._errors, str(error), f"Redis at {self._address}"
-        if isinstance(error, errors.NoScriptError):
+        code = code_of(error)
+        if code == "NOSCRIPT":
             return ServiceError(f"{where} does not have the script", "script")
-        if isinstance(error, errors.AuthenticationError) or any(word in text for word in _REFUSALS):
+        if code in ("WRONGPASS", "NOAUTH"):
             return ServiceError(f"{where} refuses the user or the password in the broker's URL", "denied")
-        for words, advice in _ADVICE.items():
-            if words in text:
-                return ServiceError(f"{where} {advice}", "limit" if words == "maxmemory" else "invalid")
-        is_passing = isinstance(
-            error, (errors.ConnectionError, errors.TimeoutError, errors.ReadOnlyError, OSError)
-        ) or any(word in text for word in ("BUSY ", "READONLY", "MISCONF", "MASTERDOWN"))
+        if code in _ADVICE:
+            return ServiceError(f"{where} {_ADVICE[code]}", "limit" if code == "OOM" else "invalid")
         if self._address.password:
             text = text.replace(self._address.password, "***")
-        if is_passing:
+        if code in PASSING:
+            return Declined(f"{where} cannot serve at the moment ({code}): {text}", "unreachable")
+        if isinstance(error, (errors.ConnectionError, errors.TimeoutError, OSError)):
             advice = "check that it runs, and whether it needs TLS"
             return Outage(f"{where} cannot be reached; {advice} ({text})", "unreachable")
         return ServiceError(f"{where} answers: {text}", "invalid")

@@ -30,6 +30,9 @@ package protocol StreamBroker: Sendable, CustomStringConvertible {
 
 /// Each method may have one call at a time.
 package protocol StreamConnection: Sendable {
+    /// Whether the server has ever answered that it cannot serve at the moment.
+    var hasDeclined: Bool { get }
+
     /// Calls the script. After the code `unreachable`, it may have run, and another try may succeed.
     func run(keys: [String], arguments: [[UInt8]]) async throws(ServiceError) -> [StreamValue]
 

@@ -65,7 +65,8 @@ final class StreamCaller {
                 let patience = min(
                     broker.reconnectTimeout, lanes.isClosed ? Limits.streamCloseTime : .seconds(Int32.max))
                 // A server that has never answered most likely has another address.
-                guard error.code == .unreachable, hasAnswered, .now < start + patience else { throw error }
+                let isThere = hasAnswered || connection.hasDeclined
+                guard error.code == .unreachable, isThere, .now < start + patience else { throw error }
                 try? await Task.sleep(for: Limits.streamRetryDelay)
             }
         }
