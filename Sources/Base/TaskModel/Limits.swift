@@ -127,7 +127,7 @@ package enum Limits {
     package static let acknowledgeFrames = 64
     /// How long a process that ends keeps trying to send its goodbye.
     package static let goodbyeLinger = Interval.milliseconds(500)
-    /// Interval of libzmq's own pings. A connection is dropped if three of them remain unanswered.
+    /// Interval of libzmq's own pings. They make the kernel notice a machine that is gone.
     package static let connectionHeartbeat = Interval.seconds(5)
     package static let connectionBacklog = 1_024
     /// Connections to a Unix socket per possible session: the session's own connection, and one that is
