@@ -33,14 +33,17 @@ struct Affinity: Hashable, Sendable, BitwiseCopyable {
     /// The assigned devices, as a bit set.
     var devices: UInt64 = 0
     var owner: ExecutorOwner?
+    /// See `Environments.swift`.
+    var environment = EnvironmentID.own
 
     /// Whether any process can run the attempt that has served only such attempts.
-    var isPlain: Bool { devices == 0 && owner == nil }
+    var isPlain: Bool { devices == 0 && owner == nil && environment == .own }
 }
 
 extension WorkerStateMachine {
     /// Whether the process may run the attempt.
     func suits(_ executor: ExecutorIndex, _ attempt: AttemptRow) -> Bool {
+        if executors[executor.int].environment != attempts[attempt].affinity.environment { return false }
         if executors[executor.int].isOutdated { return false }
         guard let affinity = executors[executor.int].affinity else { return true }
         return affinity == attempts[attempt].affinity
@@ -49,6 +52,7 @@ extension WorkerStateMachine {
     /// Assigns waiting attempts to idle slots, from the front of the queues. An attempt that no idle
     /// executor suits still reserves an idle slot, but does not hold up the attempts after it.
     mutating func fillByAffinity(now: Instant, into actions: inout [Action]) {
+        if hasEnvironments { provideEnvironments(now: now, into: &actions) }
         var heads = KindTable(repeating: AttemptRow.none)
         for kind in ExecutorKind.allCases { heads[kind] = queues[kind].head }
         var idle = slots.count { $0.pipeline.isEmpty && !$0.isAside }
@@ -83,7 +87,7 @@ extension WorkerStateMachine {
         var fresh: Int?
         for number in slots.indices where slots[number].pipeline.isEmpty {
             guard let executor = slots[number].executor(attempts[attempt].kind),
-                executors[executor.int].isReady, !executors[executor.int].isOutdated
+                executors[executor.int].isReady, suits(executor, attempt)
             else { continue }
             if executors[executor.int].affinity == attempts[attempt].affinity { return number }
             if executors[executor.int].affinity == nil, fresh == nil { fresh = number }

@@ -155,7 +155,8 @@ struct AttemptTable: ~Copyable {
             function: order.function, generation: 0, kind: order.kind)
         attempt.phase = .queued
         attempt.rank = order.rank
-        attempt.affinity = Affinity(devices: order.devices, owner: order.owner)
+        attempt.affinity = Affinity(
+            devices: order.devices, owner: order.owner, environment: order.environment)
         attempt.isCounted = order.isCounted
         if order.isCounted { counted += 1 }
         if free.popLast() != nil {

@@ -25,6 +25,8 @@ package struct AttemptOrder: Sendable, BitwiseCopyable {
     package var hosting: HostOrder?
     /// For a guest, the attempt in whose executor it runs.
     package var host: AttemptID?
+    /// The packages that its process needs. They are installed already.
+    package var environment = EnvironmentID.own
 
     package init(
         id: AttemptID, function: FunctionRow, kind: ExecutorKind, timeout: Interval?, grace: Interval,

@@ -28,6 +28,7 @@ extension WorkerStateMachine {
         executors[executor.int].wasCrowded = false
         executors[executor.int].endsWhenIdle = false
         executors[executor.int].surplusUntil = .distantFuture
+        executors[executor.int].environment = .own
         actions.append(.start(executor))
     }
 

@@ -36,6 +36,7 @@ struct Executor: Sendable, BitwiseCopyable {
     var initializing: SessionID?
     /// What all attempts that this process has received have in common; nil before the first attempt.
     var affinity: Affinity?
+    var environment = EnvironmentID.own
     /// Whether it ran more than one attempt when it was killed.
     var wasCrowded = false
     /// Whether the process is useless once it is idle, because its owner needs it no more.

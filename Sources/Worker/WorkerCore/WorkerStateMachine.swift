@@ -32,6 +32,8 @@ package struct WorkerStateMachine: ~Copyable {
     var sparesWanted = false
     /// Whether executors may have served different devices or owners; see `Affinity.swift`.
     var hasAffinities: Bool
+    /// Whether executors may have different packages; see `Environments.swift`.
+    var hasEnvironments = false
     /// Whether an executor may be outdated.
     var hasOutdated = false
     /// The number of attempts that are being moved to an idle slot. No more are stolen until it is 0.
@@ -110,6 +112,7 @@ package struct WorkerStateMachine: ~Copyable {
         if !attempts[index].affinity.isPlain {
             sparesWanted = true
             hasAffinities = true
+            if order.environment != .own { hasEnvironments = true }
         }
         return index
     }

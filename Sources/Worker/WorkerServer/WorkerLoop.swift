@@ -114,6 +114,7 @@ final class WorkerLoop {
     let selfWatch: SelfWatch
     let parts: RunningParts
     var restarts = ExecutorRestarts()
+    let packages = PackageEnvironments()
     var busy: [ExecutorIndex] = []
     var now = MonotonicClock.now
 
@@ -205,11 +206,12 @@ final class WorkerLoop {
         if let connector { wakeUp = min(wakeUp, connector.wakeUp) }
         for case let process? in processes { wakeUp = min(wakeUp, process.closeDeadline) }
         if case .leaving(let deadline) = stage { wakeUp = min(wakeUp, deadline) }
-        return wakeUp
+        return min(wakeUp, packages.wakeUp)
     }
 
     private func take(_ event: Poller.Ready) {
         if event.token == Token.store { return store.noteInput() }
+        if event.token == Token.packages { return packages.readKeepers(self) }
         // The connector and the mailbox are checked in every turn anyway.
         if event.token >= Token.firstOfLoop { return }
         let place = Token.place(event.token)
@@ -304,7 +306,8 @@ enum Token {
     static let mailbox = UInt64.max
     static let connector = UInt64.max - 1
     static let store = UInt64.max - 2
-    static let firstOfLoop = UInt64.max - 2
+    static let packages = UInt64.max - 3
+    static let firstOfLoop = UInt64.max - 3
 
     static func socket(_ process: ExecutorProcess) -> UInt64 {
         UInt64(process.generation) << 20 | UInt64(process.index.rawValue) << 1

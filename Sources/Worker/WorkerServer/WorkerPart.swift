@@ -39,7 +39,9 @@ final class RunningParts {
         [
             Field(
                 "services",
-                .string((parts.map(\.service) + [ExecutorRestarts.service]).joined(separator: "\n")))
+                .string(
+                    (parts.map(\.service) + [ExecutorRestarts.service, PackageEnvironments.service]).joined(
+                        separator: "\n")))
         ]
     }
 

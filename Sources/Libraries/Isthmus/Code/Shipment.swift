@@ -26,11 +26,17 @@ final class Shipment: Sendable {
     }
 
     let maxTasks: Int?
+    /// The text of a `PackageRequest`.
+    let packages: String?
     private let sources: CodeFiles
     private let environment: [String: String]
     private let state: Mutex<State>
 
-    private init(_ sources: CodeFiles, _ environment: [String: String], _ maxTasks: Int?, _ state: State) {
+    private init(
+        _ sources: CodeFiles, _ environment: [String: String], _ maxTasks: Int?, _ state: State,
+        packages: String? = nil
+    ) {
+        self.packages = packages
         self.sources = sources
         self.environment = environment
         self.maxTasks = maxTasks
@@ -41,7 +47,8 @@ final class Shipment: Sendable {
     convenience init() { self.init(CodeFiles(), [:], nil, State()) }
 
     convenience init(
-        _ modules: [String], _ workingDirectory: String?, _ environment: [String: String], maxTasks: Int?
+        _ modules: [String], _ workingDirectory: String?, _ environment: [String: String], maxTasks: Int?,
+        packages: [String], project: String?
     ) throws(IsthmusError) {
         if let maxTasks, maxTasks < 1 { throw .invalidOptions("maxTasksPerChild must be at least 1") }
         // The messages show no values, which may be secrets.
@@ -58,7 +65,9 @@ final class Shipment: Sendable {
             }
         }
         let sources = try CodeFiles(modules: modules, workingDirectory: workingDirectory)
-        self.init(sources, environment, maxTasks, State(files: try sources.read()))
+        self.init(
+            sources, environment, maxTasks, State(files: try sources.read()),
+            packages: try PackageRequest.text(packages, project: project))
     }
 
     /// The present state, so that a detached client has what its parent has now.
@@ -66,7 +75,8 @@ final class Shipment: Sendable {
         let old = state.withLock { $0 }
         let own = old.restarts > 0 ? [[old.session, UInt64(old.restarts)]] : []
         return Shipment(
-            sources, environment, maxTasks, State(files: old.files, inherited: old.inherited + own))
+            sources, environment, maxTasks, State(files: old.files, inherited: old.inherited + own),
+            packages: packages)
     }
 
     /// The first setup of a session, which must come before its initializer; nil if it needs none.
@@ -79,7 +89,9 @@ final class Shipment: Sendable {
         return try firstSetup(now, withFiles: true)
     }
 
-    var hasCode: Bool { sources.hasWorkingDirectory || state.withLock { !$0.files.isEmpty } }
+    var hasCode: Bool {
+        packages != nil || sources.hasWorkingDirectory || state.withLock { !$0.files.isEmpty }
+    }
 
     /// The arguments of the one setup of a job, which has what this session has now; nil if it needs none.
     func forJob(withFiles: Bool) throws(IsthmusError) -> [UInt8]? {
@@ -98,7 +110,7 @@ final class Shipment: Sendable {
     }
 
     private func firstSetup(_ now: State, withFiles: Bool) throws(IsthmusError) -> TaskInitializer? {
-        let hasCode = withFiles && (!now.files.isEmpty || sources.hasWorkingDirectory)
+        let hasCode = withFiles && (packages != nil || !now.files.isEmpty || sources.hasWorkingDirectory)
         guard hasCode || !environment.isEmpty || maxTasks != nil || !now.inherited.isEmpty else { return nil }
         return try Self.setup(
             hasCode ? now.files : [:],
@@ -106,7 +118,7 @@ final class Shipment: Sendable {
                 "has_working_dir": hasCode && sources.hasWorkingDirectory, "env": environment,
                 "max_tasks": maxTasks ?? 0,
                 "inherited": now.inherited,
-            ])
+            ], packages: packages)
     }
 
     /// Reads the files again, and asks for new executors. If this throws, everything stays as it was.
@@ -128,14 +140,16 @@ final class Shipment: Sendable {
     }
 
     private static func setup(
-        _ files: [String: CodeFiles.File], _ more: [String: any Encodable & Sendable]
+        _ files: [String: CodeFiles.File], _ more: [String: any Encodable & Sendable], packages: String? = nil
     ) throws(IsthmusError) -> TaskInitializer {
         var keywords = more
+        if packages != nil { keywords["packages_need_a_newer_worker"] = true }
+        let format = "isthmus-code/1" + (packages.map { " packages \($0)\n" } ?? "")
         keywords["files"] = files.mapValues(\.content)
         keywords["executable"] = files.filter(\.value.isExecutable).map(\.key)
         do {
             return try TaskInitializer(
-                .python("isthmus_bridge.shipping.sessions:set_up"), "isthmus-code/1", keywords: keywords)
+                .python("isthmus_bridge.shipping.sessions:set_up"), format, keywords: keywords)
         } catch {
             throw .limit("the code cannot be sent: \(error)")
         }

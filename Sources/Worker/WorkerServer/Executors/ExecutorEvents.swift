@@ -149,6 +149,7 @@ extension WorkerLoop {
             return
         }
         executorStart.recordNanoseconds((now - process.startedAt).nanoseconds)
+        packages.executorReady(process)
         core.absorb(.executorReady(process.index), now: now, into: &actions)
     }
 
@@ -254,6 +255,9 @@ extension WorkerLoop {
         }
         core.absorb(.executorDied(process.index), now: now, into: &actions)
         endOrphans()
+        if process.fields.isEmpty, process.environment != .own {
+            packages.executorFailedToStart(in: process.environment, startFailure(of: process), self)
+        }
         failWhenColdStartFails(process)
     }
 

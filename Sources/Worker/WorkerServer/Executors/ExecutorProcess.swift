@@ -41,6 +41,7 @@ final class ExecutorProcess {
     /// Why the worker killed it. This becomes part of the error of the running task.
     var killed: String?
     let startedAt: Instant
+    var environment = EnvironmentID.own
 
     init(
         _ index: ExecutorIndex, generation: UInt32, _ commandLine: ExecutorCommandLine, now: Instant

@@ -66,9 +66,11 @@ extension WorkerLoop {
     }
 
     func start(_ executor: ExecutorIndex) {
-        guard let commandLine = commandLines[core.kind(of: executor)] else {
+        guard let usual = commandLines[core.kind(of: executor)] else {
             preconditionFailure("the core starts only what the worker offers")
         }
+        let environment = core.environment(of: executor)
+        let commandLine = packages.commandLine(usual, in: environment)
         generations &+= 1
         while processes.count <= executor.int { processes.append(nil) }
         definitions.started(executor)
@@ -77,6 +79,7 @@ extension WorkerLoop {
                 arguments: commandLine.arguments,
                 environment: commandLine.environment + [generationMark(generations)])
             let process = try ExecutorProcess(executor, generation: generations, marked, now: now)
+            process.environment = environment
             processes[executor.int] = process
             try poller.watch(process.socket.rawValue, token: Token.socket(process))
             try poller.watch(process.endDescriptor, token: Token.end(process))
@@ -85,6 +88,7 @@ extension WorkerLoop {
         } catch {
             logger.error("an executor cannot be started", metadata: ["why": "\(error)"])
             processes[executor.int] = nil
+            packages.executorFailedToStart(in: environment, "no executor can be started: \(error)", self)
             core.absorb(.executorDied(executor), now: now, into: &actions)
             if case .warming = stage, core.failures(of: executor) >= Limits.executorStartFailuresMax {
                 failure = WorkerError("No executor can be started: \(error)")
@@ -195,6 +199,7 @@ extension WorkerLoop {
         giveUpWhenDue()
         restartWhenDue()
         killClosed()
+        if now >= packages.wakeUp { packages.endUnused(self) }
         if now >= memoryAt { checkMemory() }
         if now >= reportAt { report() }
         if now >= selfWatch.output.dueAt {

@@ -102,6 +102,7 @@ extension WorkerLoop {
 
     /// Drops an attempt that waits here. Returns false if it does not.
     func dropWaiting(_ attempt: AttemptID) -> Bool {
+        if packages.isInUse, !packages.drop(self, where: { $0 == attempt }).isEmpty { return true }
         guard !waiting.isEmpty, waitingClaims[attempt].flatMap({ dropWaiting($0) }) != nil else {
             return false
         }
@@ -114,6 +115,7 @@ extension WorkerLoop {
         let claims = waiting.filter { session == nil || $0.value.order.id.task.session == session }.keys
         defer { admitHeldBack() }
         return claims.sorted { $0.rawValue < $1.rawValue }.compactMap { dropWaiting($0) }
+            + packages.drop(self) { session == nil || $0.task.session == session }
     }
 
     private func dropWaiting(_ claim: ClaimID) -> AttemptID? {

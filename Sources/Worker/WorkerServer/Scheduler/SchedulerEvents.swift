@@ -99,6 +99,7 @@ extension WorkerLoop {
         reportAt = .distantFuture
         heldValues.removeAll()
         parts.endSession()
+        packages.isWatched = false
         return dropAllWaiting()
     }
 
@@ -204,6 +205,7 @@ extension WorkerLoop {
             var body = ByteReader(body: record, of: bytes)
             return try ServiceMessage(decoding: &body)
         }
+        if message.service == PackageEnvironments.service { return packages.isWatched = true }
         guard message.service == ExecutorRestarts.service else { return parts.take(message) }
         let answer = try restarts.take(message, processes, &core, now: now, into: &actions)
         connector?.link.write(answer)
@@ -257,6 +259,7 @@ extension WorkerLoop {
                 concurrency: assignment.concurrency, isActor: assignment.mode == .actorHost)
         }
         let payload = AttemptPayload(frame: frame, record: record, function: function, values: values)
+        if packages.isInUse, packages.holds(&order, payload, self) { return }
         if try !waitForStore(order, payload) { admit(order, payload) }
     }
 
@@ -298,6 +301,7 @@ extension WorkerLoop {
         if keptDefinitions.wasExpected(setup, of: session) { return }
         definitions.addSetup(calling: function, session: session)
         keptDefinitions.keep(setup, setupOf: session)
+        try packages.take(setup: record, of: frame, session: SessionID(id), self)
     }
 
     /// Reads the session at the start of a record, and the function if the body is long enough.
@@ -342,6 +346,7 @@ extension WorkerLoop {
                 core.absorb(.functionRemoved(row), now: now, into: &actions)
             case .sessionGone(let row):
                 keptDefinitions.dropSession(row)
+                packages.sessionGone(row, now: now)
             }
         }
         removals.removeAll(keepingCapacity: true)

@@ -18,10 +18,12 @@ from isthmus_bridge.shipping.modules import MODULES, WORKING, Version
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-__all__ = ["FORMAT", "PLANNED", "Tenant", "set_up", "tenants"]
+__all__ = ["FORMAT", "PLANNED", "WITH_PACKAGES", "Tenant", "set_up", "tenants"]
 
 FORMAT: Final = "isthmus-code/1"
 """The first argument of `set_up`. It marks such a setup, and has a version because journals store it."""
+WITH_PACKAGES: Final = FORMAT + " packages "
+"""Takes its place, followed by one line with the request. The worker reads that before any executor does."""
 PLANNED: Final = "planned: "
 """Begins the reason for a replacement that a client has asked for. The worker does not log it as a fault."""
 
@@ -34,6 +36,8 @@ class Tenant:
         self.files: dict[str, folders.File] = {}
         self.has_working_dir = False
         self.env: dict[str, str] = {}
+        self.packages = ""
+        """The request for the environment in which this process was started."""
         self.restarts: dict[int, int] = {}
         """The number of restarts that have arrived, by session: its own, and those whose code it inherits."""
         self.tasks_left: int | None = None
@@ -135,7 +139,7 @@ tenants: Final = Tenants()
 
 
 def set_up(
-    _format: str,
+    mark: str,
     *,
     files: Mapping[str, bytes] | None = None,
     executable: Sequence[str] = (),
@@ -145,10 +149,12 @@ def set_up(
     max_tasks: int = 0,
     restart: int = 0,
     inherited: Sequence[Sequence[int]] = (),
+    packages_need_a_newer_worker: bool = False,
 ) -> None:
     """Add to the wishes of the session whose setup this is.
 
     Args:
+        mark: `FORMAT`, or `WITH_PACKAGES` and a request.
         files: new and changed files, by their names below `WORKING` and `MODULES`.
         executable: those of them that are programs.
         removed: files of earlier setups that are gone.
@@ -157,9 +163,10 @@ def set_up(
         max_tasks: after how many tasks of the session a process is replaced; 0 for never.
         restart: the number of the restart that this setup asks for; 0 for none.
         inherited: pairs of another session and the number of its restarts, which count for this one too.
+        packages_need_a_newer_worker: whether there is a request. An older worker refuses it with this name.
     """
     if "_isthmus" not in sys.modules:
-        _set_up_engine(bool(files) or has_working_dir, env)
+        _set_up_engine(bool(files) or has_working_dir or packages_need_a_newer_worker, env)
         return
     if tenants.is_frozen:
         return
@@ -167,6 +174,11 @@ def set_up(
     if tenant.restarts.get(tenant.session, -1) >= restart:
         # Taken for a new request, a repeated one would replace every executor that gets it.
         return
+    if packages_need_a_newer_worker:
+        from isthmus_bridge.shipping import built
+
+        built.keep()
+        tenant.packages = mark.removeprefix(WITH_PACKAGES).rstrip("\n")
     for name in removed:
         tenant.files.pop(name, None)
     programs = set(executable)
@@ -190,8 +202,8 @@ def _set_up_engine(has_code: bool, env: Mapping[str, str] | None) -> None:
     """The processes of an engine are not ours to replace, and run the calls of several sessions at once."""
     if has_code:
         raise RuntimeError(
-            "py_modules and working_dir work only on the workers of Isthmus, and this task runs on an "
-            'engine: submit it with backend="native", or install the code there'
+            "packages, py_modules and working_dir work only on the workers of Isthmus, and this task runs "
+            'on an engine: submit it with backend="native", or install the code there'
         )
     os.environ.update(env or {})
 

@@ -16,3 +16,5 @@ RESTARTS_MAX: Final = 1_000
 VARIABLE_BYTES_MAX: Final = 128 << 10
 #: Clients that an executor keeps open for tasks with other code than the running one. Each has a thread.
 IDLE_TASK_CLIENTS_MAX: Final = 4
+#: Of `pyproject.toml` and of `uv.lock`. Large locks have a few MiB.
+PROJECT_FILE_BYTES_MAX: Final = 8 << 20

@@ -61,7 +61,12 @@ class _TaskClients:
 
 def _key(tenant: Tenant) -> Hashable:
     restarts = frozenset(pair for pair in tenant.restarts.items() if pair[1])
-    parts = (tenant.version and tenant.version.digest, frozenset(tenant.env.items()), restarts)
+    parts = (
+        tenant.version and tenant.version.digest,
+        frozenset(tenant.env.items()),
+        restarts,
+        tenant.packages,
+    )
     return (*parts, tenant.has_working_dir) if any(parts) else None
 
 

@@ -41,6 +41,10 @@ class Shipment:
         self.sources = files.sources(py_modules, working_dir)
         self.has_working_dir = WORKING in self.sources
         self.files: Mapping[str, File] = files.read(self.sources)
+        #: The request for an environment; see `packages.py`.
+        self.packages = ""
+        #: Whether its client shows how the environment is built. One that has inherited it does not.
+        self.shows_progress = False
         #: The restarts of other sessions that count for this one too, by session.
         self._inherited: dict[int, int] = {}
         self._is_of_task = False
@@ -53,9 +57,10 @@ class Shipment:
     def inherit(self, tenant: sessions.Tenant) -> None:
         """Take over what the running task has, unless this client was given code or variables of its own."""
         self._inherited = {session: number for session, number in tenant.restarts.items() if number}
+        self.packages = self.packages or tenant.packages
         if self.sources or self.env:
             return
-        self._is_of_task = not self.max_tasks
+        self._is_of_task = not self.max_tasks and self.packages == tenant.packages
         self.env, self.has_working_dir = tenant.env, tenant.has_working_dir
         if tenant.version is not None:
             self.files = tenant.version.files
@@ -69,8 +74,8 @@ class Shipment:
 
     @property
     def has_code(self) -> bool:
-        """Whether files are shipped."""
-        return bool(self.files) or self.has_working_dir
+        """Whether files are shipped, or packages asked for."""
+        return bool(self.files or self.packages) or self.has_working_dir
 
     def begin(self, engine: Engine) -> None:
         """Send the first setup of a session, if it needs one. It must come before the initializer."""
@@ -80,7 +85,7 @@ class Shipment:
             _send(
                 engine, self.files, _IS_INHERITED if self._is_of_task else 0, env=self.env,
                 has_working_dir=self.has_working_dir, max_tasks=self.max_tasks,
-                inherited=list(self._inherited.items()),
+                inherited=list(self._inherited.items()), packages=self.packages,
             )  # fmt: skip
 
     def for_job(self, *, with_files: bool) -> bytes:
@@ -92,7 +97,7 @@ class Shipment:
             return b""
         return _arguments(
             now.files if with_files else {}, env=now.env, has_working_dir=with_files and now.has_working_dir,
-            max_tasks=now.max_tasks, inherited=list(now._inherited.items()),
+            max_tasks=now.max_tasks, inherited=list(now._inherited.items()), packages=now.packages,
         )  # fmt: skip
 
     def for_enqueued(self) -> tuple[bytes, bytes]:
@@ -146,20 +151,30 @@ def shipment_of(
     env: Mapping[str, str] | None,
     max_tasks: int | None,
     tenant: sessions.Tenant | None,
+    packages: Sequence[str] = (),
+    project: str | os.PathLike[str] | None = None,
 ) -> Shipment:
     """The shipment of a new client. `Client.detached` gives its own in the place of `py_modules`."""
     if isinstance(py_modules, Shipment):
         return py_modules.for_new_session()
     shipment = Shipment(py_modules, working_dir, env, max_tasks)
+    if packages != () or project is not None:
+        from .packages import request
+
+        shipment.packages = request(packages, project)
+        shipment.shows_progress = bool(shipment.packages)
     if tenant is not None:
         shipment.inherit(tenant)
     return shipment
 
 
-def _arguments(new: Mapping[str, File], **more: Any) -> bytes:
+def _arguments(new: Mapping[str, File], packages: str = "", **more: Any) -> bytes:
+    mark = sessions.FORMAT
+    if packages:
+        mark, more["packages_need_a_newer_worker"] = f"{sessions.WITH_PACKAGES}{packages}\n", True
     more["files"] = {name: content for name, (content, _) in new.items()}
     more["executable"] = [name for name, (_, is_executable) in new.items() if is_executable]
-    return pickle.dumps(((sessions.FORMAT,), more), 5)
+    return pickle.dumps(((mark,), more), 5)
 
 
 def _send(engine: Engine, new: Mapping[str, File], flags: int, **more: Any) -> None:

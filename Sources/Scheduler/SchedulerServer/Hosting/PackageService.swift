@@ -1,0 +1,66 @@
+// Passes on to clients what workers say while they install their packages. It stores nothing.
+
+import Services
+import TaskModel
+import Wire
+
+extension Limits {
+    /// What is kept for a client between two of its calls. Progress beyond that is of no use to a reader.
+    static let packageLinesMax = 200
+    static let packageLineBytesMax = 4 << 10
+}
+
+final class PackageService: HostedService {
+    let name = "packages"
+    let bytes = 0
+
+    /// Of each session that has asked.
+    private var lines: [SessionID: [String]] = [:]
+    private var calls: [SessionID: Call] = [:]
+    private var told: Set<SessionID> = []
+    private var workerChanges: UInt64 = 0
+
+    func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        guard call.verb == "progress" else { throw call.unknownVerb }
+        _ = try call.arguments()
+        let session = call.owner.session
+        if let earlier = calls.updateValue(call, forKey: session), earlier.isOpen {
+            host.answer(earlier, .array([]))
+        }
+        lines[session] = lines[session] ?? []
+        host.watch(Owner(session))
+        decide(host)
+        answer(session, host)
+    }
+
+    func take(_ message: [UInt8], from worker: SessionID, _ host: ServiceHost) {
+        let session = SessionID(message.prefix(8).reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) })
+        guard let known = lines[session] else { return }
+        let line = String(decoding: message.dropFirst(8).prefix(Limits.packageLineBytesMax), as: UTF8.self)
+        lines[session] = Array(known.suffix(Limits.packageLinesMax - 1)) + [line]
+        answer(session, host)
+    }
+
+    private func answer(_ session: SessionID, _ host: ServiceHost) {
+        guard let news = lines[session], !news.isEmpty, let call = calls[session], call.isOpen else { return }
+        (lines[session], calls[session]) = ([], nil)
+        host.answer(call, .array(news.map { .string($0) }))
+    }
+
+    /// Workers say nothing until they have heard from this service.
+    func decide(_ host: ServiceHost) {
+        guard !lines.isEmpty, workerChanges != host.workerChanges else { return }
+        workerChanges = host.workerChanges
+        let able = Set(host.workers.filter { $0.value.contains(name) }.keys)
+        for worker in able.subtracting(told) { host.send([], of: self, to: worker) }
+        told = able
+    }
+
+    func ownerLeft(_ owner: Owner, _ host: ServiceHost) {
+        if owner.attempt == nil { (lines[owner.session], calls[owner.session]) = (nil, nil) }
+    }
+
+    func changed(_ call: Call, _ host: ServiceHost) {}
+    func apply(_ change: Change) throws(WireError) { throw change.unknownKind }
+    func snapshot(_ write: (Change) -> Void) {}
+}

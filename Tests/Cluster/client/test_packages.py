@@ -1,0 +1,281 @@
+"""Environments that workers build for `packages` and `project`."""
+
+from __future__ import annotations
+
+import functools
+import logging
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+from kit.cluster import DEADLINE_SECONDS as SECONDS
+from kit.cluster import STORED, eventually, is_alive, temporary_cluster
+from kit.wheels import settings, slow_source, wheel
+
+import isthmus
+
+VERSION = "__import__('numpy').__version__"
+PROJECT = '[project]\nname = "shop"\nversion = "1"\nrequires-python = ">=3.10"\n'
+
+
+@pytest.fixture(scope="module")
+def wheels(tmp_path_factory):
+    """Its NumPy is a C extension with the name of one that the workers have."""
+    folder = tmp_path_factory.mktemp("wheels")
+    for version in ("0.1", "0.2"):
+        wheel(folder, "numpy", version, is_native=True)
+    wheel(folder, "plugin", "1", "numpy==0.1", "isthmus")
+    wheel(folder, "cloudpickle", "2.0")
+    wheel(folder, "small", "1")
+    return folder
+
+
+@pytest.fixture(scope="module")
+def shared(wheels):
+    """One slot, for which all clients compete."""
+    with temporary_cluster() as cluster:
+        (cluster.directory / "small.py").write_text("__version__ = 'of the worker'")
+        cluster.environment = settings(wheels, cluster.directory / "my caches")
+        cluster.environment["PYTHONPATH"] = str(cluster.directory)
+        cluster.scheduler()
+        cluster.worker()
+        yield cluster
+
+
+@pytest.fixture
+def standing(shared):
+    yield shared
+    while shared.clients:
+        shared.clients.pop().shutdown(cancel_futures=True)
+
+
+def value(client, expression=VERSION):
+    return client.submit(eval, expression, {}).result(SECONDS)
+
+
+def failure(cluster, **arguments):
+    with cluster.client(**arguments) as client, pytest.raises(isthmus.InitializerFailed) as raised:
+        value(client)
+    return str(raised.value)
+
+
+def test_versions_run_side_by_side_and_keep_their_processes(standing):
+    clients = [standing.client(packages=some) for some in (["numpy==0.1"], ["numpy==0.2"], [])]
+    both = f"{VERSION}, __import__('os').getpid()"
+    first = [value(client, both) for client in clients]
+    assert [version for version, _ in first] == ["0.1", "0.2", eval(VERSION)]
+    futures = [client.submit(eval, both, {}) for client in clients * 50]
+    assert [future.result(SECONDS) for future in futures] == first * 50
+    with pytest.raises(ModuleNotFoundError, match="pytest"):
+        value(clients[0], "__import__('pytest')")
+
+
+def test_it_applies_to_all_that_the_client_starts(standing, tmp_path):
+    class Actor:
+        def version(self):
+            return eval(VERSION)
+
+    def nested():
+        inner = isthmus.get_client()
+        return inner.gather([inner.submit(eval, VERSION, {}) for _ in range(2)])
+
+    # So large that the setup is an attachment.
+    (tmp_path / "shipped.py").write_text("from numpy import __version__\n" + "#" * (2 << 20))
+    with standing.client(packages=["plugin", "small"], py_modules=[tmp_path / "shipped.py"]) as client:
+        assert value(client, "__import__('shipped').__version__") == "0.1"
+        assert client.submit(nested).result(SECONDS) == ["0.1", "0.1"]
+        assert value(client.options(mode="thread", concurrency=2)) == "0.1"
+        assert client.actor(Actor).version().result(SECONDS) == "0.1"
+        assert client.enqueue(eval, VERSION, {}).result(SECONDS) == "0.1"
+        script = "numpy-version; python -c 'import small; print(small.__version__)'"
+        assert client.submit(subprocess.getoutput, script).result(SECONDS) == "0.1\n1"
+        before = client.submit(os.getpid).result(SECONDS)
+        client.restart_executors()
+        assert value(client, f"{VERSION}, __import__('os').getpid() != {before}") == ("0.1", True)
+        with pytest.raises(ValueError, match=r"packages, .* work only on the workers of Isthmus"):
+            client.options(backend="dask")
+
+
+def test_cached_results_belong_to_their_packages(standing, tmp_path):
+    def version():
+        return subprocess.getoutput("numpy-version"), time.time()
+
+    views = [standing.client(packages=[f"numpy==0.{one}"]).options(cache=tmp_path) for one in (1, 2, 1)]
+    first, second, again = (view.submit(version).result(SECONDS) for view in views)
+    assert (first[0], second[0], again) == ("0.1", "0.2", first)
+
+
+def test_a_failure_has_the_words_of_the_resolver_and_can_be_mended(standing, wheels, capsys):
+    words = failure(standing, packages=["plugin", "numpy==0.2"])
+    assert words.startswith("the packages cannot be installed on worker worker (host ")
+    assert "on numpy==0.1" in words
+    assert "needs cloudpickle>=3" in failure(standing, packages=["cloudpickle==2.0"])
+    assert "small==1 --no-deps" in failure(standing, packages=["small==1 --no-deps"])
+    assert "late was not found" in failure(standing, packages=["late"])
+    wheel(wheels, "late", "3")
+    assert value(standing.client(packages=["late"]), "__import__('late').__version__") == "3"
+    eventually(lambda: "isthmus: worker worker: + late==3" in capsys.readouterr().err, "progress is shown")
+
+
+def test_a_project_has_the_versions_of_its_lock(standing, tmp_path, caplog):
+    file, rest = tmp_path / "pyproject.toml", '\n[project.optional-dependencies]\nmore = ["small"]\n'
+    file.write_text(PROJECT + 'dependencies = ["numpy"]' + rest, "utf-8-sig", newline="\r\n")
+    assert value(standing.client(project=file)) == "0.2"
+    eventually(lambda: "not used of pyproject.toml: optional-dependencies.more" in caplog.text, "it is named")
+    command = [sys.executable, "-m", "uv", "lock", "--python", sys.executable, "-P", "numpy==0.1"]
+    subprocess.run(command, cwd=tmp_path, env=os.environ | standing.environment, check=True)
+    client = standing.client(project=tmp_path, packages=["shop[more]", "plugin"])
+    assert value(client, f"{VERSION}, __import__('small').__version__") == ("0.1", "1")
+    for edited in ('["numpy>0.1"]', '["numpy", "plugin"]'):
+        file.write_text(f"{PROJECT}dependencies = {edited}{rest}")
+        assert "run `uv lock`" in failure(standing, project=file)
+
+
+def test_a_project_can_name_a_folder_of_wheels(standing, tmp_path):
+    wheel(tmp_path, "beside", "4")
+    text = 'dependencies = ["beside", "isthmus"]\n[tool.uv]\nsources.isthmus.path = ".."\n'
+    text += (
+        'sources.beside.index = "own"\nindex = [{name = "own", url = ".", format = "flat", explicit = true}]'
+    )
+    (tmp_path / "pyproject.toml").write_text(PROJECT + text)
+    assert value(standing.client(project=tmp_path), "__import__('beside').__version__") == "4"
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ("numpy==0.1", "no valid pyproject.toml"),
+        (PROJECT + 'dynamic = ["dependencies"]', "no list `dependencies`"),
+        (PROJECT + 'dependencies = "numpy"', "has to be a list of strings"),
+        (PROJECT + 'dependencies = ["-e ."]', "is no requirement"),
+        (PROJECT + 'dependencies = ["a"]\n[tool.uv.sources]\na.path = "../a"', "is a path of the client"),
+        (PROJECT + 'dependencies = ["numpy"]\n[tool.uv]\nresolution = "best"', "best"),
+        (PROJECT.replace(">=3.10", ">=3.99") + "dependencies = []", ">=3.99"),
+    ],
+)
+def test_a_project_that_cannot_be_followed_is_refused(standing, tmp_path, text, words):
+    (tmp_path / "pyproject.toml").write_text(text)
+    assert words in failure(standing, project=tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "error"),
+    [
+        ({"packages": "numpy"}, TypeError),
+        ({"packages": [sys]}, TypeError),
+        ({"project": 1}, TypeError),
+        ({"project": "no_such"}, FileNotFoundError),
+        *(({"packages": [one]}, ValueError) for one in ("", "--no-deps", "a\n-r b", "a b", "dist/a.whl")),
+    ],
+)
+def test_bad_arguments(arguments, error):
+    with pytest.raises(error, match=next(iter(arguments))):
+        isthmus.Client(**arguments)
+
+
+def test_a_long_build_is_made_once_and_survives_kills(cluster, wheels, tmp_path, caplog):
+    caplog.set_level(logging.INFO, "isthmus.packages")
+    gate, log = tmp_path / "gate", tmp_path / "gate.builds"
+    slow_source(wheels, "slow", gate)
+    log.touch()
+
+    def build(number):
+        return int(eventually(lambda: log.read_text().split()[number:], "a build begins")[0])
+
+    cluster.environment = settings(wheels, tmp_path)
+    cluster.scheduler()
+    cluster.worker(name="first", slots=2)
+    client = cluster.client(packages=["slow"])
+    submit = functools.partial(client.options(timeout=3).submit, eval, "__import__('slow').__version__", {})
+    futures = [submit()]
+    os.kill(build(0), signal.SIGKILL)
+    keeper = build(1)
+    assert value(cluster.client(), "1 + 1") == 2
+    assert submit().cancel()
+    cluster.kill("first")
+    eventually(lambda: not is_alive(keeper), "the build ends with its worker")
+    for name in ("second", "third"):
+        cluster.worker(name=name, slots=2)
+    futures, began = futures + [submit() for _ in range(7)], time.monotonic()
+    eventually(lambda: "waiting for another worker" in caplog.text, "both need it")
+    eventually(lambda: time.monotonic() > began + 3, "the tasks' time has passed")
+    gate.touch()
+    assert client.gather(futures, SECONDS) == ["1"] * 8
+    assert len(log.read_text().split()) == 3
+
+
+def test_the_cache_drops_only_what_is_not_in_use(wheels, tmp_path, monkeypatch):
+    for name, setting in (settings(wheels, tmp_path) | {"ISTHMUS_PACKAGES_GIB": "0"}).items():
+        monkeypatch.setenv(name, setting)
+
+    def folder(client):
+        return Path(value(client, "__import__('sys').prefix"))
+
+    with isthmus.Client(slots=1, packages=["numpy==0.1"]) as staying:
+        kept = folder(staying)
+        with isthmus.Client(slots=1, packages=["numpy==0.2"]) as leaving:
+            dropped = folder(leaving)
+        with isthmus.Client(staying.address, packages=["small"]) as third:
+            assert folder(third).is_relative_to(tmp_path / "isthmus/packages")
+        assert (kept.exists(), dropped.exists(), value(staying)) == (True, False, "0.1")
+        shutil.rmtree(tmp_path / "isthmus")
+        staying.restart_executors()
+        assert value(staying) == "0.1"
+
+
+def test_definitions_keep_their_packages_over_a_restart(cluster, wheels, tmp_path):
+    state = ("--state", str(cluster.directory / "state"))
+    cluster.environment = settings(wheels, cluster.directory)
+    cluster.scheduler(*state)
+
+    def note(name):
+        (tmp_path / f"{name} {eval(VERSION)}").touch()
+
+    with cluster.client(packages=["numpy==0.1"]) as defining:
+        defining.queue("orders").serve(note)
+        defining.schedule("tick", 0.2, note, "tick")
+    client = cluster.client(packages=["numpy==0.2"])
+    client.queue("orders").put("order").result(SECONDS)
+    cluster.kill("scheduler")
+    cluster.scheduler(*state)
+    cluster.worker()
+    assert value(client) == "0.2"
+    eventually(lambda: set(os.listdir(tmp_path)) == {"order 0.1", "tick 0.1"}, "both run")
+
+
+def test_a_stored_request_is_read():
+    from isthmus_bridge.packages import plans
+
+    plan = plans.of((STORED / "packages-1.json").read_bytes())
+    assert (plan.packages, plan.dependencies, plan.lock) == (["small"], ["numpy"], "version = 1\n")
+
+
+@pytest.mark.long
+def test_executors_end_with_their_last_client(standing):
+    with standing.client(packages=["small>0"]) as client:
+        executor = client.submit(lambda: isthmus.get_client().submit(os.getpid).result()).result(SECONDS)
+    eventually(lambda: not is_alive(executor), "it ends")
+
+
+@pytest.mark.long
+def test_a_package_that_breaks_python_is_named(standing, wheels):
+    import zipfile
+
+    with zipfile.ZipFile(wheel(wheels, "broken", "1"), "a") as archive:
+        archive.writestr("broken.pth", "import os; os.write(2, b'no licence'); os._exit(3)\n")
+    assert "no licence" in failure(standing, packages=["broken"])
+    assert value(standing.client(), "1 + 1") == 2
+
+
+def test_appended_folders_do_not_hide_installed_packages(tmp_path, monkeypatch):
+    for name in ("iniconfig", "only_here"):
+        (tmp_path / f"{name}.py").touch()
+    monkeypatch.setattr(sys, "path", [*sys.path, str(tmp_path)])
+    with isthmus.Client(slots=1) as client:
+        assert "site-packages" in value(client, "__import__('iniconfig').__file__")
+        assert value(client, "__import__('only_here').__file__") == str(tmp_path / "only_here.py")

@@ -1,0 +1,1 @@
+"""Builds and keeps the environments that clients ask for with `packages` and `project`."""
