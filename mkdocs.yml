@@ -33,6 +33,7 @@ nav:
       - guides/notebooks.md
       - guides/asyncio.md
       - guides/code.md
+      - guides/packages.md
       - guides/swift-client.md
       - guides/python-objects.md
       - guides/bindings.md

@@ -40,6 +40,7 @@ INTEGRATIONS = {
         "python/tests/client/test_by_value.py python/tests/client/test_watching.py "
         "python/tests/programs/test_children.py python/tests/transport",
     ),
+    "packages": Integration("uv", "Tests/Cluster/client/test_packages.py"),
     "optuna": Integration("optuna", "python/tests/ml/test_ml_optuna.py"),
     "joblib": Integration("joblib", "python/tests/ml/test_ml_joblib.py"),
     "xgboost": Integration("xgboost", f"{TRAINING} -k xgboost"),

@@ -54,6 +54,11 @@ ROWS: dict[str, list[Row]] = {
             "Client.makeEmbedded(environment)",
         ),
         Row(
+            "packages for the workers",
+            "Client(packages); Client(project)",
+            "Client(packages); Client(project); Client.makeEmbedded(packages); Client.makeEmbedded(project)",
+        ),
+        Row(
             "new executors",
             "Client.restart_executors; Client(max_tasks_per_child)",
             "Client.restartExecutors; Client(maxTasksPerChild); Client.makeEmbedded(maxTasksPerChild)",

@@ -30,6 +30,7 @@ from isthmus_bridge.runtime import (
     devices,
     imports,
     output,
+    path_order,
     stale_imports,
     task_end,
 )
@@ -410,6 +411,7 @@ current: list[Executor] = []
 
 def main() -> None:
     """Report that the executor is ready, and run tasks until the worker requests a shutdown."""
+    path_order.arrange()
     problem = _unsupported_reason()
     if problem:
         _isthmus.failed(problem)
@@ -446,6 +448,8 @@ def _exit(*, is_replaced: bool) -> None:
 
 def _unsupported_reason() -> str:
     """The reason why this environment cannot run tasks; empty if it can."""
+    if not os.path.exists(sys.executable):
+        return f"{sys.executable} was removed, so tasks would get the packages of another environment"
     version = sys.version_info[:2]
     if not VERSIONS[0] <= version <= VERSIONS[1]:
         return (

@@ -30,6 +30,7 @@ OLDEST: Final = {
     "redis": "3.5.3",
     "torch": "2.6",
     "tqdm": "4.64",
+    "uv": "0.10",
     "xgboost": "2.1",
     "xstatic-leaflet": "1.9.3",
 }

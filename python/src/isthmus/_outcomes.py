@@ -269,7 +269,7 @@ def _allowed(seconds: float | None) -> str:
 
 def initializer_words(detail: str) -> str:
     """The message for a failed initializer. An executor sends a complete sentence, the scheduler does not."""
-    if detail.startswith("the initializer"):
+    if detail.startswith(("the initializer", "the packages")):
         return detail
     return f"the initializer failed: {detail or 'no details'}"
 

@@ -112,6 +112,8 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         initargs: the arguments of the initializer.
         py_modules: modules and packages, or their paths, that are sent to the workers for its tasks.
         working_dir: a folder that is sent likewise. Tasks run in the copy, and can import from it.
+        packages: requirements that workers install with uv, in an environment for its Python tasks.
+        project: a `pyproject.toml` whose dependencies are installed likewise, as its `uv.lock` says.
         env: environment variables for this client's Python tasks.
         max_tasks_per_child: after this many tasks of this client, a Python executor is replaced.
         name: name of this client in listings. If its session is durable, the scheduler keeps its tasks and
@@ -154,6 +156,8 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         initargs: tuple[Any, ...] = (),
         py_modules: Sequence[Module] = (),
         working_dir: str | os.PathLike[str] | None = None,
+        packages: Sequence[str] = (),
+        project: str | os.PathLike[str] | None = None,
         env: Mapping[str, str] | None = None,
         max_tasks_per_child: int | None = None,
         name: str = "",
@@ -174,7 +178,8 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         check_durability(durability, address)
         check_renewal(renew_session, address)
         check_text("the name of a client", str(name))
-        shipment = shipment_of(py_modules, working_dir, env, max_tasks_per_child, tenant_at(address))
+        tenant = tenant_at(address)
+        shipment = shipment_of(py_modules, working_dir, env, max_tasks_per_child, tenant, packages, project)
         cluster: Cluster | None = None
         loaded = read_keys(keys) if keys is not None else None
         if address is None:
@@ -240,6 +245,7 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         self._abandon.atexit = False
         engine.start()
         _metric_outlet.attach(engine)
+        self._follow_packages(engine)
 
     def _leave_parent(self) -> None:
         if not self._engine.needs_successor:

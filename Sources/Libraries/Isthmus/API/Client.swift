@@ -59,10 +59,12 @@ public final class Client: Sendable {
     ///   - lease: how long the scheduler keeps this client's tasks after the connection is lost; nil: 15
     ///     seconds.
     ///   - durability: nil or `memory`, because an embedded cluster keeps no state.
-    ///   - pythonModules: as in `init(connecting:)`, like the next three.
+    ///   - pythonModules: as in `init(connecting:)`, like the next five.
     ///   - workingDirectory: a folder in whose copy Python tasks run.
     ///   - environment: variables for Python tasks.
     ///   - maxTasksPerChild: after this many tasks of this client, a Python executor is replaced.
+    ///   - packages: requirements that are installed for Python tasks.
+    ///   - project: a `pyproject.toml` whose dependencies are installed likewise.
     /// - Throws: `IsthmusError.connection` if the cluster cannot be started, with a hint what to do;
     ///   `IsthmusError.invalidOptions` if `slots`, `reconnectTimeout` or `lease` is out of range, or if
     ///   more `durability` is asked for.
@@ -73,7 +75,8 @@ public final class Client: Sendable {
         forwardOutput: Bool? = nil, reconnectTimeout: Duration? = Client.unsetTimeout,
         lease: Duration? = nil,
         durability: Durability? = nil, pythonModules: [String] = [], workingDirectory: String? = nil,
-        environment: [String: String] = [:], maxTasksPerChild: Int? = nil
+        environment: [String: String] = [:], maxTasksPerChild: Int? = nil, packages: [String] = [],
+        project: String? = nil
     ) async throws -> Client {
         if let slots, slots < 0 { throw IsthmusError.invalidOptions("slots cannot be negative") }
         if let autoscale, autoscale.lowerBound < 0 || !(1...Limits.workersMax).contains(autoscale.upperBound)
@@ -87,7 +90,9 @@ public final class Client: Sendable {
                 "an embedded cluster ends with this program, so it cannot have the durability \(durability): "
                     + "start `isthmus up --state DIR`, and pass its address to Client(connecting:)")
         }
-        let shipment = try Shipment(pythonModules, workingDirectory, environment, maxTasks: maxTasksPerChild)
+        let shipment = try Shipment(
+            pythonModules, workingDirectory, environment, maxTasks: maxTasksPerChild, packages: packages,
+            project: project)
         let path: String
         if let binary { path = binary } else { path = try Installation.findBinary() }
         let started = Waiter<Result<EmbeddedCluster, IsthmusError>>()
@@ -141,6 +146,10 @@ public final class Client: Sendable {
     ///   - maxTasksPerChild: after this many tasks of this client, a Python executor is replaced.
     ///   - renewSession: whether the client goes on when its session is lost, as in a restart of a cluster
     ///     without state. What is pending ends with `IsthmusError.sessionLost`, and later calls work.
+    ///   - packages: requirements such as `numpy==2.3.1`. Workers install them with uv, in an environment for
+    ///     this client's Python tasks. If they cannot, these end with `IsthmusError.initializerFailed`.
+    ///   - project: a `pyproject.toml` or its folder. Its dependencies are installed likewise, in the
+    ///     versions of a `uv.lock` beside it.
     /// - Throws: `IsthmusError.connection` if no scheduler answers within ten seconds,
     ///   `IsthmusError.sessionRefused` if the scheduler rejects this client, `IsthmusError.invalidOptions` if
     ///   a time is out of range or code cannot be read, `IsthmusError.limit` if the code is too large,
@@ -150,14 +159,17 @@ public final class Client: Sendable {
         initializer: TaskInitializer? = nil, forwardOutput: Bool = false,
         reconnectTimeout: Duration? = Client.unsetTimeout, lease: Duration? = nil,
         durability: Durability? = nil, pythonModules: [String] = [], workingDirectory: String? = nil,
-        environment: [String: String] = [:], maxTasksPerChild: Int? = nil, renewSession: Bool = false
+        environment: [String: String] = [:], maxTasksPerChild: Int? = nil, renewSession: Bool = false,
+        packages: [String] = [], project: String? = nil
     ) async throws {
         try Client.check(reconnectTimeout: reconnectTimeout, lease: lease)
         let settings = ClientSettings(
             address: address, keys: keys, name: name, initializer: initializer, forwardOutput: forwardOutput,
             reconnectTimeout: reconnectTimeout, renewsSession: renewSession, lease: lease,
             durability: durability,
-            shipment: try Shipment(pythonModules, workingDirectory, environment, maxTasks: maxTasksPerChild))
+            shipment: try Shipment(
+                pythonModules, workingDirectory, environment, maxTasks: maxTasksPerChild, packages: packages,
+                project: project))
         try await self.init(settings, cluster: nil)
     }
 
@@ -182,6 +194,7 @@ public final class Client: Sendable {
             throw problem
         }
         ClusterMetrics.attach(session)
+        if settings.shipment.packages != nil { session.followPackages() }
     }
 
     /// What this client's accepted tasks and their outcomes survive.

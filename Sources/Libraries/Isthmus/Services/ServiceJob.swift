@@ -36,6 +36,9 @@ struct ServiceJob {
         guard function.kind == .python, let session, let loss = try keepCode(of: session, options) else {
             return
         }
+        guard session.shipment.packages == nil else {
+            throw .invalidOptions("\(function.description) would run without its packages and \(loss)")
+        }
         Logger(label: "isthmus").warning("\(function.description) will run without \(loss)")
     }
 

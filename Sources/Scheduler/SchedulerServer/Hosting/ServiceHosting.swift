@@ -39,7 +39,8 @@ final class ServiceHosting {
         let writer = state.writer
         nodes = NodeService(expectsMore: !configuration.expected.isEmpty)
         host = ServiceHost(
-            configuration.services() + [actors, executors, nodes], bytesMax: configuration.serviceBytesMax,
+            configuration.services() + [actors, executors, nodes, PackageService()],
+            bytesMax: configuration.serviceBytesMax,
             problem: { $0.problem },
             write: state.isDurable ? { writer.write($0) } : nil)
     }

@@ -23,6 +23,7 @@ from isthmus_bridge.cached.origins import Finder, UnknownCode
 from isthmus_bridge.cached.reach import Reach
 from isthmus_bridge.cached.values import encoded
 from isthmus_bridge.runtime.imports import OWN, history, stamp
+from isthmus_bridge.shipping import built
 from isthmus_bridge.shipping.modules import MODULES
 from isthmus_bridge.shipping.sessions import tenants
 
@@ -139,7 +140,9 @@ def _shipped_data(reach: Reach) -> bytes:
     starts = tuple(f"{MODULES}/{name}/" for name in reach.modules if "." not in name)
     files = sorted(version.files.items()) if version else []
     named = reach.file_names()
-    return encoded(
+    # The same requirements may have been resolved to other versions.
+    packages = encoded(built.installed()) if tenants.current and tenants.current.packages else b""
+    return packages + encoded(
         [
             (name, file[0])
             for name, file in files

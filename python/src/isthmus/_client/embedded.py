@@ -138,15 +138,18 @@ def _is_locked(path: Path) -> bool:
     return False
 
 
-def import_path() -> str:
-    """The entries of `sys.path` that a new interpreter would not have by itself, for PYTHONPATH."""
+def import_path() -> dict[str, str]:
+    """Variables with the entries of `sys.path` that a new interpreter would not have by itself."""
     own = {sysconfig.get_path(name) for name in ("stdlib", "platstdlib", "purelib", "platlib")}
     own |= {os.path.join(path, "lib-dynload") for path in own}
     own |= {*site.getsitepackages(), site.getusersitepackages()}
     archive = f"python{sys.version_info.major}{sys.version_info.minor}.zip"
     own |= {os.path.join(prefix, sys.platlibdir, archive) for prefix in (sys.prefix, sys.base_prefix)}
-    paths = dict.fromkeys(map(os.path.abspath, sys.path))
-    return os.pathsep.join(path for path in paths if path not in own)
+    paths = list(dict.fromkeys(map(os.path.abspath, sys.path)))
+    installed = sysconfig.get_path("purelib")
+    appended = paths[paths.index(installed) :] if installed in paths else []
+    lists = {"PYTHONPATH": paths, "ISTHMUS_PATH_LAST": appended}
+    return {name: os.pathsep.join(path for path in some if path not in own) for name, some in lists.items()}
 
 
 _running_clusters: weakref.WeakSet[Cluster] = weakref.WeakSet()
@@ -187,7 +190,7 @@ class Cluster:
             command += ["--swift", os.fspath(swift)]
         for address in backends:
             command += ["--backend", address]
-        environment = os.environ | {"PYTHONPATH": import_path()}
+        environment = os.environ | import_path()
         try:
             with self.log.open("wb") as log:
                 # The child inherits the lock with the file, so the lock is released when the child ends.

@@ -59,6 +59,10 @@ def new_session(
     if shipment.env:
         # Like the initializer, the variables may change results, so they count in the keys of cached tasks.
         submitter.initializer += (sorted(shipment.env.items()),)
+    if shipment.packages:
+        from .._code.packages import digest
+
+        submitter.initializer += (digest(shipment.packages),)
     return engine, submitter
 
 

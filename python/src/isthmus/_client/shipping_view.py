@@ -6,6 +6,7 @@ import functools
 from typing import TYPE_CHECKING, Any
 
 from .._code.shipment import Shipment
+from .._engine.engine import Engine
 from ..options import TaskOptions
 from .view import View
 
@@ -24,10 +25,16 @@ class ShippingView(View):
                 how["chunksize"] = 1
             return super().map(fn, *iterables, **how)
 
+    def _follow_packages(self, engine: Engine) -> None:
+        if self._shipment.shows_progress:
+            from .._services import packages
+
+            packages.follow(engine)
+
     def _check_backend(self, options: TaskOptions) -> None:
         """Refuse here what would fail on the engine, and end the session there."""
         if options.has_engine and self._shipment.has_code:
             raise ValueError(
-                f"py_modules and working_dir work only on the workers of Isthmus: for backend="
+                f"packages, py_modules and working_dir work only on the workers of Isthmus: for backend="
                 f"{options.backend!r}, install the code on the engine and use a client without them"
             )

@@ -118,7 +118,7 @@ def _code(engine: Engine, options: TaskOptions, taken: int) -> tuple[bytes, byte
     shipped = shipment.of_engine[engine]
     if shipped.has_code and options.has_engine:
         raise ValueError(
-            "enqueue() cannot bring py_modules or working_dir to the engine of the option backend"
+            "enqueue() cannot bring packages, py_modules or working_dir to the engine of the option backend"
         )
     code, digest = shipped.for_enqueued()
     if code and taken + len(code) > limits.MESSAGE_BYTES_MAX:

@@ -86,11 +86,17 @@ def describe(
     if kind == wire.KIND_PYTHON and with_code:
         code, loss = _kept_code(engine, options, limits.MESSAGE_BYTES_MAX - size)
         if loss:
-            logging.getLogger("isthmus").warning("%s(): %s will run without %s", asked, name, loss)
+            _report_loss(engine, asked, name, loss)
         if code:
             arguments["code"] = True
             parts.append(code)
     return arguments, b"".join(records.payload(codec, part) for part in parts)
+
+
+def _report_loss(engine: Engine, asked: str, name: str, loss: str) -> None:
+    if shipment.of_engine[engine].packages:
+        raise ValueError(f"{asked}(): {name} would run without its packages and {loss}")
+    logging.getLogger("isthmus").warning("%s(): %s will run without %s", asked, name, loss)
 
 
 def _kept_code(engine: Engine, options: TaskOptions, room: int) -> tuple[bytes, str]:

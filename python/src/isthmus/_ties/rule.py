@@ -29,7 +29,7 @@ def obstacle(engine: Engine, name: str, options: TaskOptions) -> str:
         return f"{name.capitalize()} is no backend of this cluster (see the option backends)"
     # A registered task of Celery runs the code of its app.
     if ledger.ships_code and name != "celery":
-        return "py_modules and working_dir need the workers of Isthmus"
+        return "packages, py_modules and working_dir need the workers of Isthmus"
     return ""
 
 

@@ -21,7 +21,8 @@ struct SharedDefinition {
         identity.fields(options.fields)
         if function.kind == .python, let code = try session.shipment.forEnqueued() {
             guard !session.shipment.hasCode || (options.placement.backend ?? "native") == "native" else {
-                throw .invalidOptions("enqueue cannot bring files to the engine of the option backend")
+                throw .invalidOptions(
+                    "enqueue cannot bring files or packages to the engine of the option backend")
             }
             values.append(EncodedValue(.neutral, code.bytes))
             guard values.byteCount <= Limits.serviceValueBytesMax else {
