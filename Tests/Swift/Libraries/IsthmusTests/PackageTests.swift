@@ -21,13 +21,14 @@ import Testing
         no-index = true
         find-links = ["."]
         """.write(toFile: folder + "/pyproject.toml", atomically: false, encoding: .utf8)
-        let script = "#!/bin/sh\nXDG_CACHE_HOME='\(folder)' exec '\(Build.binary)' \"$@\"\n"
+        let binary = Build.binary ?? Build.repository.appending(path: ".build/release/isthmus").path
+        let script = "#!/bin/sh\nXDG_CACHE_HOME='\(folder)' exec '\(binary)' \"$@\"\n"
         try script.write(toFile: folder + "/isthmus", atomically: false, encoding: .utf8)
         try FileManager.default.setAttributes([.posixPermissions: 0o700], ofItemAtPath: folder + "/isthmus")
         let newest = try await Client.makeEmbedded(
             slots: 1, python: Build.python, binary: folder + "/isthmus", project: folder)
         let plain = try await Client(connecting: newest.address)
-        let kit = URL(filePath: #filePath + "/../../../../kit/wheels.py").standardized.path
+        let kit = Build.repository.appending(path: "Tests/kit/wheels.py").path
         let names = ["kit": kit, "folder": folder]
         _ = try await plain.submit(.python("builtins:exec"), Self.makeWheels, names, as: Int?.self).value
         let older = try await Client(connecting: newest.address, packages: ["small<2"], project: folder)
