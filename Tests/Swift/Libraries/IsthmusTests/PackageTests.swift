@@ -23,10 +23,10 @@ import Testing
         """.write(toFile: folder + "/pyproject.toml", atomically: false, encoding: .utf8)
         let binary = Build.binary ?? Build.repository.appending(path: ".build/release/isthmus").path
         let script = "#!/bin/sh\nXDG_CACHE_HOME='\(folder)' exec '\(binary)' \"$@\"\n"
-        try script.write(toFile: folder + "/isthmus", atomically: false, encoding: .utf8)
-        try FileManager.default.setAttributes([.posixPermissions: 0o700], ofItemAtPath: folder + "/isthmus")
+        try script.write(toFile: folder + "/wrapper", atomically: false, encoding: .utf8)
+        try FileManager.default.setAttributes([.posixPermissions: 0o700], ofItemAtPath: folder + "/wrapper")
         let newest = try await Client.makeEmbedded(
-            slots: 1, python: Build.python, binary: folder + "/isthmus", project: folder)
+            slots: 1, python: Build.python, binary: folder + "/wrapper", project: folder)
         let plain = try await Client(connecting: newest.address)
         let kit = Build.repository.appending(path: "Tests/kit/wheels.py").path
         let names = ["kit": kit, "folder": folder]
