@@ -54,7 +54,7 @@ final class RunningParts {
             Field(
                 "services",
                 .string(
-                    (parts.map(\.service) + [ExecutorRestarts.service, Checks.service]).joined(
+                    (parts.map(\.service) + [ExecutorRestarts.service, Checks.service, PackageEnvironments.service]).joined(
                         separator: "\n")))
         ]
     }

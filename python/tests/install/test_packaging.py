@@ -143,7 +143,7 @@ def test_each_source_gives_a_whole_wheel(repository: Path, tmp_path: Path, way: 
     assert {f"isthmus/viz/_tiles/page/{name}" for name in page | {"index.html"}} <= set(files)
     assert b"isthmus-graph = isthmus.graph._command.main:main" in files[f"{INFO}/entry_points.txt"]
     metadata = message_from_bytes(files[f"{INFO}/METADATA"])
-    extras = ["celery", "dask", "graph", "joblib", "optuna", "progress", "ray", "redis", "viz"]
+    extras = ["celery", "dask", "graph", "joblib", "optuna", "packages", "progress", "ray", "redis", "urls", "viz"]
     assert metadata.get_all("Provides-Extra") == extras
 
 

@@ -40,7 +40,7 @@ final class ServiceHosting {
         let writer = state.writer
         nodes = NodeService(expectsMore: !configuration.expected.isEmpty)
         host = ServiceHost(
-            configuration.services() + [actors, executors, nodes, checks],
+            configuration.services() + [actors, executors, nodes, checks, PackageService()],
             bytesMax: configuration.serviceBytesMax,
             problem: { $0.problem },
             write: state.isDurable ? { writer.write($0) } : nil)

@@ -99,6 +99,7 @@ extension WorkerLoop {
         reportAt = .distantFuture
         heldValues.removeAll()
         parts.endSession()
+        packages.isWatched = false
         return dropAllWaiting()
     }
 
@@ -214,6 +215,7 @@ extension WorkerLoop {
             }
             return
         }
+        if message.service == PackageEnvironments.service { return packages.isWatched = true }
         guard message.service == ExecutorRestarts.service else { return parts.take(message) }
         let answer = try restarts.take(message, processes, &core, now: now, into: &actions)
         connector?.link.write(answer)
@@ -267,6 +269,7 @@ extension WorkerLoop {
                 concurrency: assignment.concurrency, isActor: assignment.mode == .actorHost)
         }
         let payload = AttemptPayload(frame: frame, record: record, function: function, values: values)
+        if packages.isInUse, packages.holds(&order, payload, self) { return }
         if try !waitForStore(order, payload) { admit(order, payload) }
     }
 
@@ -308,6 +311,7 @@ extension WorkerLoop {
         if keptDefinitions.wasExpected(setup, of: session) { return }
         definitions.addSetup(calling: function, session: session)
         keptDefinitions.keep(setup, setupOf: session)
+        try packages.take(setup: record, of: frame, session: SessionID(id), self)
     }
 
     /// Reads the session at the start of a record, and the function if the body is long enough.
@@ -352,6 +356,7 @@ extension WorkerLoop {
                 core.absorb(.functionRemoved(row), now: now, into: &actions)
             case .sessionGone(let row):
                 keptDefinitions.dropSession(row)
+                packages.sessionGone(row, now: now)
             }
         }
         removals.removeAll(keepingCapacity: true)
