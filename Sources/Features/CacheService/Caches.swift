@@ -30,6 +30,7 @@ final class Caches: HostedService {
     private var sessions: [NodeID: SessionID] = [:]
     private var workerChanges: UInt64?
     private var startsUntil = Instant.origin
+    private var awaitedWorkers = false
     private var opening: [Opening] = []
     private(set) var wakeUp = Microseconds.max
 
@@ -82,6 +83,9 @@ final class Caches: HostedService {
     func decide(_ host: ServiceHost) {
         guard !master.maps.isEmpty || !opening.isEmpty || !woken.isEmpty else { return wakeUp = .max }
         if workerChanges != host.workerChanges { followWorkers(host) }
+        // Once more at the end of the wait, because the node of the last worker has yet to renew.
+        if host.awaitsWorkers || awaitedWorkers { master.absorb(.workersAwaited, now: host.instant) }
+        awaitedWorkers = host.awaitsWorkers
         let isStarting = !opening.isEmpty && host.instant < startsUntil && woken.values.contains(nil)
         let opened = isStarting ? [] : openCaches(host)
         var actions: [MasterAction] = []

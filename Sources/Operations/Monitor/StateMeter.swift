@@ -68,6 +68,7 @@ private final class MeteredStore: CommitStore {
     var storedBytes: Int? { store.storedBytes }
 
     func replace(with snapshot: [[UInt8]]) { store.replace(with: snapshot) }
+    func note(_ audience: Audience) { store.note(audience) }
     func close() { store.close() }
 
     func append(_ commit: [UInt8]) {

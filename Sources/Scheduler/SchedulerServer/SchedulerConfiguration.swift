@@ -24,6 +24,8 @@ package struct SchedulerConfiguration: Sendable {
     package var clientLeaseMax = Limits.clientLeaseMax
     package var workerLease = Limits.workerLease
     package var heartbeat = Limits.heartbeatInterval
+    /// The longest silence that is put down to an outage of the network; nil for the default.
+    package var outageMax: Interval?
     /// How many functions are removed before the number of the first one is used again.
     package var functionsRemovedMin = Limits.endedTasksKeptMax
     /// So many refinements and labels stay although nothing uses them. A removal looks at all tasks.

@@ -169,6 +169,7 @@ package struct SchedulerLoop: ~Copyable {
         takeStateEvents()
         guard leadership.offered == nil else { return }
         while let event = acceptor.next(now: now) { take(event) }
+        Outages.follow(in: &self)
         guard isLeader else { return endTurnOfStandby() }
         deliverDeferred()
         if mayHaveRequests { takeRequests() }

@@ -181,6 +181,7 @@ package final class SchedulerService: Service {
         acceptor.clientLease = configuration.clientLease
         acceptor.clientLeaseMax = max(configuration.clientLease, configuration.clientLeaseMax)
         acceptor.workerLease = configuration.workerLease
+        acceptor.outageMax = configuration.outageMax
         acceptor.heartbeat = configuration.heartbeat
         if let leaderLease {
             // Peers look for another leader after a lease of silence.

@@ -27,6 +27,8 @@ package final class ServiceHost {
     /// The scheduler keeps these up to date: the time, and the slots of all workers.
     package var now: Microseconds = 0
     package var slots = 0
+    /// Whether a new leader still waits for workers of the previous one.
+    package var awaitsWorkers = false
     /// The same moment as `now`, by a clock that never jumps.
     package var instant = Instant.origin
     /// The workers that have parts of services, with the names of these, and how often that has changed.

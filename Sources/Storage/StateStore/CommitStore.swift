@@ -61,6 +61,9 @@ package protocol CommitStore: AnyObject {
     /// reader gets all old ones or all new ones. Later commits follow them. `written` does not count them.
     func replace(with snapshot: [[UInt8]])
 
+    /// Tells a store with a lease whom this scheduler hears, in each turn. See `Succession`.
+    func note(_ audience: Audience)
+
     /// Stores what was appended, if that is possible within a few seconds, and gives up the lead, so that a
     /// standby need not wait for the end of the lease.
     func close()
@@ -68,4 +71,6 @@ package protocol CommitStore: AnyObject {
 
 extension CommitStore {
     package var storedBytes: Int? { nil }
+
+    package func note(_ audience: Audience) {}
 }

@@ -79,6 +79,8 @@ package struct Session: ~Copyable {
 
     var lastSent: Instant
     package internal(set) var lastHeard: Instant
+    /// Accepting side: see `OutageWatch`.
+    var sparedUntil = Instant.origin
 
     /// - Parameter epoch: Connecting side: the latest epoch that it has seen, or 0. Accepting side: its own
     ///   epoch.
@@ -169,7 +171,8 @@ package struct Session: ~Copyable {
 
     /// When the lease of the peer expires, unless it is heard from before.
     package var leaseEnd: Instant {
-        policy.isPatient && phase == .established ? .distantFuture : lastHeard + policy.lease
+        policy.isPatient && phase == .established
+            ? .distantFuture : max(lastHeard + policy.lease, sparedUntil)
     }
     package var isEstablished: Bool { phase == .established }
     package var hasEnded: Bool { phase == .ended }

@@ -54,6 +54,8 @@ package struct WorkerConfiguration: Sendable {
     package var waitingMax: Int
     /// How long attempts continue to run while the scheduler cannot be reached; nil for no limit.
     package var giveUpAfter: Interval?
+    /// Whether they run for longer if the scheduler says that it keeps them for longer.
+    package var waitsOutOutages = false
     package var objects = StoreSettings.unbounded
     package var memoryPause = MemoryPause.usual
     package var transfers = TransferAddress.automatic

@@ -12,6 +12,8 @@ package enum MasterEvent: Sendable {
     case cacheDropped(name: String)
     /// The stored maps are complete, and their nodes are given time to return.
     case leadTaken
+    /// The scheduler still waits for workers, so the nodes that have not returned get more time.
+    case workersAwaited
     case renewed(Renewal)
     /// The session of its worker has ended. It may return before its lease ends.
     case disconnected(NodeID)
@@ -80,6 +82,10 @@ package struct CacheMaster: Sendable {
         case .leadTaken:
             let named = Set(maps.flatMap(\.shards).flatMap { $0.members + $0.learners })
             nodes = named.sorted().map { Node(id: $0, leaseEnd: now + Limits.cacheReturnTime) }
+        case .workersAwaited:
+            for index in nodes.indices where nodes[index].renewal == nil {
+                nodes[index].leaseEnd = max(nodes[index].leaseEnd, now + Limits.cacheLease * 2)
+            }
         case .renewed(let renewal): take(renewal, now: now)
         case .disconnected(let id):
             guard let index = nodes.firstIndex(where: { $0.id == id }) else { return }

@@ -129,7 +129,7 @@ public final class Client: Sendable {
     ///     still available in `RemoteTask.output`.
     ///   - reconnectTimeout: how long to try to reach a lost scheduler before unfinished tasks end with
     ///     `IsthmusError.sessionLost`, which says what is known about each task; nil: no limit. The default
-    ///     is 60 seconds, or 180 if the client is durable.
+    ///     is 60 seconds, or 180 if the client is durable; on another machine, at least `--outage-max`.
     ///   - lease: how long the scheduler keeps this client's tasks while the client is silent or
     ///     disconnected; nil: the scheduler's default, which is 60 seconds. Over `ipc`, only a lost
     ///     connection counts, not silence, and the default is 15 seconds.

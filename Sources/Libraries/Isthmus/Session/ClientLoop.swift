@@ -239,7 +239,9 @@ final class ClientLoop {
     private var address: String { settings.address }
 
     /// How long to try to reach a lost scheduler; nil: no limit.
-    private var reconnectTimeout: Interval? { settings.patience(isDurable: log != nil) }
+    private var reconnectTimeout: Interval? {
+        settings.patience(isDurable: log != nil, outageMax: connector.outageMax)
+    }
 
     /// Closing waits for the confirmations of services, and until the tasks of a detached client are
     /// accepted.

@@ -54,9 +54,9 @@ struct ClientSettings: Sendable {
     var hasBatch: Bool { !name.isEmpty && purpose != .tasks }
 
     /// How long to try to reach a lost scheduler; nil: no limit.
-    func patience(isDurable: Bool) -> Interval? {
+    func patience(isDurable: Bool, outageMax: Interval) -> Interval? {
         guard reconnectTimeout == Client.unsetTimeout else { return reconnectTimeout.map(milliseconds) }
-        return isDurable ? Limits.returnTimeMax : Limits.clientLease
+        return max(isDurable ? Limits.returnTimeMax : Limits.clientLease, outageMax)
     }
 
     func configuration() throws(IsthmusError) -> ConnectorConfiguration {

@@ -81,6 +81,14 @@ package struct SchedulerOptions: ParsableArguments {
         transform: Seconds.clientLease)
     var clientLeaseMax: Interval?
 
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp(
+            "How long peers on other machines may be silent while the scheduler hears none of them, or no "
+                + "worker at all. With 0, only their leases count. Default: 180s.", valueName: "duration"),
+        transform: { try Seconds.parse($0, least: 0, most: 1e6) })
+    var outageMax: Interval?
+
     package init() {}
 
     package func validate() throws {
@@ -179,6 +187,7 @@ package struct SchedulerOptions: ParsableArguments {
         configuration.expected = expect.map(\.offer)
         if let clientLease { configuration.clientLease = clientLease }
         if let clientLeaseMax { configuration.clientLeaseMax = clientLeaseMax }
+        configuration.outageMax = outageMax
         if let unservableGrace {
             configuration.unservableGrace = unservableGrace.interval
         } else if !expect.isEmpty || inproc != nil && listen.isEmpty {

@@ -104,7 +104,8 @@ package struct WorkerOptions: ParsableArguments {
         parsing: .unconditional,
         help: ArgumentHelp(
             "How long running tasks go on while the scheduler cannot be reached: a duration, or never. "
-                + "Default: 60s.", valueName: "duration"),
+                + "Default: the scheduler's --outage-max, and at least 60s.",
+            valueName: "duration"),
         transform: Grace.parse)
     var giveUpAfter: Grace?
 
@@ -230,6 +231,7 @@ package struct WorkerOptions: ParsableArguments {
         if let drainTimeout { configuration.drainTimeout = drainTimeout }
         if let waitingMax { configuration.waitingMax = waitingMax }
         if let giveUpAfter { configuration.giveUpAfter = giveUpAfter.interval }
+        configuration.waitsOutOutages = giveUpAfter == nil
         for word in labels {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             configuration.labels[String(parts[0])] = String(parts[1])

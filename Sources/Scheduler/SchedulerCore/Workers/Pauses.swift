@@ -17,6 +17,8 @@ package struct PauseReasons: OptionSet, Hashable, Sendable, BitwiseCopyable {
     package static let shortOfMemory = PauseReasons(rawValue: 1 << 0)
     /// Other nodes cannot reach it.
     package static let suspected = PauseReasons(rawValue: 1 << 1)
+    /// It is kept beyond its lease, because the network may be down.
+    package static let silent = PauseReasons(rawValue: 1 << 2)
 }
 
 package enum PauseEvent: Sendable, BitwiseCopyable {

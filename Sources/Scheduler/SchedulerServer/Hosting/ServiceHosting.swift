@@ -117,6 +117,7 @@ extension SchedulerLoop {
         if hosting.workers != peers.workerCount {
             (hosting.workers, host.slots) = (peers.workerCount, core.status().slots)
         }
+        host.awaitsWorkers = !returning.awaitedWorkers.isEmpty
         checkAttempts(host)
         while let lease = hosting.leases.last, lease.end <= now {
             hosting.leases.removeLast()

@@ -40,6 +40,7 @@ extension SchedulerLoop {
     mutating func awaitWorkers() {
         returning.awaitedWorkers = returning.recordedWorkers
         if !returning.awaitedWorkers.isEmpty { returning.workersDue = now + configuration.workerLease }
+        Outages.awaitFormerWorkers(in: &self)
     }
 
     /// Engines keep no work for a new scheduler. A worker in this process ends with it, but outlives a leader
@@ -61,6 +62,7 @@ extension SchedulerLoop {
     mutating func stopAwaiting(_ worker: WorkerPeer) {
         guard let token = worker.processToken, returning.awaitedWorkers.remove(token) != nil else { return }
         returning.isAnyWorkerBack = true
+        Outages.noteReturn(of: token, in: &self)
         if returning.awaitedWorkers.isEmpty { returning.workersDue = now }
     }
 

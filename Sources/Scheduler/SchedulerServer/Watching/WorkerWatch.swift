@@ -17,6 +17,7 @@ struct WorkerWatch {
     /// Process tokens. They also apply to workers that join later.
     fileprivate var suspects: Set<UInt64> = []
     var output = LiveOutput()
+    var outages = Outages()
 
     static func take(report fields: [Field], of worker: WorkerPeer, in loop: inout SchedulerLoop)
         throws(WireError)
@@ -40,7 +41,7 @@ struct WorkerWatch {
         set(.suspected, to: loop.watch.suspects.contains(token), of: worker, in: &loop)
     }
 
-    private static func set(
+    static func set(
         _ reason: PauseReasons, to holds: Bool, of worker: WorkerPeer, in loop: inout SchedulerLoop
     ) {
         guard !worker.isDraining, loop.core.pauses(of: worker.handle).contains(reason) != holds else {
@@ -58,7 +59,7 @@ extension PauseReasons {
     /// As in listings.
     package var texts: [String] {
         (contains(.shortOfMemory) ? ["short of memory"] : [])
-            + (contains(.suspected) ? ["suspected by gossip"] : [])
+            + (contains(.suspected) ? ["suspected by gossip"] : []) + (contains(.silent) ? ["silent"] : [])
     }
 
     /// For a task that `workers` could run. These are the reasons of the first paused one.

@@ -1,3 +1,4 @@
+internal import SessionCore
 import TaskModel
 internal import Wire
 
@@ -16,11 +17,15 @@ final class AcceptedSession {
     var grantedFields: [Field] = []
     /// Whether the server was notified of the session, so that it must also be notified of its end.
     var isAnnounced = false
+    var hearing = Hearing(isWorker: false, machine: nil)
+    /// Only a worker has one.
+    let processToken: UInt64?
 
     init(_ handle: TransportHandle, _ link: OutgoingLink, hello: Handshake, keyName: String?, route: Route) {
         self.handle = handle
         self.link = link
         role = hello.role
+        processToken = hello.fields["life"]?.unsigned
         self.keyName = keyName
         versions = hello.lowestVersion...max(hello.lowestVersion, hello.highestVersion)
         self.route = route

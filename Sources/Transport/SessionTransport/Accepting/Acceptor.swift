@@ -19,6 +19,7 @@ package final class Acceptor {
     var sender = FrameSender()
     var actions: [SessionAction] = []
     var tally = AcceptorCounters()
+    package internal(set) var reception = Reception()
 
     private var authenticator: Authenticator?
     private var poller: Poller
@@ -188,6 +189,7 @@ package final class Acceptor {
     /// Sends what was written, and ends all sessions without a goodbye and without events. Their peers, and
     /// all that come until `lead`, are told to look for the leader elsewhere.
     package func standBy(now: Instant) {
+        if !isStandby { rememberWorkers(now) }
         isStandby = true
         for place in table.places {
             guard let entry = table.at(place) else { continue }
@@ -233,10 +235,12 @@ package final class Acceptor {
     }
 
     private func scan(_ now: Instant) {
-        scanDue = .distantFuture
+        if now >= reception.reviewDue { reviewSilence(now) }
+        scanDue = reception.reviewDue
         for place in table.places {
             guard let entry = table.at(place) else { continue }
             if entry.link.session.wakeUp <= now {
+                if entry.link.session.leaseEnd <= now { reviewSilence(now) }
                 if entry.link.session.leaseEnd <= now && now < graceUntil {
                     scanDue = min(scanDue, graceUntil)
                     continue

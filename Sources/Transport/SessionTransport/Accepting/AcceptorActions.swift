@@ -60,7 +60,7 @@ extension Acceptor {
         let session = entry.link.session.id
         let policy = entry.link.session.policy
         let fields =
-            entry.grantedFields + [
+            entry.grantedFields + outageFields(for: entry) + [
                 Field("heartbeat_ms", .unsigned(UInt64(policy.heartbeat.nanoseconds / 1_000_000))),
                 Field("lease_ms", .unsigned(UInt64(policy.lease.nanoseconds / 1_000_000))),
                 Field("resumed", .flag(resumed)),

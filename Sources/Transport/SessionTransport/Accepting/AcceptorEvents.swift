@@ -14,6 +14,8 @@ package struct AcceptorConfiguration: Sendable {
     /// The lease of a client on `ipc`, which starts when its connection is lost.
     package var detachedClientLease = Limits.detachedClientLease
     package var workerLease = Limits.workerLease
+    /// The bound of `OutageWatch`; nil for the default.
+    package var outageMax: Interval?
     package var heartbeat = Limits.heartbeatInterval
     package var sessionsMax = Limits.sessionsMax
     /// How long a connection may take to send the hello of its session.

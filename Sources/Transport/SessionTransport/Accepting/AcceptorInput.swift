@@ -28,7 +28,8 @@ extension Acceptor {
         tally.framesReceived += 1
         do {
             if raw.isHandshake {
-                greeted(try raw.handshake(), user: raw.frame.property("User-Id"), route, now)
+                let address = listeners[route.listener].isKeyed ? raw.frame.property("Peer-Address") : nil
+                greeted(try raw.handshake(), user: raw.frame.property("User-Id"), at: address, route, now)
                 return nil
             }
             let header = try raw.header()
@@ -36,6 +37,7 @@ extension Acceptor {
                 answerUnknownSession(header, route)
                 return nil
             }
+            reception.hear(machine: entry.hearing.machine, now)
             if header.kind == .piece {
                 turn.copied(bytes: try entry.pieces.add(raw))
             } else {
@@ -83,7 +85,9 @@ extension Acceptor {
 
     // MARK: Hello
 
-    private func greeted(_ hello: Handshake, user: String?, _ route: Route, _ now: Instant) {
+    private func greeted(
+        _ hello: Handshake, user: String?, at address: String?, _ route: Route, _ now: Instant
+    ) {
         guard hello.kind == .hello, hello.role != .scheduler else {
             return malformed("a scheduler does not take a \(hello.kind) of a \(hello.role)", route, now)
         }
@@ -96,6 +100,7 @@ extension Acceptor {
                 message: "a key for the role \(role) is not good for the role \(hello.role)",
                 session: hello.session, to: route)
         }
+        let hearing = hear(hello, from: address, now)
         if isStandby { return refuseUnknown(hello.session, route) }
         let event = SessionEvent.helloReceived(
             epoch: hello.epoch, received: hello.received, lowest: hello.lowestVersion,
@@ -117,6 +122,7 @@ extension Acceptor {
             exemptFromStallTimeout(entry)
         } else {
             open(hello, event, keyName: key?.name, route, now)
+            if let entry = table[hello.session] { entry.hearing = hearing }
         }
     }
 

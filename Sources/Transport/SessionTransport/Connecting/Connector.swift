@@ -102,6 +102,11 @@ package final class Connector {
 
     package var session: SessionID { link.session.id }
 
+    /// For how long the scheduler may keep the session through an outage of the network.
+    package var outageMax: Interval {
+        .milliseconds(Int64(clamping: welcome.fields["outage_ms"]?.unsigned ?? 0))
+    }
+
     /// The address that is in use, or is tried next.
     package var address: Address { configuration.addresses[place] }
 

@@ -46,7 +46,7 @@ extension WorkerLoop {
             metadata: ["attempts": "\(core.attemptCount)"])
         let unstarted = endSession()
         keptDefinitions.expectSetupsAgain()
-        if let time = configuration.giveUpAfter { giveUpAt = min(giveUpAt, now + time) }
+        planToGiveUp()
         connector.restart(
             session: SessionID(randomUInt64()), fields: helloFields() + [Field("resumes", .flag(true))],
             now: now)

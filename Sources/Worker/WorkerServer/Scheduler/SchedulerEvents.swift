@@ -30,7 +30,7 @@ extension WorkerLoop {
             case .interrupted:
                 logger.warning("the connection to the scheduler is gone; what runs goes on")
                 isWelcome = false
-                if let time = configuration.giveUpAfter { giveUpAt = min(giveUpAt, now + time) }
+                planToGiveUp()
             case .unblocked:
                 break
             case .refused(let refusal):
@@ -100,6 +100,12 @@ extension WorkerLoop {
         heldValues.removeAll()
         parts.endSession()
         return dropAllWaiting()
+    }
+
+    func planToGiveUp() {
+        guard var time = configuration.giveUpAfter else { return }
+        if configuration.waitsOutOutages, let connector { time = max(time, connector.outageMax) }
+        giveUpAt = min(giveUpAt, now + time)
     }
 
     /// Stops all attempts after the scheduler was unreachable for too long, because nobody needs them any

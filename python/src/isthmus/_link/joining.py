@@ -113,6 +113,7 @@ class Joining(Ending):
             *{*ledger.engines, *ledger.backends.values(), *str(fields.get("engines", "")).split()}
         ]
         self.outbox.forgets_options = "forgets_options" in fields
+        self.outage.expect_return(number(fields, "outage_ms", 0) / 1_000)
         if "durability" in fields and not self.welcomed:
             self.durability = str(fields["durability"])
             self.history = History(ledger, number(fields, "incarnation", 0))

@@ -30,10 +30,10 @@ class Outage:
         self._looked = 0.0
         self._is_known = False
 
-    def expect_return(self) -> None:
-        """The session is durable, so it is worth waiting for a machine to restart."""
+    def expect_return(self, seconds: float = limits.RETURN_SECONDS) -> None:
+        """The session may survive for so long: a restart if it is durable, or an outage of the network."""
         if self._is_default:
-            self.timeout = limits.RETURN_SECONDS
+            self.timeout = max(self.timeout or 0, seconds)
 
     def over(self, address: str) -> None:
         """The scheduler has answered."""
