@@ -20,6 +20,7 @@ final class Leadership {
     /// The bases of snapshots, oldest first, and when the log before them may be removed.
     var bases: [(parts: Int64, due: Instant)]
     var trimmable: Int64 = 0
+    var succession = Succession(now: MonotonicClock.now)
 
     /// Reads the reply of the script `acquire`.
     init?(_ answer: Answer, parts: Int64, scripts: Scripts) {
@@ -137,7 +138,13 @@ extension Engine {
         // If the connection is dead, this timeout leaves time to renew on another one.
         renewals.send([request], timeout: lease.renewalPeriod * 2) { result in
             do throws(Fault) {
-                if let reason = try Answer(result.get()[0]).dismissal { return self.resign(reason) }
+                let answer = try Answer(result.get()[0])
+                if let reason = answer.dismissal { return self.resign(reason) }
+                if let reach = answer.number(0).flatMap(Reach.init), let heir = answer.text(1),
+                    term.succession.givesWay(to: reach, self.mailbox.audience, lease: self.settings.lease)
+                {
+                    return self.resign("peers reach a standby, but not this scheduler", to: heir)
+                }
                 self.lease.renewed(askedAt: askedAt, now: MonotonicClock.now)
                 if let end = self.lease.end { self.mailbox.extendLease(until: end) }
                 self.note(nil, on: .lease)

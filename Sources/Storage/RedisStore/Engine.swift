@@ -36,6 +36,8 @@ final class Engine {
     private var follower = Follower()
     private var highestEpoch: Int64 = 0
     private var isAcquiring = false
+    /// Up to when the leader was told that peers ask this standby.
+    private var offeredAt = Instant.origin
     private var hasWorked = false
     private var hasStopped = false
     private var timers: [Scheduled<Void>?] = [nil, nil]
@@ -79,6 +81,7 @@ final class Engine {
             let now = MonotonicClock.now
             self.lease.observed(remaining: progress.remaining, now: now)
             if case .wait(let free) = self.lease.step(now: now) {
+                if self.offerToLead(now) { return }
                 self.after(min(free - now, Limits.redisFollowPeriod), on: .data, self.follow)
             } else if self.mailbox.isReadyToLead {
                 self.acquire()
@@ -86,6 +89,17 @@ final class Engine {
                 self.after(Limits.redisFollowPeriod, on: .data, self.follow)
             }
         }
+    }
+
+    /// Tells the leader that peers have asked here, and then goes on reading. False if none has.
+    private func offerToLead(_ now: Instant) -> Bool {
+        let audience = mailbox.audience
+        guard now >= offeredAt + lease.renewalPeriod, let reach = audience.reach(since: offeredAt) else {
+            return false
+        }
+        offeredAt = audience.asOf
+        ask(scripts.offer(holder: holder, reach: reach.rawValue)) { _ throws(Fault) in self.follow() }
+        return true
     }
 
     private func acquire() {
@@ -120,7 +134,8 @@ final class Engine {
     }
 
     /// Stops leading and becomes a standby.
-    func resign(_ reason: String) {
+    /// - Parameter heir: the only standby that may take the lease, for the time of one.
+    func resign(_ reason: String, to heir: String? = nil) {
         guard let old = leadership.take() else { return }
         mailbox.depose(reason)
         lease.resigned()
@@ -128,13 +143,18 @@ final class Engine {
         data.abandon()
         note(nil, on: .lease)
         let isLast = closing != nil
+        let term = old.writer.term
+        let request =
+            heir.map { scripts.pass(term: term, to: $0, lease: settings.lease) }
+            ?? scripts.release(term: term)
         // Redis may still count the lease. If this fails, standbys only wait longer.
-        renewals.send([scripts.release(term: old.writer.term)], timeout: Limits.redisReleaseTimeout) { _ in
-            if isLast { self.stop() }
+        renewals.send([request], timeout: Limits.redisReleaseTimeout) { _ in
+            if isLast { self.stop() } else if heir != nil, !self.hasStopped { self.follow() }
         }
         // A scheduler that was never told that it leads keeps what it has read.
         if old.isAnnounced { follower = Follower() }
-        if !isLast { follow() }
+        // Until the lease is passed on, this scheduler could take it again as its own.
+        if !isLast, heir == nil { follow() }
     }
 
     // MARK: Timers and trouble

@@ -39,6 +39,7 @@ final class Mailbox: Sendable {
         var hasFailed = false
         /// When the scheduler was woken to show that it runs, until it has called `next`.
         var probedAt: Instant?
+        var audience = Audience()
     }
 
     static let leaseEnded = "the lease has ended before Redis renewed it"
@@ -121,6 +122,8 @@ final class Mailbox: Sendable {
         }
     }
 
+    func note(_ audience: Audience) { state.withLock { $0.audience = audience } }
+
     /// Only a leader counts.
     var storedBytes: Int? {
         state.withLock { $0.schedulerLeads ? $0.growth.logBytes + $0.growth.snapshotBytes : nil }
@@ -128,6 +131,7 @@ final class Mailbox: Sendable {
 
     // MARK: The store's thread
 
+    var audience: Audience { state.withLock { $0.audience } }
     var unreadBytes: Int { state.withLock { $0.unreadBytes } }
     var takesOrders: Bool { state.withLock { $0.takesOrders } }
 

@@ -80,6 +80,8 @@ package final class RedisStateStore: CommitStore {
         if mailbox?.replace(with: snapshot) == true { wakeEngine() }
     }
 
+    package func note(_ audience: Audience) { mailbox?.note(audience) }
+
     package func close() {
         guard !isClosed else { return }
         isClosed = true

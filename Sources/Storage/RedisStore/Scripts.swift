@@ -149,10 +149,14 @@ package struct Scripts {
             if field:sub(1, 5) == 'last:' and number(field) < keep then redis.call('HDEL', meta, field) end
           end
         end
-        return {'ok'}
+        local reach, heir = number('reach'), text('heir')
+        if heir == '' then return {'ok'} end
+        redis.call('HDEL', meta, 'reach', 'heir')
+        return {'ok', reach, heir}
         """
 
     /// Renews the lease if the log has `confirmed` parts, and removes replaced parts before `trimmable`.
+    /// After `ok` follow the reach and the name of the best `offer` since the last renewal, if any.
     package func renew(
         term: String, holder: String, milliseconds: Int64, confirmed: Int64, trimmable: Int64
     ) -> Command {
@@ -226,4 +230,29 @@ package struct Scripts {
 
     /// Ends the term and frees the lease.
     package func release(term: String) -> Command { call(Self.release, term) }
+
+    private static let offer = """
+        \(opening)
+        if text('term') ~= '' and tonumber(ARGV[2]) >= number('reach') then
+          redis.call('HSET', meta, 'heir', ARGV[1], 'reach', ARGV[2])
+        end
+        return {'ok'}
+        """
+
+    /// Tells the leader that peers ask this standby. See `Succession`.
+    func offer(holder: String, reach: Int64) -> Command { call(Self.offer, holder, "\(reach)") }
+
+    private static let pass = """
+        \(fenced)
+        redis.call('UNLINK', draft)
+        redis.call('HDEL', meta, 'term')
+        redis.call('SET', lease, ARGV[2], 'PX', ARGV[3])
+        hold(ARGV[2], ARGV[3])
+        return {'ok'}
+        """
+
+    /// Ends the term, and keeps the lease for one standby: the others may be cut off as well.
+    func pass(term: String, to heir: String, lease: Interval) -> Command {
+        call(Self.pass, term, heir, "\(lease.wholeMilliseconds)")
+    }
 }
