@@ -85,6 +85,7 @@ nav:
       - deploy/durable-state.md
       - deploy/engines.md
       - deploy/scaling.md
+      - deploy/outages.md
       - deploy/membership.md
       - deploy/files.md
       - deploy/monitoring.md

@@ -125,7 +125,7 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         reconnect_timeout: seconds without a connection to the scheduler after which unfinished tasks end with
             `SessionLost`, which says what is known about each task. Until then, the client tries to reconnect
             and logs one warning (logger `isthmus`). After a successful reconnect, all tasks continue. None
-            means no limit. Default: 60, and 180 for a durable session.
+            means no limit. Default: 60, and 180 for a durable session or a scheduler on another machine.
         lease: seconds for which the scheduler keeps this client's tasks while the client is silent (a stopped
             process, a sleeping laptop) or disconnected. Default: the scheduler's setting, 60. On the
             scheduler's own machine, the time starts when the connection ends, so a stopped client loses
