@@ -112,8 +112,3 @@ package struct OutageWatch: Sendable {
         peer.sparedUntil = min(max(peer.sparedUntil, end), peer.lastHeard + bound)
     }
 }
-
-extension Session {
-    /// Accepting side: the lease does not expire before this time.
-    package mutating func spare(until end: Instant) { sparedUntil = end }
-}

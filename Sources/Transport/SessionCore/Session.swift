@@ -106,6 +106,7 @@ package struct Session: ~Copyable {
         case .opened: open(now)
         case .connectionLost: loseConnection(now, &actions)
         case .peerProcessEnded: policy.lease = .zero
+        case .spared(let end): sparedUntil = end
         case .helloReceived(let epoch, let received, let lowest, let highest):
             hello(epoch, received, lowest, highest, now, &actions)
         case .granted: grant(now, &actions)

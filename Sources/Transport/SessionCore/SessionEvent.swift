@@ -9,6 +9,8 @@ package enum SessionEvent: Hashable, Sendable, BitwiseCopyable {
     case connectionLost
     /// Accepting side: the process of the peer has ended. It cannot reconnect, so its lease is over.
     case peerProcessEnded
+    /// Accepting side: the network may be down, so the lease does not expire before this time.
+    case spared(until: Instant)
     /// Accepting side: a hello for this session arrived, with these fields.
     case helloReceived(epoch: Epoch, received: UInt64, lowest: UInt16, highest: UInt16)
     /// Accepting side: the owner accepts the session, in answer to `ask`.

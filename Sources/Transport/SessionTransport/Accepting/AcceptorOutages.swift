@@ -72,7 +72,7 @@ extension Acceptor {
         watch.review(&peers, now: now)
         for (entry, peer) in zip(entries, peers) {
             entry.hearing = peer
-            entry.link.session.spare(until: peer.sparedUntil)
+            entry.link.session.absorb(.spared(until: peer.sparedUntil), now: now, into: &actions)
         }
         reception.overdue = Set(entries.filter(\.hearing.isOverdue).map(\.handle))
         reception.reviewedAt = now
