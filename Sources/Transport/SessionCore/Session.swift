@@ -79,6 +79,8 @@ package struct Session: ~Copyable {
 
     var lastSent: Instant
     package internal(set) var lastHeard: Instant
+    /// Accepting side: see `OutageWatch`.
+    var sparedUntil = Instant.origin
 
     /// - Parameter epoch: Connecting side: the latest epoch that it has seen, or 0. Accepting side: its own
     ///   epoch.
@@ -104,6 +106,7 @@ package struct Session: ~Copyable {
         case .opened: open(now)
         case .connectionLost: loseConnection(now, &actions)
         case .peerProcessEnded: policy.lease = .zero
+        case .spared(let end): sparedUntil = end
         case .helloReceived(let epoch, let received, let lowest, let highest):
             hello(epoch, received, lowest, highest, now, &actions)
         case .granted: grant(now, &actions)
@@ -169,7 +172,8 @@ package struct Session: ~Copyable {
 
     /// When the lease of the peer expires, unless it is heard from before.
     package var leaseEnd: Instant {
-        policy.isPatient && phase == .established ? .distantFuture : lastHeard + policy.lease
+        policy.isPatient && phase == .established
+            ? .distantFuture : max(lastHeard + policy.lease, sparedUntil)
     }
     package var isEstablished: Bool { phase == .established }
     package var hasEnded: Bool { phase == .ended }

@@ -104,7 +104,8 @@ package struct WorkerOptions: ParsableArguments {
         parsing: .unconditional,
         help: ArgumentHelp(
             "How long running tasks go on while the scheduler cannot be reached: a duration, or never. "
-                + "Default: 60s.", valueName: "duration"),
+                + "Default: the scheduler's --outage-max, and at least 60s.",
+            valueName: "duration"),
         transform: Grace.parse)
     var giveUpAfter: Grace?
 
@@ -251,6 +252,7 @@ package struct WorkerOptions: ParsableArguments {
         if let waitingMax { configuration.waitingMax = waitingMax }
         if let giveUpAfter { configuration.giveUpAfter = giveUpAfter.interval }
         configuration.gangPorts = try gangPorts ?? StoreOptions.variable(GangPorts.variable, GangPorts.parse)
+        configuration.waitsOutOutages = giveUpAfter == nil
         for word in labels {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             configuration.labels[String(parts[0])] = String(parts[1])

@@ -57,7 +57,7 @@ def new_session(
     submitter = Submitter(engine)
     if forward_output:
         engine.when_closed(engine.forward_output())
-    if getattr(shipment, "packages", None):
+    if shipment.packages:
         _with_packages.add(engine)
     shipment.begin(engine)
     engine.ledger.ships_code = shipment.has_code
