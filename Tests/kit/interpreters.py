@@ -22,9 +22,14 @@ def _find() -> tuple[dict[str, Path], list[str]]:
 
 
 PYTHONS, _MISSING = _find()
+#: `make test` has the oldest, the newest, and the system's, which is linked in another way.
+_QUICK = {*list(PYTHONS)[:1], *list(PYTHONS)[-1:], "system", *os.getenv("ISTHMUS_PYTHONS", "").split(":")}
 #: The parameters of a test that runs with each Python. A missing one is among them, so that it is listed.
 EACH_PYTHON = [
-    *(pytest.param(python, id=name) for name, python in PYTHONS.items()),
+    *(
+        pytest.param(python, id=name, marks=() if name in _QUICK else pytest.mark.long)
+        for name, python in PYTHONS.items()
+    ),
     *(pytest.param(None, id=need, marks=pytest.mark.needs(need)) for need in _MISSING),
 ]
 #: The oldest and the newest release. The oldest does not work with Python 3.14.

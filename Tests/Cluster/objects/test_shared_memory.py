@@ -14,6 +14,7 @@ from typing import Any
 
 import numpy as np
 import pandas as pd
+import pytest
 from kit.cluster import Cluster, children_of, eventually, resident_bytes
 
 from isthmus import Client
@@ -103,6 +104,7 @@ def test_nothing_grows_and_everything_is_freed(cluster: Cluster) -> None:
     eventually(lambda: not any(map(segments, processes)), "the segment is freed")
 
 
+@pytest.mark.long
 def test_nothing_grows_while_each_task_has_its_own_large_argument_and_result(cluster: Cluster) -> None:
     scheduler, worker = cluster.scheduler(), cluster.worker()
     client = cluster.client()

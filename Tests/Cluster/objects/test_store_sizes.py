@@ -43,6 +43,7 @@ def test_a_result_that_is_too_large_is_made_again_at_a_larger_store(cluster: Clu
     assert runs(log) == [1, 2, 2]
 
 
+@pytest.mark.long
 def test_a_value_whose_size_needs_more_than_32_bits(cluster: Cluster) -> None:
     count = (1 << 32) + 5
     places = [0, 1 << 31, 1 << 32, count - 1]

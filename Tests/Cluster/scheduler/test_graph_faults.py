@@ -44,10 +44,14 @@ def test_a_graph_of_2000_tasks_survives(cluster: Cluster, victim: str) -> None:
     cluster.worker(name="two", slots=2)
     client = cluster.client()
     futures, expected = submit_graph(client, 1, 2_000)
+    killed: set[int] = set()
     for round_, at in enumerate((100, 500, 900)):
         eventually(futures[at].done, f"task {at} ends")
         if victim == "executor":
-            os.kill(eventually(lambda: executors_of(cluster, "one"), "it has executors")[0], signal.SIGKILL)
+            # The last victim is listed until its worker has reaped it.
+            pid = min(eventually(lambda: set(executors_of(cluster, "one")) - killed, "it has executors"))
+            os.kill(pid, signal.SIGKILL)
+            killed.add(pid)
         else:
             cluster.kill(("one", "two", "three0")[round_])
             cluster.worker(name=f"three{round_}", slots=2)

@@ -21,6 +21,7 @@ import isthmus
 MEGABYTE = 1 << 20
 
 
+@pytest.mark.long
 def test_200_000_tasks_for_one_slot(cluster: Cluster) -> None:
     scheduler = cluster.scheduler()
     cluster.worker()

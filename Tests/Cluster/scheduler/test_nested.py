@@ -29,6 +29,7 @@ def resident_megabytes(pid: int) -> float:
     return total / 1024
 
 
+@pytest.mark.long
 def test_a_deep_recursion_on_one_slot_ends_in_bounded_memory(cluster: Cluster) -> None:
     cluster.scheduler()
     worker = cluster.worker()

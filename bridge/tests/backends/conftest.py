@@ -27,6 +27,21 @@ KINDS = [
     pytest.param(kind, marks=[pytest.mark.xdist_group(kind), *MARKS.get(kind, ())])
     for kind in sorted(engines.KINDS)
 ]
+#: Each second with Ray adds one to `make test`, which has these tests with the other engines.
+LONG_WITH_RAY = {
+    "test_tasks_wait_for_a_killed_engine",
+    "test_tasks_wait_for_a_paused_scheduler",
+    "test_nodes_come_outlive_their_leader_and_go",
+    "test_nodes_that_have_not_joined_are_stopped_at_the_latest_with_the_scheduler",
+    "test_no_node_is_left_after_a_kill",
+    "test_a_missing_wheel_is_named",
+    "test_a_missing_route_is_named",
+}
+
+
+def pytest_itemcollected(item: pytest.Function) -> None:
+    if item.originalname in LONG_WITH_RAY and item.get_closest_marker("starts_ray"):
+        item.add_marker(pytest.mark.long)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:

@@ -181,6 +181,7 @@ def test_a_timeout_ends_a_task_that_holds_the_gil(client: TaskView, engine: Engi
 
 
 @pytest.mark.engines("dask", "ray", "celery")
+@pytest.mark.long
 def test_a_paused_engine_leaves_and_returns(client: TaskView, engine: Engine, cluster: Cluster) -> None:
     # Celery's broker accepts tasks even if no worker answers.
     paused = engine.worker if engine.name == "celery" else engine.head

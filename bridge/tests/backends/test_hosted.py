@@ -112,6 +112,7 @@ def test_a_gang_beyond_the_maximum_is_refused():
         client.gang(abs, size=2)
 
 
+@pytest.mark.long
 def test_a_pool_beside_other_workers_has_gpus_and_survives_a_killed_node(host, scaled, cluster):
     scaled.start({"connect": None, "resources": {"gpu": 1}, "max": 3})
     native = cluster.worker()

@@ -184,6 +184,7 @@ with isthmus.Client(slots=1, backends=["ray?slots=1&runtime_env=env.json"]) as c
 
 
 @pytest.mark.starts_ray
+@pytest.mark.long
 def test_local_files_are_uploaded_below_uv_run_with_a_long_tmpdir(tmp_path: Path) -> None:
     environment = {
         "working_dir": "app",

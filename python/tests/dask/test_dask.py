@@ -71,6 +71,7 @@ MODULES = {
 
 
 @pytest.mark.parametrize("module", MODULES)
+@pytest.mark.long
 def test_modules_of_dasks_own_tests(cluster: Client, module: str, tmp_path: Path) -> None:
     # Run in a separate process, because this project does not define the module's pytest marks.
     found = importlib.util.find_spec(f"dask.{module}")

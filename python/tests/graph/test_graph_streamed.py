@@ -94,6 +94,7 @@ def test_errors(cluster, tmp_path):
         scan(path, client=cluster)
 
 
+@pytest.mark.long
 def test_ten_times_the_size_of_the_store(cluster, tmp_path, monkeypatch):
     store, count, path = 10 << 20, 4_500_000, tmp_path / "edges.parquet"
     chance = np.random.default_rng(2)

@@ -118,6 +118,7 @@ def check_pytorch():
 
 
 @needs_torch
+@pytest.mark.long
 def test_pytorch_meets_at_any_port_loads_in_children_and_misses_a_rank():
     run_apart(check_uneven_ranks)
 

@@ -192,6 +192,7 @@ def replace_last_byte(value: bytes) -> bytes:
     return value[:-1] + b"x"
 
 
+@pytest.mark.long
 def test_large_values_do_not_fragment_the_heap_of_an_executor() -> None:
     # Use 20 MB, because glibc requests larger blocks directly from the system.
     with Client(slots=1) as client:

@@ -58,7 +58,11 @@ def suites(
         suite.process.wait()
 
 
-@pytest.mark.parametrize("python", FOUND or NONE_FOUND, ids=lambda python: python.parent.parent.name)
+@pytest.mark.parametrize(
+    "python",
+    [*(pytest.param(older, marks=pytest.mark.long) for older in FOUND[:-1]), *FOUND[-1:]] or NONE_FOUND,
+    ids=lambda python: python.parent.parent.name,
+)
 @pytest.mark.timeout(600)
 def test_suite(python: Path, suites: dict[Path, Suite]) -> None:
     suite = suites[python]

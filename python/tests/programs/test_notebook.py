@@ -87,6 +87,7 @@ def test_futures_can_be_awaited_and_a_plain_result_works_beside_them(notebook: N
     assert notebook.run("client.submit(pow, 2, 11).result()") == "2048"
 
 
+@pytest.mark.long
 def test_a_cell_that_submits_too_much_waits_for_credit(notebook: Notebook) -> None:
     notebook.run("block = bytes(50_000_000)\nfutures = [client.submit(len, block) for _ in range(30)]")
     assert notebook.run("sum(future.result() for future in futures)") == str(30 * 50_000_000)
