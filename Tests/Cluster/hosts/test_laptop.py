@@ -51,6 +51,43 @@ def test_the_command_has_only_the_doctor(laptop):
     assert "only a client" in status.log
 
 
+def test_code_and_folders_of_the_home_reach_the_workers(laptop):
+    (laptop.home / "settings").mkdir()
+    (laptop.home / "settings/rate").write_text("19")
+    (laptop.home / "rates.py").write_text("def rate(): return int(open('rate').read())")
+
+    def program():
+        import rates
+
+        with connect(py_modules=["~/rates.py"], working_dir="~/settings") as client:
+            return client.submit(rates.rate).result()
+
+    assert laptop.call(program).result() == 19
+
+
+def test_a_celery_application_also_needs_the_port_of_its_results(laptop):
+    url = laptop.lab["store"].redis()
+    for name in ("laptop", "w1", "w2"):
+        (laptop.lab[name].home / "shop.py").write_text(
+            f"import celery, isthmus\napp = celery.Celery('shop', backend={url!r})\n"
+            "isthmus.celery.install(app, 'tcp://head:7077', keys='~/keys/client.key')\n"
+            "@app.task\ndef add(x, y): return x + y\n"
+        )
+
+    def program():
+        from shop import add
+
+        return (add.s(1, 2) | add.s(4)).delay().get(60)
+
+    try:
+        laptop.mend()
+        laptop.cut(but_to_ports=[7077, 6379])
+        assert laptop.call(program).result() == 7
+    finally:
+        laptop.mend()
+        laptop.cut(but_to_ports=[7077])
+
+
 def test_large_values_travel_both_ways(laptop):
     def program():
         import numpy as np

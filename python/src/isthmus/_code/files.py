@@ -39,6 +39,7 @@ def sources(py_modules: Sequence[Module], working_dir: str | os.PathLike[str] | 
     if working_dir is not None:
         if not isinstance(working_dir, (str, os.PathLike)):
             raise TypeError(f"working_dir is the path of a folder, not {working_dir!r}")
+        working_dir = os.path.expanduser(working_dir)
         if not os.path.isdir(working_dir):
             raise NotADirectoryError(f"working_dir is the path of a folder, and {working_dir} is none")
         found[WORKING] = os.path.abspath(working_dir)
@@ -57,7 +58,7 @@ def _path_of(module: Module) -> str:
         module = places[0]
     if not isinstance(module, (str, os.PathLike)):
         raise TypeError(f"py_modules contains modules or their paths, not {module!r}")
-    path = os.path.abspath(module)
+    path = os.path.abspath(os.path.expanduser(module))
     if not os.path.exists(path):
         raise FileNotFoundError(f"py_modules: {path} does not exist: give a module, or its file or folder")
     name = os.path.basename(path)

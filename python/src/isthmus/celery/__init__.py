@@ -61,7 +61,8 @@ def install(
         loglevel=level,
         logfile=None if logfile is None else os.fspath(logfile),
     )
-    link = _entry.attach(app, ",".join(parts), None if keys is None else os.path.abspath(keys), settings)
+    key_file = None if keys is None else os.path.abspath(os.path.expanduser(keys))
+    link = _entry.attach(app, ",".join(parts), key_file, settings)
     link.confirms = confirm
 
 
