@@ -77,7 +77,7 @@ extension WorkerLoop {
             // actor's callers, which must not change its process.
             if case .setup(let session, let number) = need,
                 core.isActorCall(handle)
-                    || !keptDefinitions.isCalled(
+                    || !keptDefinitions.isWanted(
                         definitions.function(ofSetup: number, in: session), by: core.kind(of: executor))
             {
                 continue

@@ -39,7 +39,8 @@ package final class BackendService: Service {
         let environment = try PythonEnvironment.probe(Self.python(in: address) ?? python)
         arguments =
             [
-                try WorkerService.locateInstallation().executor, "--python", environment.python,
+                try WorkerService.locateInstallation(python: environment.python).executor,
+                "--python", environment.python,
                 "--library", environment.library, "--backend", address,
                 "--name", name, "--embedded",
             ]

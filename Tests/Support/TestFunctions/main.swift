@@ -162,6 +162,8 @@ registerFrameFunctions(in: &registry)
 registerSpans(in: &registry)
 registerSignatures(in: &registry)
 registry.registerGraphKernels()
+registerPythonCallers(in: &registry)
+await runOwnClusterIfAsked(registry)
 if CommandLine.arguments.dropFirst().first == "record-metrics" {
     try await recordMetrics(at: CommandLine.arguments[2])
 } else {

@@ -30,6 +30,7 @@ from isthmus_bridge.runtime import (
     devices,
     imports,
     output,
+    own_client,
     path_order,
     stale_imports,
     task_end,
@@ -412,6 +413,7 @@ current: list[Executor] = []
 def main() -> None:
     """Report that the executor is ready, and run tasks until the worker requests a shutdown."""
     path_order.arrange()
+    own_client.lend()
     problem = _unsupported_reason()
     if problem:
         _isthmus.failed(problem)

@@ -1,3 +1,4 @@
+public import Logging
 import Posix
 import Synchronization
 import TaskModel
@@ -43,13 +44,14 @@ public final class Client: Sendable {
     ///     chooses, which is `ISTHMUS_PYTHON`, the active virtual environment, or the first `python3` on
     ///     the `PATH`.
     ///   - swiftExecutable: an executable whose `main` calls `TaskRegistry.main()`, to run its Swift
-    ///     functions. Pass `Client.thisExecutable` for the running program.
+    ///     functions. Pass `Client.thisExecutable` for the running program, which must have called
+    ///     `TaskRegistry.serveIfExecutor()`.
     ///   - backends: other engines that the cluster can run tasks on, such as
     ///     `["dask", "ray://host:10001"]`. A task selects one with `TaskOptions.Placement.backend`.
     ///   - dashboard: whether the cluster serves a dashboard, at `dashboardURL`.
     ///   - binary: the `isthmus` executable; nil: the first one found in `ISTHMUS_BINARY`, next to this
-    ///     executable, in `.build/release` of a folder above it, in the virtual environment, or on the
-    ///     `PATH`.
+    ///     executable, in `.build/release` of a folder above it, in the environment of `python`, in the
+    ///     virtual environment, or on the `PATH`.
     ///   - name: the name of this client in listings.
     ///   - initializer: called once in each executor before its first task of this client.
     ///   - forwardOutput: whether to print the output of tasks here, as in `init(connecting:)`. By default
@@ -65,7 +67,8 @@ public final class Client: Sendable {
     ///   - maxTasksPerChild: after this many tasks of this client, a Python executor is replaced.
     ///   - packages: requirements that are installed for Python tasks.
     ///   - project: a `pyproject.toml` whose dependencies are installed likewise.
-    /// - Throws: `IsthmusError.connection` if the cluster cannot be started, with a hint what to do;
+    ///   - logger: as in `init(connecting:)`. It also gets the log of the cluster, instead of standard error.
+    /// - Throws: `IsthmusError.connection` if the cluster cannot be started, with the reason;
     ///   `IsthmusError.invalidOptions` if `slots`, `reconnectTimeout` or `lease` is out of range, or if
     ///   more `durability` is asked for.
     public static func makeEmbedded(
@@ -76,8 +79,9 @@ public final class Client: Sendable {
         lease: Duration? = nil,
         durability: Durability? = nil, pythonModules: [String] = [], workingDirectory: String? = nil,
         environment: [String: String] = [:], maxTasksPerChild: Int? = nil, packages: [String] = [],
-        project: String? = nil
+        project: String? = nil, logger: Logger? = nil
     ) async throws -> Client {
+        if swiftExecutable != nil { OwnExecutor.exitIfCircular() }
         if let slots, slots < 0 { throw IsthmusError.invalidOptions("slots cannot be negative") }
         if let autoscale, autoscale.lowerBound < 0 || !(1...Limits.workersMax).contains(autoscale.upperBound)
         {
@@ -90,11 +94,12 @@ public final class Client: Sendable {
                 "an embedded cluster ends with this program, so it cannot have the durability \(durability): "
                     + "start `isthmus up --state DIR`, and pass its address to Client(connecting:)")
         }
+        let environment = PythonLogRecord.environment(environment, for: logger)
         let shipment = try Shipment(
             pythonModules, workingDirectory, environment, maxTasks: maxTasksPerChild, packages: packages,
             project: project)
         let path: String
-        if let binary { path = binary } else { path = try Installation.findBinary() }
+        if let binary { path = binary } else { path = try await Installation.findBinary(python: python) }
         let started = Waiter<Result<EmbeddedCluster, IsthmusError>>()
         // Starting blocks until Python has started, so it must not run on a thread of the cooperative pool.
         let starter: OSThread
@@ -104,7 +109,8 @@ public final class Client: Sendable {
                     Result { () throws(IsthmusError) in
                         try EmbeddedCluster(
                             binary: path, slots: slots, python: python, swiftExecutable: swiftExecutable,
-                            backends: backends, on: on, autoscale: autoscale, dashboard: dashboard)
+                            backends: backends, on: on, autoscale: autoscale, dashboard: dashboard,
+                            logger: logger)
                     })
             }
         } catch {
@@ -116,7 +122,8 @@ public final class Client: Sendable {
         let settings = ClientSettings(
             address: cluster.address, name: name, initializer: initializer,
             forwardOutput: forwardOutput ?? StandardStream.output.isTerminal,
-            reconnectTimeout: reconnectTimeout, lease: lease, durability: durability, shipment: shipment)
+            reconnectTimeout: reconnectTimeout, lease: lease, durability: durability, shipment: shipment,
+            logger: logger)
         return try await Client(settings, cluster: cluster)
     }
 
@@ -151,6 +158,8 @@ public final class Client: Sendable {
     ///     this client's Python tasks. If they cannot, these end with `IsthmusError.initializerFailed`.
     ///   - project: a `pyproject.toml` or its folder. Its dependencies are installed likewise, in the
     ///     versions of a `uv.lock` beside it.
+    ///   - logger: gets this client's warnings, and the `logging` records of its Python tasks, when
+    ///     each task ends. They have their level, and the task in their metadata.
     /// - Throws: `IsthmusError.connection` if no scheduler answers within ten seconds,
     ///   `IsthmusError.sessionRefused` if the scheduler rejects this client, `IsthmusError.invalidOptions` if
     ///   a time is out of range or code cannot be read, `IsthmusError.limit` if the code is too large,
@@ -161,8 +170,9 @@ public final class Client: Sendable {
         reconnectTimeout: Duration? = Client.unsetTimeout, lease: Duration? = nil,
         durability: Durability? = nil, pythonModules: [String] = [], workingDirectory: String? = nil,
         environment: [String: String] = [:], maxTasksPerChild: Int? = nil, renewSession: Bool = false,
-        packages: [String] = [], project: String? = nil
+        packages: [String] = [], project: String? = nil, logger: Logger? = nil
     ) async throws {
+        let environment = PythonLogRecord.environment(environment, for: logger)
         try Client.check(reconnectTimeout: reconnectTimeout, lease: lease)
         let settings = ClientSettings(
             address: address, keys: keys, name: name, initializer: initializer, forwardOutput: forwardOutput,
@@ -170,7 +180,7 @@ public final class Client: Sendable {
             durability: durability,
             shipment: try Shipment(
                 pythonModules, workingDirectory, environment, maxTasks: maxTasksPerChild, packages: packages,
-                project: project))
+                project: project), logger: logger)
         try await self.init(settings, cluster: nil)
     }
 
@@ -195,7 +205,9 @@ public final class Client: Sendable {
             throw problem
         }
         ClusterMetrics.attach(session)
-        if settings.shipment.packages != nil { session.followPackages() }
+        if settings.shipment.packages != nil, settings.purpose != .tasks {
+            session.followPackages(in: settings.logger)
+        }
     }
 
     /// What this client's accepted tasks and their outcomes survive.

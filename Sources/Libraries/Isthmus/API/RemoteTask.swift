@@ -23,7 +23,8 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     ///
     /// - Throws: `IsthmusError` if the task has no value. `CancellationError`, at once, if the awaiting
     ///   Swift task is cancelled; this task is cancelled then too, even if it is running, unless it is
-    ///   detached or attached, or another Swift task still awaits it.
+    ///   detached or attached, or another Swift task still awaits it. So are the tasks that it depends on,
+    ///   once they have no `RemoteTask` and no other task needs them.
     public var value: Value {
         get async throws {
             // Nobody reads it, so it needs no neutral form, and may stay in the cluster.

@@ -86,6 +86,8 @@ struct GraphSubmission: ~Copyable {
     ///   cluster.
     nonisolated(nonsending) mutating func submit(_ wanted: [GraphNode]) async throws -> [TaskHandle] {
         let last = Set(wanted.map(\.place))
+        var isWhole = false
+        defer { if !isWhole, Task.isCancelled { lease.session.giveUp(dependencies: submitted.values) } }
         for node in wanted {
             // Depth first without recursion: a chain may be longer than a stack.
             var path = [node]
@@ -103,6 +105,7 @@ struct GraphSubmission: ~Copyable {
                 }
             }
         }
+        isWhole = true
         return wanted.map { submitted[$0.place]! }
     }
 

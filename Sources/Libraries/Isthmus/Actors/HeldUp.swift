@@ -20,7 +20,7 @@ extension ClientSession {
                 else { return }
                 if let why = row["held_up"]?.string {
                     let type = row["type"]?.string ?? ""
-                    return Logger(label: "isthmus").warning("the actor \(actor) (\(type)) \(why)")
+                    return self.logger.warning("the actor \(actor) (\(type)) \(why)")
                 }
                 pause = min(pause * 2, Limits.heldUpDelayMax)
             }

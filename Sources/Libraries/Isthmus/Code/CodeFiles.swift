@@ -38,9 +38,12 @@ struct CodeFiles: Sendable {
     /// Absolute paths, by their names on the workers.
     private var sources: [String: String] = [:]
 
-    var hasWorkingDirectory: Bool { sources[Self.working] != nil }
+    /// What a task has of its client. These files are not on this machine.
+    private var inherited: InheritedCode?
 
-    init() {}
+    var hasWorkingDirectory: Bool { inherited?.hasWorkingDirectory ?? (sources[Self.working] != nil) }
+
+    init(inherited: InheritedCode? = nil) { self.inherited = inherited }
 
     init(modules: [String], workingDirectory: String?) throws(IsthmusError) {
         for module in modules {
@@ -70,6 +73,7 @@ struct CodeFiles: Sendable {
 
     /// The files as they are now. Nothing is read if they are too many or too large.
     func read() throws(IsthmusError) -> [String: File] {
+        if let inherited { return inherited.files }
         do {
             var listing = Listing()
             for (name, path) in sources { try Self.walk(name, path, above: [], into: &listing) }

@@ -70,10 +70,10 @@ struct PackageRequest: Encodable {
 
 extension ClientSession {
     /// Logs what workers say while they install the packages. The first call precedes all tasks.
-    func followPackages() {
+    func followPackages(in logger: Logger?) {
         guard let first = askForProgress() else { return }
         Task.detached { [weak self] in
-            let logger = Logger(label: "isthmus.packages")
+            let logger = logger ?? Logger(label: "isthmus.packages")
             var (next, notes) = (Optional(first), Set<String>())
             while true {
                 await next?.wait()

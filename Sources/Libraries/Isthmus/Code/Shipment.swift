@@ -46,6 +46,14 @@ final class Shipment: Sendable {
     /// That of a client which brings nothing.
     convenience init() { self.init(CodeFiles(), [:], nil, State()) }
 
+    /// That of the client inside a task.
+    convenience init(_ code: InheritedCode) {
+        let restarts = code.restarts.sorted { $0.key < $1.key }.map { [$0.key, $0.value] }
+        self.init(
+            CodeFiles(inherited: code), code.environment, nil, State(files: code.files, inherited: restarts),
+            packages: code.packages)
+    }
+
     convenience init(
         _ modules: [String], _ workingDirectory: String?, _ environment: [String: String], maxTasks: Int?,
         packages: [String], project: String?

@@ -1,52 +1,19 @@
 // Support for tasks that submit tasks and wait for them. While a task waits, its slot is available to other
 // tasks. Otherwise tasks that occupy all slots would wait forever for the tasks that they submitted.
 
-import Dispatch
 import Posix
 import Synchronization
 import TaskModel
 
 extension TaskContext {
-    /// A client of the cluster that runs this task. All tasks in this process share it. While a task awaits
+    /// A client of the cluster that runs this task. Its Python tasks have the files, packages and environment
+    /// of this task's client, and the tasks in this process that have the same share it. While a task awaits
     /// other tasks, its slot is available to them, so tasks can be nested to any depth.
     ///
     /// - Throws: `IsthmusError.connection` if the scheduler cannot be reached from this process;
     ///   `IsthmusError.sessionRefused` if it runs with `--no-task-access`.
     public var client: Client {
-        get async throws { try await ClientOfTasks.shared.client() }
-    }
-}
-
-/// Blocks until the tasks have ended that the tasks of this process have submitted.
-func waitForSubmittedTasks() {
-    let ended = DispatchSemaphore(value: 0)
-    Task {
-        await ClientOfTasks.shared.shutdown()
-        ended.signal()
-    }
-    ended.wait()
-}
-
-/// The client that all tasks in this process share. It is created on first use.
-private actor ClientOfTasks {
-    static let shared = ClientOfTasks()
-    private var opening: Task<Client, any Error>?
-
-    func client() async throws -> Client {
-        if let known = try? await opening?.value, !known.lease.session.isOver { return known }
-        let opening = Task { try await Self.open() }
-        self.opening = opening
-        return try await opening.value
-    }
-
-    func shutdown() async { try? await opening?.value.shutdown() }
-
-    private static func open() async throws -> Client {
-        guard let address = environmentVariable("ISTHMUS_SCHEDULER") else {
-            throw IsthmusError.connection("the worker of this task does not say where its scheduler is")
-        }
-        return try await Client(
-            ClientSettings(address: address, name: "task", purpose: .tasks), cluster: nil)
+        get async throws { try await ClientsOfTasks.client(for: (actor ?? attemptID).task.session) }
     }
 }
 

@@ -8,7 +8,7 @@ extension TaskRegistry {
         switch arguments.first {
         case "--isthmus-executor": return await serveWorker()
         case "--isthmus-signatures": return describe(avoiding: Set(arguments.dropFirst()))
-        case "worker": return becomeWorker(Array(arguments.dropFirst()))
+        case "worker": return await becomeWorker(Array(arguments.dropFirst()))
         case "--help", "-h", "help":
             StandardStream.output.write(Self.usage + "\n\nFunctions: \(names)\n")
             return 0
@@ -62,9 +62,12 @@ extension TaskRegistry {
 
     /// Replaces this process with `isthmus worker`, which uses this executable as its Swift executor. So
     /// this worker accepts every flag of `isthmus worker`. Returns only if that fails.
-    private func becomeWorker(_ given: [String]) -> Int32 {
+    private func becomeWorker(_ given: [String]) async -> Int32 {
         do {
-            let binary = try Installation.findBinary()
+            let python =
+                given.first { $0.hasPrefix("--python=") }.map { String($0.dropFirst("--python=".count)) }
+                ?? given.drop { $0 != "--python" }.dropFirst().first
+            let binary = try await Installation.findBinary(python: python)
             let own = try executablePath()
             var arguments = [binary, "worker"] + given + ["--swift", own]
             // A worker that runs only Swift functions needs no Python.

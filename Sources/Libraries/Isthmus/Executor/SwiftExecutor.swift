@@ -100,7 +100,7 @@ final class SwiftExecutor: Sendable {
             case .attempt(let attempt): finish(ending(of: attempt, known))
             case .hostEnds: endHost(&known)
             case .shutdown(let isReplaced):
-                if isReplaced { waitForSubmittedTasks() }
+                if isReplaced { ClientsOfTasks.shutDown() }
                 return
             case let other: learn(other, &known)
             }
@@ -116,12 +116,13 @@ final class SwiftExecutor: Sendable {
         case .setup(let setup):
             let key = FunctionKey(session: setup.session, function: setup.function)
             // Initializers without a definition here are Python functions.
-            guard let name = known.definitions[key]?.name else { return }
+            guard let name = known.definitions[key]?.name else { return InheritedCode.take(setup) }
             if let problem = problem(of: setup, name, &known) { known.broken[setup.session] = problem }
         case .forgetSession(let session):
             known.definitions = known.definitions.filter { $0.key.session != session }
             known.broken[session] = nil
             known.initializers[session] = nil
+            InheritedCode.forget(session)
         case .forgetFunction(let session, let function):
             known.definitions[FunctionKey(session: session, function: function)] = nil
         case .devices(let list):

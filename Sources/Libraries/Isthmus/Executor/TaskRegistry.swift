@@ -1,5 +1,6 @@
 import Glibc
 import Posix
+import Synchronization
 import Wire
 
 /// The Swift functions that an executable offers to a cluster.
@@ -281,6 +282,7 @@ public struct TaskRegistry: Sendable {
     /// Runs the executable as its command line says: as an executor of a worker, as a worker, or to print a
     /// usage text. Call it last in `main`; it does not return.
     public func main() async -> Never {
+        OwnExecutor.isServing.store(true, ordering: .relaxed)
         let code = await run(Array(CommandLine.arguments.dropFirst()))
         BufferedOutput.flush()
         exit(code)

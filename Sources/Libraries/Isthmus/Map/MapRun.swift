@@ -112,7 +112,7 @@ final class MapRun {
     private func cancel() {
         watcher?.cancel()
         for case let chunk? in pending[firstPending...] where chunk.task.entry.end == nil {
-            lease.session.cancel(chunk.task.entry.id, running: true)
+            lease.session.stopReading(chunk.task.entry.id)
         }
         pending = []
         firstPending = 0

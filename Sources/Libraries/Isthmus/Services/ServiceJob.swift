@@ -39,7 +39,7 @@ struct ServiceJob {
         guard session.shipment.packages == nil else {
             throw .invalidOptions("\(function.description) would run without its packages and \(loss)")
         }
-        Logger(label: "isthmus").warning("\(function.description) will run without \(loss)")
+        session.logger.warning("\(function.description) will run without \(loss)")
     }
 
     /// Returns what cannot be kept, and why. That is no error, because the workers may have the code.

@@ -45,7 +45,7 @@ final class ClientLoop {
     private var backends: [UInt8: String] = [0: "native"]
     private var fallbacks = Fallbacks()
     private var transfers = ClientTransfers()
-    private let logger = Logger(label: "isthmus")
+    private var logger: Logger { session.logger }
     /// The deadline for sending the goodbye; nil until the client closes.
     private var closesBy: Instant?
     /// When the loop has seen that the client wants to close, and until when it waits for services.

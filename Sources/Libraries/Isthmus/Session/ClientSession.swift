@@ -1,3 +1,4 @@
+import Logging
 import Posix
 import Synchronization
 import TaskModel
@@ -54,6 +55,7 @@ final class ClientSession: Sendable {
     struct Unfinished {
         let entry: TaskEntry
         let bytes: Int
+        var place: GraphPlace
         var cancellation = Cancellation.none
         var isStarted = false
         /// Whether the scheduler was told to send the value with the outcome.
@@ -82,10 +84,12 @@ final class ClientSession: Sendable {
     /// Whether the tasks outlive the client.
     let isDetached: Bool
     let shipment: Shipment
+    let logger: Logger
 
     init(_ settings: ClientSettings, _ forwarder: OutputForwarder?, isLocal: Bool) throws(IsthmusError) {
         isDetached = settings.purpose == .detached
         shipment = settings.shipment
+        logger = settings.logger ?? Logger(label: "isthmus")
         self.isLocal = isLocal
         self.forwarder = forwarder
         state = Mutex(State(id: SessionID(randomUInt64()), renewal: settings.renewsSession ? Renewal() : nil))
@@ -121,7 +125,7 @@ final class ClientSession: Sendable {
         if let problem = options.problem { throw IsthmusError.invalidOptions(problem) }
         let definition = try function.definition()
         let counted = min(arguments.count, Limits.countedPayloadBytesMax)
-        if try !takeCredit(counted) { try await waitForCredit(counted) }
+        if try !takeCredit(counted) { try await waitForCredit(counted, dependencies) }
         let payload = OutgoingPayload(arguments, isLocal: isLocal)
         // Their values must not be released before the scheduler knows that this task needs them.
         defer { withExtendedLifetime(dependencies) {} }
@@ -155,7 +159,8 @@ final class ClientSession: Sendable {
         }
     }
 
-    nonisolated(nonsending) private func waitForCredit(_ bytes: Int) async throws {
+    nonisolated(nonsending) private func waitForCredit(_ bytes: Int, _ needs: [TaskHandle] = []) async throws
+    {
         let waiter = Waiter<IsthmusError?>()
         state.withLock { state in
             if case .over(let error) = state.phase {
@@ -171,6 +176,7 @@ final class ClientSession: Sendable {
             waiter.give(.closed)
         }
         if let problem {
+            if Task.isCancelled { giveUp(dependencies: needs) }
             try Task.checkCancellation()
             throw problem
         }
@@ -194,19 +200,20 @@ final class ClientSession: Sendable {
                     functionNumber = state.definitions.number(of: function, definition, &state.outbox)
                     optionsNumber = try state.definitions.number(of: options, &state.outbox)
                 }
-                for dependency in dependencies { state.isArgument(dependency.sequence) }
+                let place = GraphPlace(needs: dependencies.map(\.sequence))
+                for need in place.needs { state.isArgument(need) }
                 let sequence = state.next
                 state.next += 1
                 let entry = TaskEntry(
                     id: TaskID(session: state.id, sequence: sequence), function: function, options: options,
                     isAttached: definition == nil)
-                state.entries[sequence] = Unfinished(entry: entry, bytes: counted)
+                state.entries[sequence] = Unfinished(entry: entry, bytes: counted, place: place)
                 state.outbox.append(
                     .submit(
                         Submitted(
                             sequence: sequence, function: functionNumber, options: optionsNumber,
                             kind: function.kind, parent: TaskContext.current?.attemptID.task,
-                            dependencies: dependencies.map(\.sequence),
+                            dependencies: place.needs,
                             arguments: arguments, isValue: isValue)))
                 return (entry, state.mustWake())
             } catch {
@@ -266,7 +273,9 @@ final class ClientSession: Sendable {
             guard task.session == state.id, case .open = state.phase else { return (false, []) }
             if state.entries[task.sequence] != nil {
                 state.entries[task.sequence]?.isAbandoned = true
-                return (false, [])
+                guard state.entries[task.sequence]?.place.isGivenUp == true else { return (false, []) }
+                state.cancelUnneeded([task.sequence])
+                return (state.mustWake(), [])
             }
             state.outbox.append(.release(task.sequence))
             let wasLeft = state.left.remove(task.sequence) != nil
@@ -294,7 +303,7 @@ extension ClientSession.State {
     }
 
     /// Returns whether a request was appended; false if the same was requested before.
-    fileprivate mutating func cancel(_ sequence: UInt64, running: Bool) -> Bool {
+    mutating func cancel(_ sequence: UInt64, running: Bool) -> Bool {
         let wanted = running ? ClientSession.Cancellation.evenIfRunning : .ifNotStarted
         guard let known = entries[sequence]?.cancellation, known.rawValue < wanted.rawValue else {
             return false
@@ -392,6 +401,7 @@ extension ClientSession {
                 return (entry, false, state.takeDrained())
             }
             state.credit.giveBack(unfinished.bytes)
+            state.leaveGraph(unfinished.place)
             if unfinished.isAbandoned {
                 state.outbox.append(.release(task.sequence))
             } else if end.lacksValue {

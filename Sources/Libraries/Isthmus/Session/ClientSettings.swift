@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Logging
 import Posix
 import SessionTransport
 import TaskModel
@@ -49,6 +50,7 @@ struct ClientSettings: Sendable {
     /// Only for a detached client.
     var discardsResults = false
     var shipment = Shipment()
+    var logger: Logger?
 
     /// Whether the hello names a batch.
     var hasBatch: Bool { !name.isEmpty && purpose != .tasks }

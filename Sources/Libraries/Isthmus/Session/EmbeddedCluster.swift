@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Logging
 import Posix
 import Synchronization
 import TaskModel
@@ -17,6 +18,8 @@ final class EmbeddedCluster: Sendable {
         var streamDescriptor: Int32 = -1
         var process: ChildProcess?
         var endDescriptor: Int32 = -1
+        var log: ClusterLog?
+        var logReader: OSThread?
     }
 
     private let child: Mutex<Child>
@@ -34,10 +37,10 @@ final class EmbeddedCluster: Sendable {
         let dashboard: String?
     }
 
-    /// Starts the child and blocks until it is ready. Its log goes to this process's standard error.
+    /// Starts the child and blocks until it is ready. Its log goes to `logger`, or to standard error.
     init(
         binary: String, slots: Int?, python: String?, swiftExecutable: String?, backends: [String],
-        on engine: String?, autoscale: ClosedRange<Int>?, dashboard: Bool
+        on engine: String?, autoscale: ClosedRange<Int>?, dashboard: Bool, logger: Logger?
     ) throws(IsthmusError) {
         let directory = Self.newDirectory()
         var arguments = [binary, "up", "--embedded", "--directory", directory]
@@ -51,7 +54,7 @@ final class EmbeddedCluster: Sendable {
         let command = arguments.joined(separator: " ")
         var started: Child
         do {
-            started = try Self.start(arguments)
+            started = try Self.start(arguments, hasSwift: swiftExecutable != nil, logger)
         } catch {
             throw .connection("the embedded cluster cannot be started (\(command)): \(error)")
         }
@@ -63,26 +66,38 @@ final class EmbeddedCluster: Sendable {
             control = ready.control
             dashboardURL = ready.dashboard ?? ""
         } catch {
-            Self.stop(&started)
-            throw .connection("the embedded cluster did not start (\(command)): \(error)")
+            let ending = Self.stop(&started).flatMap { $0 == .code(0) ? nil : "; it \($0)" } ?? ""
+            let words = started.log?.lastLines ?? ""
+            throw .connection(
+                "the embedded cluster did not start (\(command)): \(error)\(ending)"
+                    + (words.isEmpty ? "" : ". Its last output:\n\(words)"))
         }
         child = Mutex(started)
     }
 
-    private static func start(_ arguments: [String]) throws(PosixError) -> Child {
+    private static func start(_ arguments: [String], hasSwift: Bool, _ logger: Logger?) throws(PosixError)
+        -> Child
+    {
         var child = Child()
         // The logs of engines would fill this program's standard error.
         let quiet = environmentVariable("ISTHMUS_LOG") == nil ? ["ISTHMUS_QUIET_BACKENDS=1"] : []
+        let environment = inheritedEnvironment() + quiet
+        let errors = try SocketPair()
+        let errorDescriptor = errors.theirs.rawValue
+        let log = ClusterLog(reading: try errors.ours.duplicate(), logger: logger)
         try SocketPair().split { ours, theirs throws(PosixError) in
             let descriptor = theirs.rawValue
             let process = try ChildProcess(
-                arguments, environment: inheritedEnvironment() + quiet,
-                descriptors: [descriptor, descriptor, StandardStream.error.rawValue])
+                arguments, environment: hasSwift ? OwnExecutor.marking(environment) : environment,
+                descriptors: [descriptor, descriptor, errorDescriptor])
             child.endDescriptor = process.rawValue
             child.process = consume process
             child.streamDescriptor = ours.rawValue
             child.stream = consume ours
         }
+        _ = consume errors
+        child.log = log
+        child.logReader = try log.start()
         return child
     }
 
@@ -102,8 +117,7 @@ final class EmbeddedCluster: Sendable {
             let transferred = try child.stream!.read(into: &line, at: count)
             guard case .bytes(let more) = transferred else {
                 if case .wouldBlock = transferred { continue }
-                throw PosixError(
-                    "it ended before it was ready; its last words are on standard error", code: 0)
+                throw PosixError("it ended before it was ready", code: 0)
             }
             count += more
             guard let end = line[..<count].firstIndex(of: UInt8(ascii: "\n")) else { continue }
@@ -124,9 +138,10 @@ final class EmbeddedCluster: Sendable {
     }
 
     /// Closes the child's standard input and waits for its exit. Kills it after `Limits.closeTimeout`.
-    func stop() { child.withLock { Self.stop(&$0) } }
+    func stop() { child.withLock { _ = Self.stop(&$0) } }
 
-    private static func stop(_ child: inout Child) {
+    /// Returns how the child has ended, unless it had to be killed.
+    private static func stop(_ child: inout Child) -> ExitStatus? {
         _ = child.stream.take()
         let deadline = MonotonicClock.now + Limits.closeTimeout
         if var poller = try? Poller(), (try? poller.watch(child.endDescriptor, token: 0)) != nil {
@@ -135,8 +150,11 @@ final class EmbeddedCluster: Sendable {
                 if !ready.isEmpty { break }
             }
         }
+        let status = (try? child.process?.reap()).flatMap { $0 }
         // Deinitialising `ChildProcess` waits for the child and kills what is left of its process group.
         _ = child.process.take()
+        if child.log?.waitForEnd() == true { child.logReader.take()?.join() }
+        return status
     }
 
     private static func newDirectory() -> String {

@@ -36,7 +36,7 @@ final class SessionLease: Sendable {
 
     init(_ settings: ClientSettings, cluster: EmbeddedCluster?) throws(IsthmusError) {
         let configuration = try settings.configuration()
-        let forwarder = settings.forwardOutput ? OutputForwarder() : nil
+        let forwarder = OutputForwarder(settings)
         let isLocal = if case .ipc = configuration.addresses[0] { true } else { false }
         let session = try ClientSession(settings, forwarder, isLocal: isLocal)
         let finished = finished

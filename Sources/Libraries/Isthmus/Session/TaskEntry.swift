@@ -173,6 +173,6 @@ final class TaskHandle: Sendable {
         // Before the cancel request is sent, so that the cluster's answer cannot arrive first.
         waiter.give(.interrupted)
         if entry.isAttached || session.isDetached || entry.isAwaited { return }
-        session.cancel(entry.id, running: true)
+        session.giveUp(entry.id)
     }
 }

@@ -102,6 +102,7 @@ extension ClientSession.State {
 
     mutating func isArgument(_ sequence: UInt64) {
         entries[sequence]?.isArgument = true
+        changePlace(of: sequence) { $0.dependents += 1 }
         left.isArgument(sequence)
     }
 

@@ -225,14 +225,15 @@ package struct WorkerOptions: ParsableArguments {
     }
 
     package func configuration(scheduler: String, name: String) throws -> WorkerConfiguration {
-        let place = try WorkerService.locateInstallation()
+        let interpreter = try python.choose()
+        let place = try WorkerService.locateInstallation(python: interpreter ?? (try? PythonChoice.find(nil)))
         if let swift, !ClusterPlaces.isProgram(swift) {
             throw CommandFailure(
                 "there is no executable \"\(swift)\"; build it, then give its path with --swift")
         }
         var configuration = WorkerConfiguration(
             scheduler: scheduler, slots: slots ?? min(Machine.cpus, Limits.slotsPerWorkerMax),
-            python: try python.choose(), swift: swift.map(ClusterPlaces.absolute),
+            python: interpreter, swift: swift.map(ClusterPlaces.absolute),
             executor: place.executor, bridge: place.bridge)
         // A Python task can start any program anyway. A worker of Swift functions runs only those.
         configuration.commands = commands || configuration.python != nil

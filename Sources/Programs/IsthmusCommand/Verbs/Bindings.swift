@@ -66,7 +66,7 @@ struct Bindings: ParsableCommand {
         }
         var command = [python, "-c", Self.script]
         do throws(WorkerError) {
-            command.append(try WorkerService.locateInstallation().bridge)
+            command.append(try WorkerService.locateInstallation(python: python).bridge)
         } catch {
             throw CommandFailure("\(error)")
         }

@@ -176,7 +176,12 @@ extension SchedulerLoop {
     private mutating func setUp(_ client: ClientPeer, _ kind: ExecutorKind, on worker: WorkerPeer) {
         for position in client.setups.indices {
             let setup = client.setups[position]
-            if functions[setup.function].kind != kind || setup.sentTo.contains(worker.handle) { continue }
+            if setup.sentTo.contains(worker.handle) { continue }
+            // A Swift function passes the session's code on to the Python tasks that it submits.
+            guard
+                functions[setup.function].kind == kind
+                    || kind == .swift && functions.name(setup.function).hasPrefix("isthmus_bridge.shipping.")
+            else { continue }
             client.setups[position].sentTo.insert(worker.handle)
             introduce(setup.function, of: client, to: worker)
             worker.link.beginRecord(.workerSetup)

@@ -130,13 +130,15 @@ extension SchedulerLoop {
         link.endRecord()
     }
 
-    /// Sends only the head of an outcome and what was printed, because the client will not request the value.
+    /// Sends only the head of an outcome and its output, because the client will not request the value.
     /// The flag says that the value is large, so that the client releases it sooner.
     private static func writeHead(
         of outcome: StoredRecord, _ entry: TaskEntry, omitsValue: Bool, over link: OutgoingLink
     ) {
         var head = outcome.head()
-        let printed = head.parts > 1 ? outcome.parts { $0 == .standardOutput || $0 == .standardError } : []
+        let printed =
+            head.parts > 1
+            ? outcome.parts { $0 == .standardOutput || $0 == .standardError || $0 == .log } : []
         head.parts = printed.count
         head.detailCount = 0
         entry.complete(&head)

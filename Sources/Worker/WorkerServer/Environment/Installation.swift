@@ -2,19 +2,22 @@ import Posix
 
 extension WorkerService {
     /// Finds the parts of an installation: through `ISTHMUS_EXECUTOR` and `ISTHMUS_BRIDGE`, next to the
-    /// running binary (`…/isthmus/bin`), or in the checkout that it was built in.
+    /// running binary (`…/isthmus/bin`), in the checkout that it was built in, or in the environment of
+    /// `python`.
     ///
     /// - Returns: the path of the `isthmus-executor` binary, and the folder that contains the package
     ///   `isthmus_bridge`.
     /// - Throws: `WorkerError`, which lists every place that was searched.
-    package static func locateInstallation() throws(WorkerError) -> (executor: String, bridge: String) {
+    package static func locateInstallation(python: String? = nil) throws(WorkerError) -> (
+        executor: String, bridge: String
+    ) {
         let folder: String
         do {
             folder = parent(try executablePath())
         } catch {
             throw WorkerError("The path of the running binary is unknown: \(error)")
         }
-        return (try locateExecutor(beside: folder), try locateBridge(near: folder))
+        return (try locateExecutor(beside: folder), try locateBridge(near: folder, python))
     }
 
     private static func locateExecutor(beside folder: String) throws(WorkerError) -> String {
@@ -33,7 +36,7 @@ extension WorkerService {
         return path
     }
 
-    private static func locateBridge(near folder: String) throws(WorkerError) -> String {
+    private static func locateBridge(near folder: String, _ python: String?) throws(WorkerError) -> String {
         if let path = environmentVariable("ISTHMUS_BRIDGE") {
             guard fileExists(path + "/__init__.py") else {
                 throw WorkerError("ISTHMUS_BRIDGE is \(path), which is not the package isthmus_bridge.")
@@ -42,7 +45,7 @@ extension WorkerService {
         }
         var looked: [String] = []
         let installed = parent(parent(folder)) + "/isthmus_bridge"
-        var candidates = [installed]
+        var candidates = [folder + "/python/isthmus_bridge", folder + "/isthmus_bridge", installed]
         var ancestor = folder
         while ancestor != "/" {
             candidates.append(ancestor + "/bridge/src/isthmus_bridge")
@@ -52,9 +55,14 @@ extension WorkerService {
             if fileExists(candidate + "/__init__.py") { return candidate }
             looked.append(candidate)
         }
+        if let python {
+            if let found = try PythonEnvironment.bridge(of: python) { return found }
+            looked.append("and in the environment of \(python)")
+        }
         throw WorkerError(
             "The Python package isthmus_bridge is not there; looked for \(looked.joined(separator: ", ")). "
-                + "Set ISTHMUS_BRIDGE to its folder.")
+                + "Install Isthmus in the environment of the tasks, copy its Python packages to "
+                + "\(folder)/python, or set ISTHMUS_BRIDGE to its folder.")
     }
 
     private static func parent(_ path: String) -> String {

@@ -33,7 +33,7 @@ struct PythonEnvironment: Sendable {
             throw WorkerError(
                 "There is no executable at \(python); give the python of your environment with --python.")
         }
-        let answer = try ask(python)
+        let answer = try ask(python, script)
         guard let version = answer["version"], let candidates = answer["libraries"] else {
             throw WorkerError("\(python) does not answer like CPython; isthmus needs CPython 3.10 or later.")
         }
@@ -59,6 +59,16 @@ struct PythonEnvironment: Sendable {
         return PythonEnvironment(python: python, library: String(library), version: version)
     }
 
+    /// The folder of `isthmus_bridge`, if it is installed in this environment.
+    static func bridge(of python: String) throws(WorkerError) -> String? {
+        let script = """
+            import importlib.util, os
+            spec = importlib.util.find_spec("isthmus_bridge")
+            if spec and spec.origin: print("isthmus bridge=" + os.path.dirname(spec.origin))
+            """
+        return try ask(python, script)["bridge"]
+    }
+
     private static let script = """
         import sys, sysconfig
         get = sysconfig.get_config_var
@@ -77,7 +87,7 @@ struct PythonEnvironment: Sendable {
 
     /// Runs the script in isolated mode, so that nothing from the current folder or the user's settings is
     /// imported.
-    private static func ask(_ python: String) throws(WorkerError) -> [String: String] {
+    private static func ask(_ python: String, _ script: String) throws(WorkerError) -> [String: String] {
         do {
             let output = try FileDescriptor.memoryFile("isthmus probe")
             let errors = try FileDescriptor.memoryFile("isthmus probe errors")

@@ -24,6 +24,11 @@ struct KeptRecord {
     /// record's header, the session and the function's number.
     var functionKind: ExecutorKind? { bytes.count > 20 ? ExecutorKind(rawValue: bytes[20]) : nil }
 
+    /// Whether it defines the function that brings a session's code. Its name is in one piece in both codecs.
+    var definesCodeSetup: Bool {
+        bytes.indices.prefix(96).contains { bytes[$0...].starts(with: "isthmus_bridge.shipping.".utf8) }
+    }
+
     func write(to output: inout ExecutorOutput) {
         output.tail.raw(bytes)
         guard let frame else { return }
@@ -76,10 +81,11 @@ struct KeptDefinitions: ~Copyable {
         }
     }
 
-    /// Whether executors of this kind call the function. Function 0 is always a Python function.
-    func isCalled(_ row: FunctionRow, by kind: ExecutorKind) -> Bool {
+    /// Whether executors of this kind get the setups with this function. Function 0 is always a Python
+    /// function. A Swift executor gets a session's code for the Python tasks that its functions submit.
+    func isWanted(_ row: FunctionRow, by kind: ExecutorKind) -> Bool {
         guard row < functions.count, let definition = functions[Int(row)] else { return kind == .python }
-        return definition.functionKind == kind
+        return definition.functionKind == kind || kind == .swift && definition.definesCodeSetup
     }
 
     mutating func dropFunction(_ row: FunctionRow) { if row < functions.count { functions[Int(row)] = nil } }

@@ -6,7 +6,6 @@ and child processes goes to the engine's own logs.
 
 from __future__ import annotations
 
-import copy
 import logging
 import os
 import sys
@@ -17,6 +16,7 @@ from typing import Any
 from isthmus_bridge._limits import LOG_BYTES_PER_TASK_MAX
 from isthmus_bridge.calls import RAW
 from isthmus_bridge.results import LOG_PART, Part
+from isthmus_bridge.runtime import log_records
 
 __all__ = ["begin", "end"]
 
@@ -61,9 +61,6 @@ class _Stream:
         return getattr(self._stream, name)
 
 
-_formatter = logging.Formatter("%(asctime)s %(levelname)s %(name)s: %(message)s")
-
-
 def _record(make: Any, /, *args: Any, **kwargs: Any) -> logging.LogRecord:
     record: logging.LogRecord = make(*args, **kwargs)
     texts = _captured.texts
@@ -71,8 +68,7 @@ def _record(make: Any, /, *args: Any, **kwargs: Any) -> logging.LogRecord:
     if texts is not None and record is not _captured.last:
         _captured.last = record
         try:
-            # Format a copy, because formatting modifies the record.
-            texts.setdefault(LOG_PART, []).append(_formatter.format(copy.copy(record)) + "\n")
+            texts.setdefault(LOG_PART, []).append(log_records.text_of(record))
         except Exception:
             # The arguments do not match the message. The handlers will report this.
             return record

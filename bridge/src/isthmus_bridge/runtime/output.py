@@ -7,7 +7,6 @@ separately.
 
 from __future__ import annotations
 
-import copy
 import io
 import logging
 import os
@@ -16,7 +15,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge._limits import LOG_BYTES_PER_TASK_MAX, OUTPUT_BYTES_PER_TASK_MAX
-from isthmus_bridge.runtime import guests
+from isthmus_bridge.runtime import guests, log_records
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -86,7 +85,6 @@ class LogCapture:
     """
 
     def __init__(self) -> None:
-        self._formatter = logging.Formatter("%(asctime)s %(levelname)s %(name)s: %(message)s")
         self._make: Any = logging.getLogRecordFactory()
         self.lines: list[str] = []
         self._length = 0
@@ -98,8 +96,7 @@ class LogCapture:
     def _record(self, *args: Any, **kwargs: Any) -> logging.LogRecord:
         record: logging.LogRecord = self._make(*args, **kwargs)
         try:
-            # Format a copy, because formatting modifies the record.
-            line = self._formatter.format(copy.copy(record)) + "\n"
+            line = log_records.text_of(record)
         except Exception:
             # The arguments do not match the message. The handlers will report this.
             return record

@@ -12,6 +12,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Final
 
+from isthmus_bridge.runtime.log_records import LEVEL_VARIABLE, root_level
 from isthmus_bridge.shipping import folders, restarts
 from isthmus_bridge.shipping.modules import MODULES, WORKING, Version
 
@@ -76,6 +77,7 @@ class Tenants:
             # It reads the variable only once.
             vars(sys.modules["tempfile"])["tempdir"] = None
         self.current = tenant
+        root_level.lower(tenant.env.get(LEVEL_VARIABLE, "") if tenant else "")
         if old is not new:
             if old is not None:
                 old.leave()

@@ -168,17 +168,30 @@ def shipment_of(
     return shipment
 
 
-def _arguments(new: Mapping[str, File], packages: str = "", **more: Any) -> bytes:
+def _call(new: Mapping[str, File], packages: str = "", **more: Any) -> tuple[tuple[str], dict[str, Any]]:
     mark = sessions.FORMAT
     if packages:
         mark, more["packages_need_a_newer_worker"] = f"{sessions.WITH_PACKAGES}{packages}\n", True
     more["files"] = {name: content for name, (content, _) in new.items()}
     more["executable"] = [name for name, (_, is_executable) in new.items() if is_executable]
-    return pickle.dumps(((mark,), more), 5)
+    return (mark,), more
+
+
+def _arguments(new: Mapping[str, File], **more: Any) -> bytes:
+    return pickle.dumps(_call(new, **more), 5)
 
 
 def _send(engine: Engine, new: Mapping[str, File], flags: int, **more: Any) -> None:
-    payload, attachments = wire.payload(wire.PICKLE, _arguments(new, **more), ())
+    from isthmus_bridge import neutral
+
+    args, kwargs = _call(new, **more)
+    try:
+        # Swift executors read it too, for the Python tasks that their functions submit.
+        codec, data = wire.NEUTRAL, neutral.pack({"args": list(args), "kwargs": kwargs})
+    except neutral.NeutralError:
+        # A name or a variable is not in UTF-8. Such a function warns that it cannot pass them on.
+        codec, data = wire.PICKLE, _arguments(new, **more)
+    payload, attachments = wire.payload(codec, data, ())
     outbox = engine.outbox
     with outbox.lock:
         # Each setup has a function of its own, by which a durable session tells them apart.

@@ -31,7 +31,7 @@ final class ItemReader: Sendable {
 
     func close() {
         state.withLock { ($0.items, $0.isClosed) = ([], true) }
-        if handle.entry.end == nil { handle.session.cancel(handle.entry.id, running: true) }
+        if handle.entry.end == nil { handle.session.stopReading(handle.entry.id) }
         batches.close()
     }
 

@@ -1,0 +1,62 @@
+import ExecutorRuntime
+import Synchronization
+import TaskModel
+import Wire
+
+/// What a session has shipped for its Python tasks. A Swift executor keeps it, so that the tasks which its
+/// functions submit have the same.
+struct InheritedCode: Equatable, Sendable {
+    var files: [String: CodeFiles.File] = [:]
+    var hasWorkingDirectory = false
+    var environment: [String: String] = [:]
+    var packages: String?
+    /// The number of restarts, by session.
+    var restarts: [UInt64: UInt64] = [:]
+    /// Why a part of it is unknown.
+    var problem: String?
+
+    private static let bySession = Mutex<[SessionID: InheritedCode]>([:])
+
+    static func of(_ session: SessionID) -> InheritedCode {
+        bySession.withLock { $0[session] } ?? InheritedCode()
+    }
+
+    /// Takes a call of `isthmus_bridge.shipping.sessions.set_up`, the only Python setup that arrives here.
+    static func take(_ setup: ReceivedSetup) {
+        var code = of(setup.session)
+        do {
+            var decoder = CallDecoder(setup)
+            try code.add(try decoder.arguments(), of: setup.session)
+        } catch {
+            code.problem = "\(error)"
+        }
+        forget(setup.session)
+        bySession.withLock { $0[setup.session] = code }
+    }
+
+    static func forget(_ session: SessionID) {
+        guard bySession.withLock({ $0.removeValue(forKey: session) }) != nil else { return }
+        ClientsOfTasks.retire(madeFor: session)
+    }
+
+    private mutating func add(_ call: CallArguments, of session: SessionID) throws {
+        func read<Value: Decodable & Sendable>(_ name: String, or absent: Value) throws -> Value {
+            try call.keywords.first { $0.name == name }?.value.decoded(as: Value.self) ?? absent
+        }
+        let opening = "isthmus-code/1 packages "
+        if let mark = call.positional.first?.string, mark.hasPrefix(opening) {
+            packages = String(mark.dropFirst(opening.count).dropLast())
+        }
+        for name in try read("removed", or: [String]()) { files[name] = nil }
+        let programs = Set(try read("executable", or: [String]()))
+        for (name, content) in try read("files", or: [String: [UInt8]]()) {
+            files[name] = CodeFiles.File(content: content, isExecutable: programs.contains(name))
+        }
+        hasWorkingDirectory = try read("has_working_dir", or: hasWorkingDirectory)
+        environment.merge(try read("env", or: [String: String]())) { _, new in new }
+        let own = [session.rawValue, try read("restart", or: UInt64(0))]
+        for pair in try read("inherited", or: [[UInt64]]()) + [own] where pair.count == 2 && pair[1] > 0 {
+            restarts[pair[0]] = pair[1]
+        }
+    }
+}

@@ -1,0 +1,107 @@
+import Dispatch
+import Logging
+import Posix
+import Synchronization
+import TaskModel
+
+extension Limits {
+    /// Each is a session with a thread, and keeps its code on the workers.
+    fileprivate static let taskClientsWithCodeMax = 8
+}
+
+/// The clients that the tasks of this process share. The code of a session is fixed when it begins, so there
+/// is one for each `InheritedCode`. They are created on first use.
+enum ClientsOfTasks {
+    private struct Entry {
+        let code: InheritedCode
+        /// The session with which it ends; nil if it has no code, and lives as long as the process.
+        let maker: SessionID?
+        let opening: Task<Client, any Error>
+    }
+
+    /// The least recently used comes first.
+    private static let entries = Mutex<[Entry]>([])
+    private static let retiring = DispatchGroup()
+
+    static func client(for session: SessionID) async throws -> Client {
+        let known = opening(for: session)
+        do {
+            let client = try await known.value
+            if !client.lease.session.isOver { return client }
+        } catch {
+            retire { $0.opening == known }
+            throw error
+        }
+        retire { $0.opening == known }
+        return try await opening(for: session).value
+    }
+
+    static func retire(madeFor session: SessionID) { retire { $0.maker == session } }
+
+    /// Blocks until the tasks have ended that the tasks of this process have submitted.
+    static func shutDown() {
+        for entry in entries.withLock({ $0 }) { whenOpen(entry) { await $0.shutdown() } }
+        retiring.wait()
+    }
+
+    private static func opening(for session: SessionID) -> Task<Client, any Error> {
+        let code = InheritedCode.of(session)
+        let (entry, surplus) = entries.withLock { entries -> (Entry, Entry?) in
+            if let index = entries.lastIndex(where: { $0.code == code }) {
+                let entry = entries.remove(at: index)
+                entries.append(entry)
+                return (entry, nil)
+            }
+            let entry = Entry(
+                code: code, maker: code == InheritedCode() ? nil : session,
+                opening: Task { try await open(code) })
+            entries.append(entry)
+            return (entry, entries.filter { $0.maker != nil }.dropLast(Limits.taskClientsWithCodeMax).last)
+        }
+        if let surplus { retire { $0.opening == surplus.opening } }
+        return entry.opening
+    }
+
+    /// They are not closed, because a function may still use one. Each ends with its last task and reference.
+    private static func retire(where isChosen: (Entry) -> Bool) {
+        let chosen = entries.withLock { entries in
+            defer { entries.removeAll(where: isChosen) }
+            return entries.filter(isChosen)
+        }
+        for entry in chosen {
+            whenOpen(entry) { client in
+                let idle = Waiter<Void>()
+                client.lease.session.state.withLock { state in
+                    if state.entries.isEmpty { idle.give(()) } else { state.drained.append(idle) }
+                }
+                await idle.value
+                withExtendedLifetime(client) {}
+            }
+        }
+    }
+
+    private static func whenOpen(_ entry: Entry, _ end: @escaping @Sendable (Client) async -> Void) {
+        retiring.enter()
+        Task.detached {
+            if let client = try? await entry.opening.value { await end(client) }
+            retiring.leave()
+        }
+    }
+
+    private static func open(_ code: InheritedCode) async throws -> Client {
+        guard let address = environmentVariable("ISTHMUS_SCHEDULER") else {
+            throw IsthmusError.connection("the worker of this task does not say where its scheduler is")
+        }
+        // No error, because the function may submit no Python at all.
+        if let problem = code.problem {
+            Logger(label: "isthmus").warning(
+                """
+                the Python tasks of this function run without its client's files, packages and environment: \
+                upgrade that client, and give it only names and variables in UTF-8
+                """, metadata: ["why": "\(problem)"])
+        }
+        return try await Client(
+            ClientSettings(address: address, name: "task", purpose: .tasks, shipment: Shipment(code)),
+            cluster: nil)
+    }
+}

@@ -1,0 +1,137 @@
+import Foundation
+import Isthmus
+import Logging
+import Synchronization
+import TestSupport
+import Testing
+
+/// What a server needs of a client: one log, and requests that take their work with them.
+@Suite struct ServerTests {
+    private final class Events: Sendable {
+        let all = Mutex<[LogEvent]>([])
+    }
+
+    private struct Recorder: LogHandler {
+        let events: Events
+        var metadata: Logger.Metadata = [:]
+        var logLevel = Logger.Level.info
+
+        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+            get { metadata[key] }
+            set { metadata[key] = newValue }
+        }
+
+        func log(event: LogEvent) { events.all.withLock { $0.append(event) } }
+    }
+
+    private static let source = """
+        import logging, os, time
+        log = logging.getLogger("shop")
+        def levels():
+            for level in 10, 20, 25, 30, 40, 50: log.log(level, "at: %d", level)
+            log.info("a\\r\\n2020-01-01 00:00:00,000 CRITICAL shop: b")
+        def say(text, fails=False):
+            log.info(text)
+            assert not fails
+            return text + "!"
+        class Speaker:
+            def say(self, text): return say(text)
+        def wait(started, gate):
+            open(started, "w").close()
+            while not os.path.exists(gate): time.sleep(0.01)
+            return -7
+        """
+
+    private static func python(_ name: String) -> TaskFunction { .python(source: source, name: name) }
+    private static let abs = TaskFunction.python("builtins:abs")
+
+    @Test func `Records of Python arrive once, with level and task`() async throws {
+        let events = Events()
+        let client = try await Client.makeEmbedded(
+            slots: 1, python: Build.python, binary: Build.binary,
+            logger: Logger(label: "test") { _ in Recorder(events: events) })
+        let task = try await client.submit(Self.python("levels"), as: NoValue.self)
+        _ = try await task.value
+        let say = Self.python("say")
+        let inner = try TaskNode(say, "inner", as: String.self)
+        _ = try await client.compute(TaskNode(say, inner, as: String.self)).value
+        let failing = try await client.submit(say, "fails", true, as: String.self)
+        _ = try await client.submit(say, failing, as: String.self).outcome
+        for try await _ in client.map(say, over: ["mapped"], as: String.self) {}
+        let shared = TaskOptions(mode: .thread, concurrency: 2)
+        _ = try await client.submit(say, "thread", as: String.self, options: shared).value
+        let other = try await Client(connecting: client.address)
+        #expect(try await other.submit(say, "other", as: String.self).output.log == "")
+        await other.close()
+        let actor = try await client.actor(Self.python("Speaker"))
+        _ = try await actor.call("say", "actor", as: String.self).value
+        await client.close()
+        let records = events.all.withLock { $0 }.filter { $0.source == "python" }
+        #expect(
+            records.map { "\($0.level) \($0.message)" } == [
+                "info at: 20", "notice at: 25", "warning at: 30", "error at: 40", "critical at: 50",
+                "info a\r\n 2020-01-01 00:00:00,000 CRITICAL shop: b", "info inner", "info inner!",
+                "info fails", "info mapped", "info thread", "info actor",
+            ])
+        #expect(records.first?.metadata?["task"] == .string(task.id))
+        #expect(records.first?.metadata?["python.logger"] == "shop")
+    }
+
+    @Test(.timeLimit(.minutes(1)), arguments: ["tasks", "nodes", "map", "stream"])
+    func `A cancelled request stops its whole graph`(form: String) async throws {
+        let client = try await Client(connecting: SharedCluster.client.address)
+        let (started, gate) = (Marker(), Marker())
+        let request = Task {
+            if form == "nodes" {
+                var node = try TaskNode(Self.python("wait"), started.path, gate.path, as: Int.self)
+                for _ in 0..<20 { node = try TaskNode(.python("operator:add"), node, node) }
+                return try await client.compute(node).value
+            }
+            let first = try await client.submit(Self.python("wait"), started.path, gate.path, as: Int.self)
+            defer { withExtendedLifetime(first) {} }
+            let second = try await client.submit(Self.abs, first, as: Int.self)
+            if form == "map" {
+                for try await value in client.map(Self.abs, over: [second], as: Int.self) { return value }
+            } else if form == "stream" {
+                let items = try await client.stream(.python("builtins:range"), second, as: Int.self)
+                for try await value in items { return value }
+            }
+            return try await client.submit(Self.abs, second, as: Int.self).value
+        }
+        try await eventually("the first task runs") { started.isThere }
+        request.cancel()
+        await #expect(throws: CancellationError.self) { try await request.value }
+        // The gate never opens, so this returns only if the first task is stopped.
+        await client.shutdown()
+    }
+
+    @Test(arguments: [false, true])
+    func `What a handle or another task needs goes on`(isByTask: Bool) async throws {
+        let client = try await SharedCluster.client
+        let (started, gate) = (Marker(), Marker())
+        var kept = try await client.submit(Self.python("wait"), started.path, gate.path, as: Int.self)
+        let own = try await client.submit(Self.abs, kept, as: Int.self)
+        if isByTask { kept = try await client.submit(Self.abs, kept) }
+        let request = Task { try await own.value }
+        request.cancel()
+        _ = await request.result
+        #expect(try await own.outcome.error != nil)
+        try Data().write(to: URL(filePath: gate.path))
+        #expect(try await kept.value == (isByTask ? 7 : -7))
+    }
+
+    @Test func `A Swift function calls the Python that its client has shipped`() async throws {
+        let folder = Marker()
+        try FileManager.default.createDirectory(atPath: folder.path, withIntermediateDirectories: true)
+        try Data("import os\nNAME = os.environ['SHOP']".utf8).write(
+            to: URL(filePath: folder.path + "/shop.py"))
+        let client = try await Client(
+            connecting: SharedCluster.client.address, pythonModules: [folder.path + "/shop.py"],
+            environment: ["SHOP": "corner"])
+        let name = try await client.submit(
+            .swift("evaluateBelow"), "__import__('shop').NAME", 1, as: String.self)
+        #expect(try await name.value == "corner")
+        await client.close()
+        withExtendedLifetime(folder) {}
+    }
+}
