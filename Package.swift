@@ -459,7 +459,7 @@ folder(
         tests(
             "IsthmusTests",
             [
-                "Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport", argumentParser,
+                "Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport", argumentParser, logging,
             ])
     ])
 

@@ -115,6 +115,7 @@ nav:
       - reference/scaling.md
       - reference/python-client.md
       - reference/swift-client.md
+      - reference/swift-in-a-server.md
       - reference/python-objects.md
       - reference/bindings.md
       - reference/swift-signatures.md

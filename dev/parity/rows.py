@@ -32,7 +32,7 @@ ROWS: dict[str, list[Row]] = {
         Row(
             "executable with Swift functions",
             "Client(swift)",
-            "Client.makeEmbedded(swiftExecutable); Client.thisExecutable",
+            "Client.makeEmbedded(swiftExecutable); Client.thisExecutable; TaskRegistry.serveIfExecutor",
         ),
         Row(
             "whether it accepts tasks",
@@ -108,6 +108,12 @@ ROWS: dict[str, list[Row]] = {
             "time until a silent client is considered lost",
             "Client(lease)",
             "Client(lease); Client.makeEmbedded(lease)",
+        ),
+        Row(
+            "logger of the client and its tasks",
+            "",
+            "Client(logger); Client.makeEmbedded(logger)",
+            "Python: the client uses the logger `isthmus`, and a task's records are in `Future.output`",
         ),
         Row(
             "path of the `isthmus` executable",
