@@ -8,6 +8,7 @@ import os
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
+from kit.cluster import BINARY
 from kit.lab import connect, open_lab, pause
 
 import isthmus
@@ -176,3 +177,103 @@ def test_a_busy_worker_is_not_waited_for_and_a_new_one_does_no_harm(machines):
     worker.signal(15)
     worker.wait()
     assert found == (9, {2}, "/tmp/split/p is read on w2; w1 had no slot to compare it")
+
+
+@pytest.mark.parametrize("how", ["parameter", pytest.param("files", marks=pytest.mark.long), "written"])
+def test_a_step_waits_for_the_busy_worker_with_its_files(machines, how):
+    def program(how):
+        import logging
+        import threading
+        from pathlib import Path
+
+        from isthmus._places import finding
+
+        def read(folder):
+            return [path.read_text() for path in Path(folder).glob("*.txt")]
+
+        finding.BRIEF_SECONDS = finding.PATIENCE_SECONDS = 0.2
+        pipeline, folder = isthmus.ml.Pipeline(how, cache=False), Path("/tmp/one")
+        with connect() as client:
+            actor = client.options(affinity={"host": "w2"}, resources={"cpu": 1}).actor(list)
+            actor.copy().result()
+            free = threading.Thread(target=actor.kill)
+            logging.getLogger("isthmus").addFilter(lambda _: free.ident or free.start() or True)
+            if how == "written":
+                # w1 will do for `last` at first, but only w2 has what `made` returns.
+                pipeline.step(lambda: Path("/tmp/one"), name="made", affinity={"host": "w2"})
+                pipeline.step(lambda made, folder: read(folder) and read(made), name="last")
+                pipeline.step(lambda last: last, name="later", files="/tmp/one")
+                folder = Path("/tmp/copies")
+            else:
+                pipeline.step(read, name="last", files=[folder] * (how == "files"))
+            return pipeline.run(folder=str(folder) if how == "files" else folder)["last"]
+
+    process = on_laptop(machines, program, how)
+    assert process.result() == ["4"]
+    assert "waits for a free slot on w2, to look for /tmp/one" in process.log
+
+
+def test_results_of_a_directory_that_workers_may_not_create(machines):
+    def program(clears):
+        import os
+        from pathlib import Path
+
+        from isthmus._places import finding
+
+        async def doubled(number):
+            return 2 * number
+
+        finding.BRIEF_SECONDS = 60
+        os.chdir("/tmp/Users")
+        pipeline = isthmus.ml.Pipeline("churn")
+        pipeline.step(lambda path: path.read_text(), name="load")
+        pipeline.step(lambda load: load * 2, name="train")
+        with connect() as client:
+            run = pipeline.run(path=Path("/tmp/mine/n.txt"))
+            one, many, awaited = (client.options(cache=f"{at}/", affinity={"host": "w1"}) for at in "abc")
+            values = [one.submit(os.urandom, size).result() for size in (8, 9)]
+            values += many.map(os.urandom, [8, 9, 10], chunksize=2)
+            assert list(awaited.map(doubled, [1, 2], chunksize=2)) == [2, 4]
+            return values, run["train"], run.computed, clears and many.clear_cached(os.urandom)
+
+    for name in ("laptop", "w1", "w2"):
+        (machines[name].disk / "Users").mkdir()
+    for name in ("w1", "w2"):
+        assert machines[name].start("mount", "-nrt", "tmpfs", "none", "/tmp/Users").wait() == 0
+    values, *rest = (first := on_laptop(machines, program, False)).result()
+    assert rest == ["33", ["load", "train"], False]
+    for name in "abc":
+        assert first.log.count(f"/tmp/home-w1/.cache/isthmus/results/tmp/Users/{name}\n") == 1, first.log
+    assert first.log.count("cannot create /tmp/Users/churn/results") in {1, 2}
+    assert (machines["w1"].home / ".cache/isthmus/results").stat().st_mode & 0o777 == 0o700
+    assert on_laptop(machines, program, True).result() == (values, "33", [], 3)
+
+
+@pytest.mark.long
+def test_a_swift_step_uses_the_substitute_and_a_lost_worker_is_no_answer(machines):
+    def program():
+        from pathlib import Path
+
+        from isthmus._places import finding
+
+        finding.PATIENCE_SECONDS = 0.2
+        pipeline = isthmus.ml.Pipeline("/tmp/locked/p")
+        pipeline.step(isthmus.swift("add1"), inputs=["n"])
+        with connect() as client:
+            runs = [pipeline.run(n=1), pipeline.run(n=1), pipeline.clear() or pipeline.run(n=1)]
+            found = [(run["add1"], len(run.computed)) for run in runs]
+            actor = client.options(affinity={"host": "w3"}, resources={"cpu": 1}).actor(list)
+            actor.copy().result()
+            pipeline.step(lambda path: path.exists(), name="look")
+            try:
+                pipeline.run(path=Path("/tmp/of-w3"), targets="look")
+            except OSError as error:
+                return found, "w3 could not be asked" in str(error)
+
+    lock = "touch /tmp/of-w3; mkdir /tmp/locked; mount -nrt tmpfs none /tmp/locked"
+    assert machines["w3"].start("sh", "-ec", lock).wait() == 0
+    (worker := machines["w3"].worker("--swift", BINARY.with_name("TestFunctions"))).ready()
+    process = on_laptop(machines, program)
+    process.says("waits for a free slot on w3")
+    worker.signal(9)
+    assert process.result(120) == ([(2, 1), (2, 0), (2, 1)], True)

@@ -24,12 +24,13 @@ def cached(value: Any) -> Any:
 class CachedFunction:
     """Returns the stored result of a call, or makes the call and stores its result."""
 
-    __slots__ = ("_run", "function", "plan")
+    __slots__ = ("_detailed", "_run", "function", "plan")
 
     def __init__(self, function: Callable[..., Any], plan: Plan) -> None:
         self.function = function
         self.plan = plan
         self._run: Callable[..., Any] | None = None
+        self._detailed: Callable[[Any], Any] | None = None
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         """Make the call in an executor."""
@@ -37,8 +38,13 @@ class CachedFunction:
             engine_calls.require_native("the option cache")
             from isthmus_bridge.cached.running import Runner
 
-            self._run = Runner(self.function, self.plan).run
+            runner = Runner(self.function, self.plan)
+            self._detailed, self._run = runner.detailed, runner.run
         return self._run(args, kwargs)
+
+    def isthmus_chunk(self, chunk: Any) -> Any:
+        """The value of a chunk of `map`, whose calls have no outcomes to carry a detail."""
+        return chunk if self._detailed is None else self._detailed(chunk)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return CachedFunction, (self.function, self.plan)

@@ -62,11 +62,17 @@ def run_chunk(
     except BaseException as error:
         failure = describe(error)
     if values and type(values[0]) is CoroutineType:
-        return _awaited(values, failure)
-    return values, failure
+        return _awaited(function, values, failure)
+    return _ended(function, values, failure)
 
 
-async def _awaited(waiting: list[Any], failure: Failure | None) -> Chunk:
+def _ended(function: Any, values: list[Any], failure: Failure | None) -> Chunk:
+    """A cached function may have something to say. The executor takes that off the value."""
+    chunk = values, failure
+    return function.isthmus_chunk(chunk) if "isthmus_chunk" in vars(type(function)) else chunk
+
+
+async def _awaited(function: object, waiting: list[Any], failure: Failure | None) -> Chunk:
     """Await the coroutines, none of which has started."""
     values: list[Any] = []
     waiting.reverse()
@@ -81,7 +87,7 @@ async def _awaited(waiting: list[Any], failure: Failure | None) -> Chunk:
             if isinstance(error, TaskCancelled) or coroutine.reason:
                 raise
             return values, describe(error)
-    return values, failure
+    return _ended(function, values, failure)
 
 
 def run_neutral_chunk(

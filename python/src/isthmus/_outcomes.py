@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import pickle
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import CancelledError, process
 from dataclasses import dataclass, replace
 from typing import Any, Literal, NamedTuple
 
-from isthmus_bridge.runtime.guests import WARNING
+from isthmus_bridge.runtime.guests import WARNING, warn_once
 
 from . import errors
 from ._base.interrupts import raise_if_from_handler
@@ -166,7 +165,7 @@ def result_of(
     """The value, or the exception that `Future.result` raises. `limits` are the timeouts of the task."""
     head = details.head
     if head.detail.startswith(WARNING):
-        logging.getLogger("isthmus").warning("%s", head.detail.removeprefix(WARNING))
+        warn_once(head.detail)
     payload = _part(parts, wire.PART_VALUE)
     if head.status == 0:
         if payload is None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import fcntl
 import io
 import itertools
@@ -17,7 +18,7 @@ from typing import Any, Final
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.cached.entries import Entry
 
-__all__ = ["Directory", "clear", "decoded", "encoded"]
+__all__ = ["Directory", "clear", "decoded", "encoded", "opened", "substitute"]
 
 _MAGIC: Final = b"ISTHMUSR"
 _VERSION: Final = 2
@@ -32,6 +33,8 @@ _TIME: Final = struct.Struct("<d")
 _NAMES_SAMPLED: Final = 1000
 #: How often a coroutine tries a lock again. An event loop cannot wait for one.
 _LOCK_POLL_SECONDS: Final = 0.05
+#: A path that fails like this may be right on the client's machine. Other errors are mistakes, or pass.
+_FORBIDDEN: Final = frozenset({errno.EACCES, errno.EPERM, errno.EROFS})
 
 
 class Directory:
@@ -177,6 +180,32 @@ class Directory:
         return True
 
 
+def substitute(path: str) -> str:
+    """Where this machine keeps the results of a directory that it may not create."""
+    caches = os.environ.get("XDG_CACHE_HOME", "")
+    caches = caches if os.path.isabs(caches) else os.path.expanduser("~/.cache")
+    return f"{caches}/isthmus/results{os.path.abspath(path)}"
+
+
+def opened(path: str, group: str) -> tuple[Directory, str]:
+    """The directory, or its substitute with the words that tell the user. Raises `OSError`."""
+    try:
+        (store := Directory(path, group)).open()
+    except OSError as error:
+        if error.errno not in _FORBIDDEN:
+            raise
+        host, other, cause = os.uname().nodename, substitute(path), os.strerror(error.errno or 0)
+        try:
+            # The folders between the two get the usual mode, so the top one keeps other users out.
+            Directory(substitute("/")).open()
+            (store := Directory(other, group)).open()
+        except OSError as second:
+            words = f"{error.strerror}, or set the worker's XDG_CACHE_HOME: {other} cannot be used either"
+            raise OSError(error.errno, words, path) from second
+        return store, f"{host} cannot create {path} ({cause}), and keeps these results in its {other}"
+    return store, ""
+
+
 def encoded(key: str, entry: Entry) -> list[Any]:
     """The parts of a file."""
     parts = [entry.data, *entry.buffers, _TIME.pack(entry.stored_at) + entry.fingerprint]
@@ -213,7 +242,7 @@ def decoded(file: io.BufferedIOBase, size: int, key: str, modified: float) -> En
 
 def clear(path: str, group: str) -> int:
     """The task of `clear_cached`."""
-    return Directory(path, group).clear()
+    return sum(Directory(one, group).clear() for one in (path, substitute(path)))
 
 
 def _reader(descriptor: int, size: int) -> io.BufferedIOBase:

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.base_error import IsthmusError
 from isthmus_bridge.cached import entries, fingerprints, outlines
-from isthmus_bridge.cached.directory import Directory
+from isthmus_bridge.cached.directory import Directory, opened
 from isthmus_bridge.cached.in_cluster import InCluster, turn, turn_async
 from isthmus_bridge.cached.mentions import Use
 from isthmus_bridge.cached.origins import UnknownCode
@@ -71,12 +71,18 @@ class Runner:
         self._uses = frozenset(self._hashed().uses if plan.uses is None else plan.uses)
         self._is_whole_task = plan.is_whole_task
         self._needs_coroutine = plan.needs_coroutine
-        store = plan.store
-        if isinstance(store, (str, bytes)):
-            store = Directory(store, plan.group) if isinstance(store, str) else InCluster(store, plan.group)
+        store, notice = plan.store, ""
+        if isinstance(store, str):
+            store, notice = opened(store, plan.group)
+        elif isinstance(store, bytes):
+            store = InCluster(store, plan.group)
         self._store: Directory | InCluster | AtUrl = store
-        if isinstance(self._store, Directory):
-            self._store.open()
+        #: That of each computed result, since any of them may be the only one that the client reads.
+        self._detail = notice and guests.WARNING + notice
+
+    def detailed(self, value: Any) -> Any:
+        """The value, with the notice if the results are not where the option says."""
+        return Detailed(self._detail, value) if self._detail else value
 
     def _hashed(self) -> RootHasher:
         hasher = RootHasher()
@@ -225,7 +231,7 @@ class Runner:
             detail = f"the result was not stored: {type(error).__name__}: {error}"
             _logger.warning("%s", detail)
             return Detailed(detail, value)
-        return Detailed("", value)
+        return Detailed(self._detail, value)
 
 
 async def _returning(value: Any) -> Any:

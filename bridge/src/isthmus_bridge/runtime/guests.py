@@ -7,6 +7,7 @@ none of them, such as a background thread of an actor, belongs to the host.
 
 from __future__ import annotations
 
+import functools
 import threading
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, TypeAlias
@@ -24,6 +25,17 @@ STDOUT, STDERR, LOG = 1, 2, 3
 
 WARNING = "warning: "
 """The detail of an outcome begins with this if the client should log it."""
+
+#: Each machine may have its own warning, and repeat it with each task.
+_WARNINGS_KEPT = 4096
+
+
+@functools.lru_cache(_WARNINGS_KEPT)
+def warn_once(detail: str) -> None:
+    """Log such a detail in the client."""
+    import logging
+
+    logging.getLogger("isthmus").warning("%s", detail.removeprefix(WARNING))
 
 
 class Guest:

@@ -9,9 +9,11 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import logging
 import os
 import warnings
 from collections.abc import Callable, Sequence
+from concurrent.futures import FIRST_COMPLETED
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
@@ -21,6 +23,7 @@ from isthmus_bridge.files.names import is_url, shown
 from isthmus_bridge.files.reading import FileNotShared
 
 from .._base.limits import PRIORITY_MAX
+from .._completion import wait
 from ..future import Future
 from .workers import PATIENCE_SECONDS, Answers, Workers, answers
 
@@ -126,6 +129,7 @@ class Search:
 
     With `all_but`, the names are for the user's own code, which opens them as they are; see `files_of`.
     The worker `awaited` is waited for however busy it is, unless the others share the files.
+    Such code cannot tell that it is on the wrong machine, so nothing is assumed of silent workers.
     """
 
     def __init__(
@@ -139,6 +143,9 @@ class Search:
         self._view, self._workers = view, workers
         #: Whether a worker is of a release that does not know the question.
         self.has_older = False
+        #: Why other workers could not answer.
+        self.failures: dict[str, BaseException] = {}
+        self._all_but = all_but
         own = {name: _seen_here(name, all_but) for name in names}
         self._seen: dict[str, Seen] = {name: {HERE: found} for name, found in own.items()}
         # What is behind a URL, such as memory://, may differ between the processes of one machine.
@@ -146,14 +153,29 @@ class Search:
             for seen in self._seen.values():
                 seen.update(dict.fromkeys(workers.hosts, seen[HERE]))
             return
-        spellings = [
+        self._spellings = spellings = [
             [name] if all_but else _spellings(name, found, workers.are_here) for name, found in own.items()
         ]
-        self._longest = PATIENCE_SECONDS if all_but else _LONG_SECONDS
+        self._longest = BRIEF_SECONDS if all_but else _LONG_SECONDS
         asked = {session: self._ask(session, look, spellings, all_but) for session in workers.hosts}
         self._note(done := answers(asked, self._note))
         if awaited in asked.keys() - done.keys() and not all(map(self._is_shared, self._seen.values())):
             self._note({awaited: self._ask(awaited, look, spellings, all_but)})
+
+    def lacks(self, name: str, session: str) -> bool:
+        """Whether this worker has said that it has no files by this name."""
+        return isinstance(self._seen[name].get(session), OSError)
+
+    def unanswered(self) -> set[str]:
+        """The workers that have had no slot to look."""
+        return {who for seen in self._seen.values() for who in self._workers.hosts if who not in seen}
+
+    def hear_one(self, sessions: Sequence[str], notice: str) -> None:
+        """Wait until one of these workers has looked. The notice is logged if that takes long."""
+        asked = {who: self._ask(who, look, self._spellings, self._all_but) for who in sessions}
+        if not wait(asked.values(), PATIENCE_SECONDS, FIRST_COMPLETED).done:
+            logging.getLogger("isthmus").warning("%s", notice)
+        self._note(answers(asked, lambda _: BRIEF_SECONDS))
 
     def _ask(self, session: str, function: Callable[..., T], *arguments: Any) -> Future[T]:
         view = self._view.options(priority=PRIORITY_MAX, **self._workers.at(session))
@@ -165,6 +187,8 @@ class Search:
         for session, future in done.items():
             error = future.exception()
             self.has_older |= isinstance(error, ImportError)
+            if error and not isinstance(error, ImportError):
+                self.failures[session] = error
             advice = " (is it of an older release?)" if isinstance(error, ImportError) else ""
             failure = OSError(errno.EIO, f"it could not be asked{advice}: {error}")
             for place, seen in enumerate(self._seen.values()):
@@ -230,7 +254,7 @@ class Search:
         ]
         holders = [who for who in hosts if same.get(who)]
         silent = [who for who in hosts if who not in same and not isinstance(seen.get(who), OSError)]
-        if self._is_shared(seen):
+        if self._is_shared(seen) and not self._all_but:
             holders, silent = holders + silent, []
         differing = [who for who in hosts if same.get(who) is False]
         return Source(

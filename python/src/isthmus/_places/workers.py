@@ -50,6 +50,8 @@ class Workers:
         able.sort(key=lambda node: (node.host, node.name, node.session))
         #: The name of the machine for each session.
         self.hosts = {node.session: node.host for node in able} or {ANY: "a worker"}
+        #: Those that only `fits` has ruled out. A task that asks for less could go there.
+        self.unfit = [node.session for node in listing.nodes if able and self._can(node) and not fits(node)]
         #: Whether a task may go to several workers of the cluster, whatever its labels.
         self.are_several = (
             listing.has_session_labels and sum(n.backend == "native" for n in listing.nodes) > 1
@@ -71,9 +73,9 @@ class Workers:
         """The options for a task on this worker."""
         return {"affinity": self._wanted | labels([session]), "anti_affinity": self._avoided}
 
-    def among(self, sessions: Collection[str]) -> dict[str, Any]:
+    def among(self, sessions: Collection[str], but: Collection[str] = ()) -> dict[str, Any]:
         """Likewise for any of these. Excluding the others lets the task outlive one of them."""
-        avoided = self._avoided | labels(self.hosts.keys() - sessions)
+        avoided = self._avoided | labels(self.hosts.keys() - sessions) | labels(but)
         if len(avoided) > _LABELS_MAX:
             return self.at(min(sessions))
         return {"affinity": self._wanted, "anti_affinity": avoided}

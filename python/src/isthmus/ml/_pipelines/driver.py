@@ -21,7 +21,7 @@ from .placing import Left, Place, Placer
 from .records import Record, StepRecord
 from .run import Run
 from .steps import Step, language
-from .submitting import Ended, Progress, has_value, perform
+from .submitting import Ended, Progress, has_value, perform, report
 
 _logger = logging.getLogger("isthmus")
 
@@ -136,9 +136,7 @@ class Driver:
         if self._plan[name].step.has_metrics:
             record.metrics = _metrics(name, ended.value.result())
         stored = ended.value.outcome
-        if stored is not None and stored.detail not in {"", "cached"}:
-            record.detail = stored.detail
-            _logger.warning("step %r: %s", name, stored.detail)
+        record.detail = report(name, ended.value)
         record.status = "cached" if ended.is_cached else "computed"
         self._values[name], self._files[name] = ended.value, ended.files
         self._left[name] = ended.left

@@ -12,12 +12,14 @@ from typing import Any, NamedTuple
 
 from isthmus import Client, NodeInfo
 from isthmus.options import TaskOptions
+from isthmus_bridge.cached.directory import opened, substitute
 from isthmus_bridge.files.names import is_url, shown
 
 from ..._places import finding
 from ..._places.finding import Search, Source
 from ..._places.workers import ANY, Workers, answers
 from .._capacity import Demand, places_on
+from .hearing import Need, having_all, heard
 from .stamps import paths_in
 from .steps import Step, has_engine, language, option_of
 
@@ -45,10 +47,14 @@ class Place:
     #: If the workers do not share the directory of results, the one that keeps those of this step.
     home: str | None = None
     has_own_results: bool = False
+    #: Its own files, and the workers that have not said whether they have them.
+    needs: list[Need] = field(default_factory=list)
+    silent: list[str] = field(default_factory=list)
 
-    def options(self) -> dict[str, Any]:
-        """For tasks that have to see the files which the step sees."""
-        return self.workers.among([self.home] if self.home else self.sessions)
+    def options(self, *, is_step: bool = False) -> dict[str, Any]:
+        """For tasks that have to see the files which the step sees, but do not ask for its resources."""
+        unfit = () if is_step or self.workers.are_here else self.workers.unfit
+        return self.workers.among([self.home] if self.home else self.sessions, unfit)
 
     def within(self, sessions: Collection[str], step: Step, what: str) -> Place:
         """Without the workers that lack a file."""
@@ -96,12 +102,11 @@ class Placer:
             for one, given in zip(files, step.spelled, strict=True)
         ]
         names = list(dict.fromkeys([*passed, *(name for pair in pairs for name in pair)]))
-        search, sources, errors = Search(self._view, place.workers, names, self._own), {}, {}
-        for name in names:
-            try:
-                sources[name] = search.source(name)
-            except OSError as error:
-                errors[name] = error
+        search = Search(self._view, place.workers, names, self._own)
+        needs = [Need((name,), language(step.function) == "python") for name in passed]
+        needs += [Need(pair, not place.runs_step) for pair in pairs]
+        sources, errors, silent = heard(search, place.workers, place.sessions, step.name, needs)
+        place = replace(place, needs=needs, silent=silent)
         theirs = {name for name, source in sources.items() if source.holders or source.differing}
         is_remote = not place.workers.are_here
         files = [
@@ -151,18 +156,41 @@ class Placer:
         """With the files that earlier steps have written. Other workers may have those of earlier runs."""
         for paths, worker, readers in inputs if place.runs_step and ANY not in place.sessions else ():
             if readers is not None:
+                place = self._reconsidered(step, place, readers)
                 place = place.within(readers, step, "the files of a lazy frame")
             search = Search(self._view, self._all, paths, self._own, worker)
+            # A path that its own step has not written is no file to look for.
+            needs = [Need((name,)) for name in paths if not search.lacks(name, worker)]
+            able = [*place.sessions, *place.silent]
+            sources = heard(search, self._all, able, step.name, needs, worker).sources
             for name in paths:
                 with contextlib.suppress(OSError):
-                    source = search.source(name, worker)
-                    place = place.within(source.holders, step, f"{name} of {self._all.named(source.holders)}")
+                    holders = (sources.get(name) or search.source(name, worker)).holders
+                    place = self._reconsidered(step, place, holders)
+                    place = place.within(holders, step, f"{name} of {self._all.named(holders)}")
         return place
+
+    def _reconsidered(self, step: Step, place: Place, wanted: list[str]) -> Place:
+        """If only workers will do that were silent about the step's own files, they are asked again."""
+        silent = [one for one in place.silent if one in wanted]
+        if not silent or set(wanted) & set(place.sessions):
+            return place
+        names = list(dict.fromkeys(name for need in place.needs for name in need.names))
+        search = Search(self._view, place.workers, names, self._own)
+        needs = [Need(need.names) for need in place.needs if need.names[0] not in place.sent]
+        able = having_all(silent, needs, heard(search, place.workers, silent, step.name, needs).sources)
+        return replace(place, sessions=able, silent=[], home=None) if able else place
+
+
+def moved_folder(path: str) -> tuple[str, str] | None:
+    """The task that finds the substitute of a directory of results, if one is needed, and its notice."""
+    notice = opened(path, "")[1]
+    return (substitute(path), notice) if notice else None
 
 
 def folder_stamp(path: str) -> tuple[int, int] | None:
     """The task that tells whether workers share a folder."""
     with contextlib.suppress(OSError):
-        status = os.stat(path)
+        status = os.stat(path if os.path.exists(path) else substitute(path))
         return status.st_ino, status.st_ctime_ns
     return None

@@ -12,9 +12,11 @@ from typing import Any, NamedTuple
 
 from isthmus import Client, Future, TaskFunction, TaskRefused, TaskView
 from isthmus.options import TaskOptions
+from isthmus_bridge.files.names import is_url
+from isthmus_bridge.runtime.guests import WARNING, warn_once
 
 from . import tasks
-from .placing import Left, Place
+from .placing import Left, Place, moved_folder
 from .sending import parcels, with_copies
 from .stamps import Files, files_in, paths_in
 from .steps import Step, has_engine, language, option_of
@@ -41,6 +43,17 @@ Progress = Generator[list[Future[Any]], None, Ended]
 def has_value(future: Future[Any]) -> bool:
     """Whether an ended task has a value. Unlike `exception`, this does not load the value."""
     return future.outcome is not None and future.outcome.status == "value"
+
+
+def report(step: str, future: Future[Any]) -> str:
+    """Log what the cache says of a value. Returns what is about this step alone."""
+    detail = future.outcome.detail if future.outcome else ""
+    if detail.startswith(WARNING):
+        warn_once(detail)
+    elif detail not in {"", "cached"}:
+        logging.getLogger("isthmus").warning("step %r: %s", step, detail)
+        return detail
+    return ""
 
 
 def _is_hit(future: Future[Any]) -> bool:
@@ -135,7 +148,7 @@ def _with_files(
 
 
 def _options(step: Step, place: Place) -> dict[str, Any]:
-    return {"name": step.name, **step.options, **(place.options() if place.runs_step else {})}
+    return {"name": step.name, **step.options, **(place.options(is_step=True) if place.runs_step else {})}
 
 
 def _computed(
@@ -167,6 +180,7 @@ def _find_or_compute(
     if language(function) == "swift" and not step.files and step.version is None:
         # Its executor knows the build, but cannot be told the state of files.
         options["cache"] = not stamp and options["cache"]
+        options |= yield from _swift_directory(client, step, place, options["cache"])
     elif options["cache"]:
         # That way, files are only sent for a miss.
         if place.sent or not _takes_cache(step, stamp):
@@ -182,6 +196,20 @@ def _find_or_compute(
         future = client.options(**options).submit(function, *args, **kwargs)
     yield [future]
     return Ended(future, future, _is_hit(future))
+
+
+def _swift_directory(
+    client: Client, step: Step, place: Place, cache: object
+) -> Generator[list[Future[Any]], None, dict[str, Any]]:
+    """Further options if the worker may not create the directory, which its Swift executor would refuse."""
+    if not isinstance(cache, str) or is_url(cache) or place.workers.are_here or not place.runs_step:
+        return {}
+    look = _beside(client, step, place).submit(moved_folder, cache)
+    yield [look]
+    if look.outcome is None or not has_value(look) or (moved := look.result()) is None:
+        return {}
+    warn_once(WARNING + moved[1])
+    return {"cache": moved[0], **place.workers.at(look.outcome.worker)}
 
 
 def _takes_cache(step: Step, stamp: tuple[Any, ...]) -> bool:
@@ -208,8 +236,7 @@ def _between_cached_tasks(
     yield [ticket]
     if not has_value(ticket):
         return Ended(ticket, ticket, False)
-    if ticket.outcome is not None and ticket.outcome.detail not in {"", "cached"}:
-        logging.getLogger("isthmus").warning("step %r: %s", step.name, ticket.outcome.detail)
+    report(step.name, ticket)
     if place.has_own_results and ticket.outcome is not None and ticket.outcome.worker in place.sessions:
         # The value has to be where its ticket is.
         place = replace(place, home=ticket.outcome.worker)
