@@ -9,7 +9,9 @@ import shutil
 import signal
 import subprocess
 import sys
+import threading
 import time
+import traceback
 from pathlib import Path
 
 import pytest
@@ -120,6 +122,69 @@ def test_a_failure_has_the_words_of_the_resolver_and_can_be_mended(standing, whe
     wheel(wheels, "late", "3")
     assert value(standing.client(packages=["late"]), "__import__('late').__version__") == "3"
     eventually(lambda: "isthmus: worker worker: + late==3" in capsys.readouterr().err, "progress is shown")
+
+
+def test_a_worker_that_cannot_build_leaves_the_work_to_others(cluster, wheels, tmp_path):
+    class Actor:
+        def version(self):
+            return eval(VERSION)
+
+    def meet():
+        return vars(sys).setdefault("meeting", threading.Barrier(4)).wait(SECONDS)
+
+    cluster.scheduler()
+    for name, folder, slots in (("unable", tmp_path, 2), ("able", wheels, 1)):
+        cluster.environment = settings(folder, cluster.directory / f"cache of {name}")
+        cluster.worker("--label", f"is={name}", name=name, slots=slots)
+    client = cluster.client(packages=["numpy==0.1"])
+    futures = [client.options(idempotent=False).submit(eval, VERSION, {}) for _ in range(30)]
+    actor = client.actor(Actor)
+    with pytest.raises(isthmus.InitializerFailed, match=r"(?s)on worker unable .*numpy was not found"):
+        value(client.options(affinity={"is": "unable"}))
+    futures += [actor.version(), *(client.enqueue(eval, VERSION, {}) for _ in range(4))]
+    assert [future.result(SECONDS) for future in futures] == ["0.1"] * 35
+    threads = client.options(mode="thread", concurrency=4)
+    assert sorted(client.gather([threads.submit(meet) for _ in range(4)], SECONDS)) == [0, 1, 2, 3]
+    nowhere = cluster.client(packages=["absent"])
+    for view in (nowhere, nowhere.options(mode="thread", concurrency=4)):
+        with pytest.raises(isthmus.InitializerFailed, match="absent was not found"):
+            value(view)
+
+
+def test_the_cure_for_a_missing_library_is_to_list_it(standing):
+    client = standing.client(packages=["numpy==0.1"])
+    for future in (client.submit(pytest.approx, 1), client.submit(exec, "import pytest", {})):
+        words = "".join(traceback.format_exception(future.exception(SECONDS)))
+        assert "add the module's package to the client's `packages`" in words
+        assert f'asks for: packages=["pytest=={pytest.__version__}"]' in words
+        assert "Install" not in words
+    with pytest.raises(ImportError, match='add "tqdm" to the client'):
+        value(client, "__import__('isthmus').progress([])")
+
+
+def test_a_project_can_be_in_the_home_folder(standing, tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    (tmp_path / "pyproject.toml").write_text(PROJECT + 'dependencies = ["numpy"]')
+    assert value(standing.client(project="~/pyproject.toml")) == "0.2"
+
+
+def test_a_task_waits_for_its_build_through_two_restarts(cluster, wheels, tmp_path):
+    state = ("--state", str(cluster.directory / "state"))
+    slow_source(wheels, "gated", tmp_path / "gate")
+    cluster.environment = settings(wheels, tmp_path)
+    cluster.scheduler(*state)
+    cluster.worker()
+    client = cluster.client(packages=["gated"])
+    future = client.options(idempotent=False).submit(os.mkdir, tmp_path / "once")
+    eventually((tmp_path / "gate.builds").exists, "the build begins")
+    # These would take the slot if the first task were given back.
+    urgent = [client.options(priority=1).submit(abs, -1) for _ in range(20)]
+    for _ in range(2):
+        cluster.kill("scheduler")
+        cluster.scheduler(*state)
+        eventually(client.nodes, "the worker is back")
+    (tmp_path / "gate").touch()
+    assert client.gather([future, *urgent], SECONDS) == [None] + [1] * 20
 
 
 def test_a_project_has_the_versions_of_its_lock(standing, tmp_path, caplog):

@@ -9,10 +9,9 @@ import pickle
 import sys
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import dependencies, namespaces, neutral, sources
+from isthmus_bridge import cures, dependencies, namespaces, neutral, sources
 from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.dependencies import ONE_DEPENDENCY, only_dependencies
-from isthmus_bridge.errors import MISSING_MODULE
 from isthmus_bridge.namespaces import loading
 from isthmus_bridge.pickles import caches, script_classes
 from isthmus_bridge.values import both_forms, layouts
@@ -65,7 +64,7 @@ def loading_failed(what: str, error: BaseException) -> str:
     if not isinstance(error, ModuleNotFoundError):
         return words
     return (
-        f"{words}. {MISSING_MODULE} Or send its functions and classes by value: "
+        f"{words}. {cures.missing_module()} Or send its functions and classes by value: "
         "cloudpickle.register_pickle_by_value(module)"
     )
 

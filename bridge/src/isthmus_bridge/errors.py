@@ -8,7 +8,7 @@ import pickle
 import traceback
 from typing import Any, NamedTuple
 
-from isthmus_bridge import rebuilding
+from isthmus_bridge import cures, rebuilding
 from isthmus_bridge._limits import (
     EXCEPTION_BASES_MAX,
     EXCEPTION_BYTES_MAX,
@@ -17,14 +17,7 @@ from isthmus_bridge._limits import (
 )
 from isthmus_bridge.pickles.pickling import dump_by_value
 
-__all__ = ["MISSING_MODULE", "Failure", "describe", "exception_name"]
-
-MISSING_MODULE = (
-    "Install the module on the worker, have it installed with Client(packages=[...]), or send it with "
-    "Client(py_modules=[...]). Or add its folder to the path (PYTHONPATH, sys.path) before you start the "
-    "worker, or create the client that starts the cluster."
-)
-"""What to do if an executor cannot import a module."""
+__all__ = ["Failure", "describe", "exception_name"]
 
 _RAISED_BY_CLASSES = (Exception, SystemExit, GeneratorExit)
 """Exceptions that methods of an exception's class may raise while it is described.
@@ -128,7 +121,7 @@ def _traceback(error: BaseException) -> str:
         _cut_own_frames(told)
         text = "".join(told.format())
         if isinstance(error, ModuleNotFoundError) and told.stack:
-            text += f"{MISSING_MODULE}\n"
+            text += f"{cures.missing_module()}\n"
         return _cut(text)
     except _RAISED_BY_CLASSES as problem:
         return f"{exception_name(error)}: <no traceback: formatting it raised {exception_name(problem)}>\n"

@@ -22,9 +22,9 @@ __all__ = ["LINE", "MISSING", "concerned", "first_line", "lack", "version"]
 
 MISSING: Final = "missing"
 LINE: Final = re.compile(
-    r"^The task ran on (.*?), in .*, with (\w+ [^\s,]+(?:, \w+ [^\s,]+)*)\.$", re.MULTILINE
+    r"^The task ran on (.*?), in (.*), with (\w+ [^\s,]+(?:, \w+ [^\s,]+)*)\.$", re.MULTILINE
 )
-"""What `first_line` writes if there are versions: the host, and the modules with their versions."""
+"""What `first_line` writes if there are versions: the host, its Python, and modules with their versions."""
 
 _MODULES_MAX: Final = 40
 """Keeps the line readable. Those that the error itself points to come first."""

@@ -7,6 +7,7 @@ import re
 import sys
 from typing import Final
 
+from isthmus_bridge import cures
 from isthmus_bridge.base_error import IsthmusError
 
 __all__ = ["OLDEST", "TooOld", "numbers", "require"]
@@ -58,7 +59,7 @@ def require(*libraries: str) -> None:
         if (0, 0, 0) < numbers(found) < numbers(oldest):
             raise TooOld(
                 f"Isthmus needs {library} {oldest} or later, but {sys.executable} has {library} {found}: "
-                f"pip install '{library}>={oldest}'"
+                + cures.installing(f"{library}>={oldest}")
             )
 
 

@@ -285,6 +285,8 @@ def _allowed(seconds: float | None) -> str:
 
 def initializer_words(detail: str) -> str:
     """The message for a failed initializer. An executor sends a complete sentence, the scheduler does not."""
+    if detail.endswith("'packages_need_a_newer_worker'"):
+        return f"the packages cannot be installed by a worker of an earlier release: upgrade it ({detail})"
     if detail.startswith(("the initializer", "the packages")):
         return detail
     return f"the initializer failed: {detail or 'no details'}"

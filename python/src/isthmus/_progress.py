@@ -6,7 +6,7 @@ import operator
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from isthmus_bridge import oldest
+from isthmus_bridge import cures, oldest
 
 from ._signatures.calls import as_completed
 
@@ -23,7 +23,8 @@ def _bar() -> Any:
         from tqdm.auto import tqdm
     except ImportError:
         raise ImportError(
-            "progress bars are drawn by tqdm, which is not installed: pip install 'isthmus[progress]'",
+            "progress bars are drawn by tqdm, which is not installed: "
+            + cures.installing("tqdm", "progress"),
             name="tqdm",
         ) from None
     return tqdm

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Posix
 import TaskModel
 
 // The same as those of the Python client.
@@ -44,7 +45,7 @@ struct CodeFiles: Sendable {
 
     init(modules: [String], workingDirectory: String?) throws(IsthmusError) {
         for module in modules {
-            let url = URL(filePath: module).absoluteURL.standardized
+            let url = URL(filePath: CurrentUser.expandingHome(in: module)).absoluteURL.standardized
             let (path, name) = (url.path, url.lastPathComponent)
             guard let isFolder = Self.isFolder(path) else {
                 throw .invalidOptions("pythonModules: \(path) does not exist")
@@ -61,7 +62,7 @@ struct CodeFiles: Sendable {
                 throw .invalidOptions("pythonModules has two modules with one name: \(other) and \(path)")
             }
         }
-        guard let workingDirectory else { return }
+        guard let workingDirectory = workingDirectory.map(CurrentUser.expandingHome) else { return }
         guard Self.isFolder(workingDirectory) == true else {
             throw .invalidOptions("workingDirectory is the path of a folder, and \(workingDirectory) is none")
         }

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Logging
+import Posix
 import TaskModel
 import Wire
 
@@ -26,7 +27,7 @@ struct PackageRequest: Encodable {
         }
         var request = PackageRequest(packages: Set(packages).sorted())
         if let project {
-            var file = URL(filePath: project).absoluteURL.standardized
+            var file = URL(filePath: CurrentUser.expandingHome(in: project)).absoluteURL.standardized
             let inner = file.appending(path: "pyproject.toml")
             if FileManager.default.fileExists(atPath: inner.path) { file = inner }
             let folder = file.deletingLastPathComponent()

@@ -246,6 +246,8 @@ extension Scheduler {
     mutating func drop(_ task: TaskRow, into actions: inout [Action]) {
         if isOpen(task) { dropValue(of: task, into: &actions) } else { dropValueOfClosed(task) }
         actions.append(.forget(tasks.handle(task)))
+        // The host of a pool goes without an end.
+        if !loadFailures.isEmpty, shared.isPoolHost(task) { loadFailures[taskID(task)] = nil }
         if shared.isInUse { shared.leave(task) }
         if !pauses.isEmpty { pauses[tasks.handle(task)] = nil }
         if !attemptsBeforeAdoption.isEmpty { attemptsBeforeAdoption[tasks.handle(task)] = nil }

@@ -101,7 +101,8 @@ extension Scheduler {
         let (task, row) = (report.task.row, tasks[report.task.row])
         let wasCalled = !report.isLoadError && report.reason != .initializerFailed
         guard row.attempt == report.attempt, row.flags.isDisjoint(with: .unwanted),
-            row.flags.contains(.idempotent) || !wasCalled, !shared.isCall(task), !shared.isPoolHost(task),
+            row.flags.contains(.idempotent) || !wasCalled, !shared.isCall(task),
+            !shared.isPoolHost(task) || report.reason == .initializerFailed,
             // An actor that was asked to leave is placed again anyway.
             !shared.isHost(task) || !shared[task].isLeaving
         else { return nil }

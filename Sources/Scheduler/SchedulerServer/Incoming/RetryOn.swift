@@ -34,7 +34,7 @@ extension SchedulerLoop {
     /// What the task requires from now on, if its executor blames its own environment and another worker
     /// can be tried. The summary may also be that of a call in a chunk of `map`.
     @inline(never) mutating func requirement(avoidingWorkerOf ended: EndedAttempt) -> RequirementID? {
-        guard let cause = ended.outcome.exceptionSummary()?["lack"]?.string else { return nil }
+        guard let cause = Self.lack(of: ended) else { return nil }
         makeRoomForRequirements()
         guard let demand = core.noteLack(String(cause.prefix(256)), of: ended.report, now: now) else {
             return nil
@@ -42,6 +42,16 @@ extension SchedulerLoop {
         // The last quarter of the table is left to what users ask for.
         let hasRoom = requirements.refinements < Limits.refinementsMax / 4 * 3
         return hasRoom ? try? intern(demand) : requirements.known(demand)
+    }
+
+    private static func lack(of ended: EndedAttempt) -> String? {
+        if ended.head.reason == .initializerFailed {
+            // The words of `PackageEnvironments`, and those of a worker whose release has no `packages`.
+            let words = ended.outcome.detail()
+            let isOlder = words.hasSuffix("'packages_need_a_newer_worker'")
+            if isOlder || words.hasPrefix("the packages cannot be installed") { return "packages" }
+        }
+        return ended.outcome.exceptionSummary()?["lack"]?.string
     }
 
     /// The class that the Python client raises for an exit status, and its base classes in that package.

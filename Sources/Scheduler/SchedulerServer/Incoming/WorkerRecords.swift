@@ -159,8 +159,9 @@ extension SchedulerLoop {
         let (head, task) = (ended.head, ended.report.task)
         if head.reason == .limitExceeded, !ended.isInside, repeatAtLargerStore(ended) { return false }
         let submitted = core.isCurrent(task) ? core.submitted(task) : now
+        let mayLack = ended.hasOutput || head.reason == .initializerFailed
         let verdict =
-            if ended.hasOutput, let requirement = requirement(avoidingWorkerOf: ended) {
+            if mayLack, let requirement = requirement(avoidingWorkerOf: ended) {
                 core.move(ended.report, to: requirement, now: now, into: &actions)
             } else if ended.isInside {
                 core.finishInside(ended.report, now: now, into: &actions)

@@ -111,11 +111,13 @@ extension WorkerLoop {
     }
 
     /// Drops the attempts that wait here, or those of one session, and returns them, oldest first.
-    @discardableResult func dropAllWaiting(of session: SessionID? = nil) -> [AttemptID] {
+    /// - Parameter kept: attempts that go on waiting for their packages.
+    @discardableResult
+    func dropAllWaiting(of session: SessionID? = nil, keeping kept: Set<AttemptID> = []) -> [AttemptID] {
         let claims = waiting.filter { session == nil || $0.value.order.id.task.session == session }.keys
         defer { admitHeldBack() }
         return claims.sorted { $0.rawValue < $1.rawValue }.compactMap { dropWaiting($0) }
-            + packages.drop(self) { session == nil || $0.task.session == session }
+            + packages.drop(self) { (session == nil || $0.task.session == session) && !kept.contains($0) }
     }
 
     private func dropWaiting(_ claim: ClaimID) -> AttemptID? {

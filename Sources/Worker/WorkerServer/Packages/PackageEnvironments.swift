@@ -145,6 +145,13 @@ final class PackageEnvironments {
         return true
     }
 
+    /// Those that wait here and can go on waiting under the next scheduler, as the core's do. One that was
+    /// given back would end as lost at a further handover, if it must not start twice.
+    var lasting: [HeldWork.Attempt] {
+        all.flatMap(\.held).filter { $0.order.predecessor == nil }
+            .map { HeldWork.Attempt($0.order.id, devices: $0.order.devices) }
+    }
+
     /// Drops the chosen ones of the attempts that wait here, and returns them.
     func drop(_ loop: WorkerLoop, where isChosen: (AttemptID) -> Bool) -> [AttemptID] {
         var dropped: [AttemptID] = []
@@ -239,6 +246,7 @@ final class PackageEnvironments {
 
     private func fail(_ environment: Environment, _ why: String, _ loop: WorkerLoop) {
         loop.logger.warning("packages cannot be installed", metadata: ["why": "\(why)"])
+        // By their beginning, the scheduler knows to try another worker, and a Python client to go on.
         let words =
             "the packages cannot be installed on worker \(loop.configuration.name) "
             + "(host \(hostName())): \(why)"

@@ -44,7 +44,8 @@ extension WorkerLoop {
         logger.notice(
             "the session has ended; joining anew with what runs",
             metadata: ["attempts": "\(core.attemptCount)"])
-        let unstarted = endSession()
+        let building = packages.lasting
+        let unstarted = endSession(keeping: Set(building.map(\.id)))
         keptDefinitions.expectSetupsAgain()
         planToGiveUp()
         connector.restart(
@@ -57,7 +58,7 @@ extension WorkerLoop {
         tendStore()
         let attempts =
             core.heldAttempts().map { HeldWork.Attempt($0.id, devices: $0.devices) }
-            + unstarted.map { HeldWork.Attempt($0, devices: 0) }
+            + building + unstarted.map { HeldWork.Attempt($0, devices: 0) }
         link.beginRecord(.holding)
         HeldWork(epoch: adoptedIn, attempts: attempts, sessions: definitions.openSessions)
             .encode(into: &link.writer)
@@ -95,7 +96,7 @@ extension WorkerLoop {
     func disown(_ attempts: [AttemptID]) {
         (awaitsAdoption, adoptedIn, disowned) = (false, epoch, Set(attempts))
         for attempt in attempts {
-            guard let handle = core.find(attempt) else { continue }
+            guard !dropWaiting(attempt), let handle = core.find(attempt) else { continue }
             core.absorb(.attemptDisowned(handle), now: now, into: &actions)
         }
     }

@@ -93,14 +93,14 @@ extension WorkerLoop {
 
     /// Drops the held values, which no other session knows, and the attempts that wait for the store.
     /// - Returns: these attempts.
-    @discardableResult func endSession() -> [AttemptID] {
+    @discardableResult func endSession(keeping kept: Set<AttemptID> = []) -> [AttemptID] {
         isWelcome = false
         isDrainConfirmed = false
         reportAt = .distantFuture
         heldValues.removeAll()
         parts.endSession()
         packages.isWatched = false
-        return dropAllWaiting()
+        return dropAllWaiting(keeping: kept)
     }
 
     func planToGiveUp() {

@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from isthmus_bridge import lacks
+from isthmus_bridge import cures, lacks
 
 
 def in_traceback(text: str) -> str:
@@ -14,8 +14,9 @@ def in_traceback(text: str) -> str:
     lines = lacks.LINE.findall(text)
     if not lines:
         return ""
-    host, versions = lines[-1]
-    return _compared(host, dict(pair.split(" ") for pair in versions.split(", ")))
+    host, python, versions = lines[-1]
+    there = dict(pair.split(" ") for pair in versions.split(", "))
+    return _compared(host, there, is_built=cures.is_built(python))
 
 
 def of_result(error: BaseException, survey: Mapping[str, Any]) -> str:
@@ -31,7 +32,7 @@ def of_result(error: BaseException, survey: Mapping[str, Any]) -> str:
     return _compared(host, {top: packages[name] for top, name in names.items() if name in packages}) or place
 
 
-def _compared(host: str, there: Mapping[str, str]) -> str:
+def _compared(host: str, there: Mapping[str, str], *, is_built: bool = False) -> str:
     """`there` has the versions of top-level modules."""
     differences, pins = {}, {}
     for top, theirs in there.items():
@@ -43,7 +44,7 @@ def _compared(host: str, there: Mapping[str, str]) -> str:
     if not differences:
         return ""
     cure = f"packages={json.dumps([*pins.values()])}" if pins else "py_modules=[...]"
-    return (
-        f"Versions differ: {'; '.join(differences.values())}. Install the same on both, or let the workers "
-        f"use yours with Client({cure})."
-    )
+    words = f"Versions differ: {'; '.join(differences.values())}."
+    if is_built:
+        return f"{words} Add yours to what the client asks for: {cure}."
+    return f"{words} Install the same on both, or let the workers use yours with Client({cure})."

@@ -31,7 +31,7 @@ def request(packages: Sequence[str], project: str | os.PathLike[str] | None) -> 
     if project is not None:
         if not isinstance(project, (str, os.PathLike)):
             raise TypeError(f"project is the path of a pyproject.toml or of its folder, not {project!r}")
-        file = Path(os.path.abspath(project))
+        file = Path(os.path.abspath(os.path.expanduser(project)))
         file = file / "pyproject.toml" if file.is_dir() else file
         asked |= {"project": _read(file), "folder": str(file.parent)}
         if file.with_name("uv.lock").exists():

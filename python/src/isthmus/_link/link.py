@@ -314,7 +314,9 @@ class Link(Joining):
     def _initializer_failed(self, raw: RawOutcome) -> None:
         """The client's initializer failed in an executor, so its tasks cannot run there."""
         head, _ = wire.decode_outcome_head(raw.body, 0)
-        self.fail(InitializerFailed(initializer_words(head.detail)))
+        # Packages are a matter of single workers, and other tasks may be allowed on other ones.
+        if not (words := initializer_words(head.detail)).startswith("the packages"):
+            self.fail(InitializerFailed(words))
 
     def _act(self) -> None:
         """Carry out the actions of the session state machine, in order."""

@@ -10,7 +10,7 @@ from functools import cache
 from importlib.resources import files
 from typing import Any, Final, NamedTuple
 
-from isthmus_bridge import oldest
+from isthmus_bridge import cures, oldest
 
 from .._base import limits
 from ..errors import ServiceError
@@ -54,7 +54,8 @@ def _library() -> Any:
         import redis
     except ImportError as error:
         raise ImportError(
-            "a queue or a topic on Redis needs the package redis: pip install 'isthmus[redis]'", name="redis"
+            "a queue or a topic on Redis needs the package redis: " + cures.installing("redis", "redis"),
+            name="redis",
         ) from error
     oldest.require("redis")
     return redis

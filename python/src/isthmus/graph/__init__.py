@@ -9,7 +9,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from isthmus_bridge import oldest
+from isthmus_bridge import cures, oldest
 
 if TYPE_CHECKING:
     from ._files.errors import GraphFileError
@@ -74,7 +74,7 @@ if not TYPE_CHECKING:  # type checkers would accept any name
             if error.name not in {"numpy", "pyarrow"}:
                 raise
             raise ModuleNotFoundError(
-                f"graphs need {error.name}, which is not installed: pip install 'isthmus[graph]'",
+                f"graphs need {error.name}, which is not installed: " + cures.installing(error.name, "graph"),
                 name=error.name,
             ) from None
 

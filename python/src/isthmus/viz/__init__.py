@@ -9,7 +9,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from isthmus_bridge import oldest
+from isthmus_bridge import cures, oldest
 
 if TYPE_CHECKING:
     from ._graphs import graph
@@ -35,7 +35,8 @@ if not TYPE_CHECKING:  # type checkers would accept any name
             if error.name not in _PACKAGES:
                 raise
             raise ModuleNotFoundError(
-                f"pictures need {_PACKAGES[error.name]}, which is not installed: pip install 'isthmus[viz]'",
+                f"pictures need {_PACKAGES[error.name]}, which is not installed: "
+                + cures.installing(_PACKAGES[error.name], "viz"),
                 name=error.name,
             ) from None
 

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from importlib import import_module
 from typing import IO, Any, Final
 
-from isthmus_bridge import oldest
+from isthmus_bridge import cures, oldest
 
 from .columns import listed, shown
 from .errors import FileNotShared, GraphFileError
@@ -37,7 +37,8 @@ def library(name: str) -> Any:
         return import_module(name)
     except ModuleNotFoundError as error:
         raise ModuleNotFoundError(
-            f"this format needs {error.name}, which is not installed: pip install 'isthmus[graph]'",
+            f"this format needs {error.name}, which is not installed: "
+            + cures.installing(error.name or name, "graph"),
             name=error.name,
         ) from None
 

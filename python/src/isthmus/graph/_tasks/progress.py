@@ -11,6 +11,8 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any, TypeVar
 
+from isthmus_bridge import cures
+
 from ..._current_client import get_client
 from ...client import Client
 from ...errors import IsthmusError
@@ -32,7 +34,8 @@ def is_wanted(progress: bool | None) -> bool:
     has_tqdm = "tqdm" in sys.modules or importlib.util.find_spec("tqdm") is not None
     if progress and not has_tqdm:
         raise ImportError(
-            "progress bars are drawn by tqdm, which is not installed: pip install 'isthmus[progress]'",
+            "progress bars are drawn by tqdm, which is not installed: "
+            + cures.installing("tqdm", "progress"),
             name="tqdm",
         )
     return has_tqdm

@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import isthmus
-from isthmus_bridge import oldest
+from isthmus_bridge import cures, oldest
 
 from .._views import check_view, estimated_slots
 
@@ -45,7 +45,9 @@ def optimize(
     try:
         import optuna
     except ImportError as error:
-        raise ImportError("isthmus.ml.optimize needs Optuna: pip install 'isthmus[optuna]'") from error
+        raise ImportError(
+            "isthmus.ml.optimize needs Optuna: " + cures.installing("optuna", "optuna")
+        ) from error
     from .switchboard import Switchboard
     from .threads import InContext, note_errors
 
