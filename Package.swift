@@ -74,6 +74,7 @@ let package = Package(
     products: [
         .library(name: "Isthmus", targets: ["Isthmus"]),
         .library(name: "IsthmusRedis", targets: ["IsthmusRedis"]),
+        .library(name: "IsthmusTracing", targets: ["IsthmusTracing"]),
         .library(name: "IsthmusGraph", targets: ["IsthmusGraph"]),
         .library(name: "isthmus-kernels", type: .dynamic, targets: ["KernelLibrary"]),
         .executable(name: "isthmus", targets: ["IsthmusCommand"]),
@@ -86,6 +87,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-collections.git", from: "1.6.0"),
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-metrics.git", from: "2.13.0"),
+        .package(url: "https://github.com/apple/swift-distributed-tracing.git", from: "1.7.3"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle.git", from: "2.13.0"),
         .package(url: "https://github.com/grpc/grpc-swift-2.git", from: "2.4.3"),
         .package(url: "https://github.com/grpc/grpc-swift-nio-transport.git", from: "2.9.2"),
@@ -104,6 +106,7 @@ let package = Package(
 
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let coreMetrics = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
+let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
 let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 
@@ -287,6 +290,7 @@ folder(
                 "CacheWire", "MetricReports", coreMetrics, logging,
             ]),
         ours("IsthmusRedis", ["Isthmus", "RedisStore", "TaskModel"]),
+        ours("IsthmusTracing", ["Isthmus", tracing]),
         ours("GraphKernels"),
         .target(
             name: "KernelLibrary", dependencies: ["GraphKernels", "CStandalone"], swiftSettings: settings,
@@ -354,7 +358,8 @@ folder(
         .executableTarget(
             name: "TestFunctions",
             dependencies: [
-                "Isthmus", "IsthmusGraph", "TestSupport", coreMetrics,
+                "Isthmus", "IsthmusGraph", "TestSupport", coreMetrics, "IsthmusTracing", tracing,
+                .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
             ], swiftSettings: settings),
         .executableTarget(
             name: "RedisPeer", dependencies: ["Isthmus", "IsthmusRedis"],

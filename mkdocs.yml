@@ -73,6 +73,7 @@ nav:
       - guides/broker-transports.md
       - guides/coordination.md
       - guides/schedules.md
+      - guides/tracing.md
       - guides/metrics.md
       - guides/moving.md
       - guides/hosted.md
@@ -133,6 +134,7 @@ nav:
       - internals/code-tour.md
       - internals/architecture.md
       - internals/wire-protocol.md
+      - internals/context.md
       - internals/values.md
       - internals/services.md
       - internals/shared-executors.md

@@ -42,6 +42,11 @@ INTEGRATIONS = {
     ),
     "packages": Integration("uv", "Tests/Cluster/client/test_packages.py"),
     "optuna": Integration("optuna", "python/tests/ml/test_ml_optuna.py"),
+    "otel": Integration(
+        "opentelemetry-exporter-otlp-proto-http opentelemetry-sdk",
+        "Tests/Cluster/client/test_tracing.py",
+        "protobuf<6",
+    ),
     "joblib": Integration("joblib", "python/tests/ml/test_ml_joblib.py"),
     "xgboost": Integration("xgboost", f"{TRAINING} -k xgboost"),
     "torch": Integration("torch", f"{TRAINING} -k pytorch"),

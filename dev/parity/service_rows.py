@@ -3,6 +3,9 @@
 from row import Row
 
 SERVICE_ROWS: dict[str, list[Row]] = {
+    "Context and traces": [
+        Row("hooks", "", "TaskHook*; Arrival*", "Python has them in the module isthmus.hooks"),
+    ],
     "Queues and topics": [
         Row("a queue", "Client.queue; Queue; Queue(*_max)", "Client.queue; MessageQueue; MessageQueue.name"),
         Row("its settings", "Client.queue(max_*)", "Client.queue(max*)"),

@@ -161,6 +161,7 @@ registerMetricFunctions(in: &registry)
 registerFrameFunctions(in: &registry)
 registerSpans(in: &registry)
 registerSignatures(in: &registry)
+registerTraces(in: &registry)
 registry.registerGraphKernels()
 if CommandLine.arguments.dropFirst().first == "record-metrics" {
     try await recordMetrics(at: CommandLine.arguments[2])

@@ -153,3 +153,6 @@ IMPORT_STOP_SECONDS = 0.5
 
 IMPORT_STOP_POLL_SECONDS = 0.005
 """How often it looks whether the import has ended."""
+
+CONTEXT_BYTES_MAX = 16 << 10
+"""The headers of one task or message. The baggage of W3C may take half of this."""

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import importlib
 import os
 import pickle
+import re
 import sys
 from typing import TYPE_CHECKING, Any
 
@@ -30,6 +32,11 @@ RAW = 3
 
 Payload = tuple[int, "Buffer", "Sequence[Buffer]"]
 """The codec, the main part and the out-of-band buffers."""
+
+may_have_context = re.compile(rb"(?:\x91|B.{4}|\x8e.{8})?\xc8..\x10", re.DOTALL).match
+"""Spares other payloads the import of `envelopes`."""
+
+NO_HOOKS = contextlib.nullcontext()
 
 
 class FunctionError(Exception):
@@ -108,7 +115,12 @@ def load_arguments(
             content = pickle.loads(data, buffers=buffers)
             return tuple(content) if with_callable else (None, *content)
         if codec == NEUTRAL and not with_callable:
-            content = neutral.unpack(memoryview(data), dependency=found.value)
+            if may_have_context(data):
+                from isthmus_bridge import envelopes
+
+                content = envelopes.unpack_rest(data, found.value)
+            else:
+                content = neutral.unpack(memoryview(data), dependency=found.value)
             if isinstance(content, dict) and content.keys() == {"args", "kwargs"}:
                 return None, content["args"], content["kwargs"]
             return None, content, {}
@@ -118,6 +130,18 @@ def load_arguments(
     finally:
         loading.session = None
         dependencies.current.dependencies = before
+
+
+def hooked(
+    codec: int, data: Buffer, call: Any, attempt: tuple[int, int, int] | None
+) -> contextlib.AbstractContextManager[None]:
+    """The block in which a call with these arguments is made, and its coroutine is awaited."""
+    if attempt is None or not may_have_context(data):
+        return NO_HOOKS
+    from isthmus_bridge import envelopes, hooks
+
+    fields, task = envelopes.read(codec, data), f"{attempt[0]:016x}-{attempt[1]}"
+    return NO_HOOKS if fields is None else hooks.around(fields, hooks.name_of(call), task, attempt[2])
 
 
 def load_linked(arguments: Buffer, values: Sequence[Payload]) -> Any:

@@ -112,7 +112,7 @@ class Executor:
         loads, load_linked, dumps = pickle.loads, calls.load_linked, pickle.dumps
         loaded, broken, lines = self._functions.loaded, self._setups.broken, self._log.lines
         keeper, has_changed, unfinished = self._state, self._state.has_changed, task_end.actions
-        broken_imports = cancellation.broken_imports
+        broken_imports, has_context = cancellation.broken_imports, calls.may_have_context
         args: Any
         kwargs: Any
         value: Any
@@ -126,7 +126,7 @@ class Executor:
             if work is None:
                 return
             kind, session, function, payload, rest = work
-            if kind != PLAIN_CALL or broken or keeper.sessions:
+            if kind != PLAIN_CALL or broken or keeper.sessions or has_context(payload):
                 self.handle(kind, session, function, payload, rest)
                 # An actor brings a keeper of its own.
                 keeper, has_changed = self._state, self._state.has_changed
@@ -233,12 +233,18 @@ class Executor:
             raise
         except BaseException as error:
             call, args, kwargs = self._load_again(error, session, function, arguments, dependencies)
-        value = call(*args, **kwargs)
-        # Free the arguments before the result is pickled, unless it may refer to them weakly.
-        if type(value) not in ProxyTypes:
-            del args, kwargs
-        if mode == ASYNCIO and not isinstance(value, CoroutineType):
-            raise TypeError(f"{call!r} was submitted with mode asyncio, but is not a coroutine function")
+        attempt = cancellation.inner[-1] if cancellation.inner else _isthmus.running()
+        with calls.hooked(codec, payload, call, attempt):
+            value = call(*args, **kwargs)
+            # Free the arguments before the result is pickled, unless it may refer to them weakly.
+            if type(value) not in ProxyTypes:
+                del args, kwargs
+            if isinstance(value, CoroutineType):
+                from isthmus_bridge.runtime import coroutines
+
+                value = coroutines.run(value)
+            elif mode == ASYNCIO:
+                raise TypeError(f"{call!r} was submitted with mode asyncio, but is not a coroutine function")
         self._end_with_value(value, call, result_codec)
 
     def _begin_host(self, mode: int, work: Work) -> None:

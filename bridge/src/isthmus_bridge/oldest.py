@@ -23,6 +23,8 @@ OLDEST: Final = {
     "networkx": "3.4",
     "numpy": "1.26",
     "openpyxl": "3.1",
+    "opentelemetry-exporter-otlp-proto-http": "1.30",
+    "opentelemetry-sdk": "1.30",
     "optuna": "4",
     "pillow": "10.1",
     "pyarrow": "16",

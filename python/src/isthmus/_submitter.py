@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
 from isthmus_bridge.graphs import Listing
+from isthmus_bridge.runtime.client_features import hooks
 
 from . import _command
 from ._base import import_guard as _import_guard
@@ -33,6 +34,7 @@ from ._pickling.packing import (
     pack_futures,
     registered,
     too_large,
+    with_context,
 )
 from ._protocol import transfer_records, wire
 from ._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
@@ -137,7 +139,7 @@ class Submitter:
             links = len(dependencies) if dependencies else 0
             if (
                 buffers or links > limits.DEPENDENCIES_PER_TASK_MAX or count >= limits.INLINE_BYTES_MAX
-                or self._running is not None
+                or self._running is not None or hooks
             ):  # fmt: skip
                 payload = wire.Payload(wire.PICKLE, data, buffers or ())
                 return self.add(number, options, wire.KIND_PYTHON, payload, dependencies or [])
@@ -246,6 +248,9 @@ class Submitter:
         """
         if self._running is not None:
             _import_guard.check("submits tasks")
+        if hooks and not flags and kind != wire.KIND_COMMAND:
+            codec, plain, buffers = arguments
+            arguments = wire.Payload(codec, with_context(codec, plain, options.given.name), buffers)
         count = len(arguments.data) + sum(map(len, arguments.buffers))
         size = count + _HEAD + 8 * len(dependencies)
         if size > limits.PAYLOAD_BYTES_MAX:

@@ -9,6 +9,8 @@ struct CallDecoder {
     private let dependencies: [ReceivedPayload]
     /// The owner of each attachment that was read. A dependency may occur several times in the arguments.
     private var owners: [ObjectIdentifier: ReceivedBytes] = [:]
+    /// Set by `arguments`.
+    private(set) var envelope: Envelope?
 
     init(_ attempt: ReceivedAttempt) {
         record = attempt.record
@@ -23,7 +25,7 @@ struct CallDecoder {
     }
 
     mutating func arguments() throws(NeutralError) -> CallArguments {
-        let call = try value(payload, "the arguments")
+        let call = try opened()
         switch call {
         case .array(let elements):
             // Without dependencies there are no placeholders to replace.
@@ -47,6 +49,14 @@ struct CallDecoder {
             .instant, .dependency:
             throw NeutralError("the arguments are \(call.kind) instead of a list")
         }
+    }
+
+    private mutating func opened() throws(NeutralError) -> NeutralValue {
+        guard payload.codec == .neutral else { return try value(payload, "the arguments") }
+        let bytes = buffer(payload)
+        guard let (found, call) = try Envelope.open(bytes) else { return try NeutralValue(result: bytes) }
+        envelope = found
+        return call
     }
 
     private mutating func buffer(_ payload: ReceivedPayload) -> NeutralBuffer {

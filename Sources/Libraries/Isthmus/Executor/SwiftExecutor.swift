@@ -55,9 +55,15 @@ final class SwiftExecutor: Sendable {
         let arguments: CallArguments
         let actor: (any HostedActor)?
         let cached: CachedCall?
+        let arrival: Arrival?
 
         /// - Parameter entered: see `HostedActor.call`.
         func run(entered: @Sendable () -> Void = {}) async throws -> NeutralValue {
+            guard let arrival else { return try await call(entered) }
+            return try await TaskHooks.run(arrival) { try await call(entered) }
+        }
+
+        private func call(_ entered: @Sendable () -> Void) async throws -> NeutralValue {
             if let cached { return try await cached.run(arguments, isChunked: isChunked) }
             if let actor { return try await actor.call(arguments, entered: entered) }
             if isChunked { return try await ChunkedCall(function).run(arguments.positional) }
@@ -190,8 +196,8 @@ final class SwiftExecutor: Sendable {
                         + "bytes of arguments"))
         }
         let arguments: CallArguments
+        var decoder = CallDecoder(attempt)
         do {
-            var decoder = CallDecoder(attempt)
             arguments = try decoder.arguments()
         } catch {
             return .failed(
@@ -205,7 +211,10 @@ final class SwiftExecutor: Sendable {
                 actor: known.actor,
                 cached: definition.caching.map {
                     CachedCall(function, $0, initializer: known.initializers[session] ?? .null)
-                }))
+                },
+                arrival: decoder.envelope?.arrival(
+                    at: definition.name, task: attempt.attempt.task.description,
+                    attempt: Int(attempt.attempt.number))))
     }
 
     /// Runs an initializer. If it fails, returns the error text for the tasks of its session.

@@ -6,23 +6,24 @@ struct MessageCoding<Value: Codable & Sendable>: Sendable {
     private let reading = NeutralReading<Value>()
     private let writing = NeutralWriting<Value>()
 
-    func encode(_ value: Value) throws -> EncodedValue {
+    func encode(_ value: Value, after envelope: [UInt8] = []) throws -> EncodedValue {
         let encoding = try writing.encodeWhole(value, as: "the message")
-        guard encoding.count <= Limits.serviceValueBytesMax else {
+        let count = envelope.count + encoding.count
+        guard count <= Limits.serviceValueBytesMax else {
             throw ServiceError(
                 .tooLarge,
-                "the message has \(encoding.count) bytes, at most \(Limits.serviceValueBytesMax) are "
+                "the message has \(count) bytes, at most \(Limits.serviceValueBytesMax) are "
                     + "allowed: store the data elsewhere, and send where to find it")
         }
-        return EncodedValue(.neutral, encoding.joined())
+        return EncodedValue(.neutral, encoding.joined(after: envelope))
     }
 
     /// Encodes all values before any is sent, and divides them into the payloads of calls.
-    func batches(_ values: some Sequence<Value>) throws -> [[EncodedValue]] {
+    func batches(_ values: some Sequence<Value>, after envelope: [UInt8] = []) throws -> [[EncodedValue]] {
         var batches: [[EncodedValue]] = []
         var bytes = 0
         for value in values {
-            let encoded = try encode(value)
+            let encoded = try encode(value, after: envelope)
             bytes += encoded.bytes.count
             let count = batches.last?.count ?? .max
             if count >= Limits.messagesPerCallMax || bytes > Limits.messageBytesPerCallMax {
@@ -32,6 +33,16 @@ struct MessageCoding<Value: Codable & Sendable>: Sendable {
             batches[batches.count - 1].append(encoded)
         }
         return batches
+    }
+
+    /// Decodes a message of a queue, which may have a context.
+    func open(_ payload: EncodedValue) throws(NeutralError) -> (value: Value, envelope: Envelope?) {
+        let payload = try payload.withoutPickle()
+        guard payload.codec == .neutral, let (envelope, value) = try Envelope.open(.array(payload.bytes))
+        else {
+            return (try decode(payload), nil)
+        }
+        return (try reading.read(value), envelope)
     }
 
     func decode(_ payload: EncodedValue) throws(NeutralError) -> Value {

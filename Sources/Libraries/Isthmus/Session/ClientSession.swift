@@ -120,9 +120,13 @@ final class ClientSession: Sendable {
     ) async throws -> TaskHandle {
         if let problem = options.problem { throw IsthmusError.invalidOptions(problem) }
         let definition = try function.definition()
-        let counted = min(arguments.count, Limits.countedPayloadBytesMax)
+        let envelope = isValue ? [] : try Envelope.current(for: function, options)
+        guard envelope.count + arguments.count <= Limits.payloadBytesMax else {
+            throw IsthmusError.limit("with their context, the arguments exceed payloadBytesMax: send less")
+        }
+        let counted = min(envelope.count + arguments.count, Limits.countedPayloadBytesMax)
         if try !takeCredit(counted) { try await waitForCredit(counted) }
-        let payload = OutgoingPayload(arguments, isLocal: isLocal)
+        let payload = OutgoingPayload(arguments, after: envelope, isLocal: isLocal)
         // Their values must not be released before the scheduler knows that this task needs them.
         defer { withExtendedLifetime(dependencies) {} }
         let entry = try post(

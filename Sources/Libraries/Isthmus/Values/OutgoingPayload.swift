@@ -12,11 +12,13 @@ enum OutgoingPayload: Sendable {
     case original(TaskID)
 
     /// A large value is written to a segment if its receiver is on this machine, unless the system refuses.
-    init(_ encoding: NeutralEncoding, isLocal: Bool) {
-        if isLocal, encoding.count >= Limits.sharedResultBytesMin, let segment = try? encoding.segment() {
+    init(_ encoding: NeutralEncoding, after envelope: [UInt8] = [], isLocal: Bool) {
+        if isLocal, encoding.count >= Limits.sharedResultBytesMin,
+            let segment = try? encoding.segment(after: envelope)
+        {
             self = .segment(segment)
         } else {
-            self = .bytes(encoding.joined())
+            self = .bytes(encoding.joined(after: envelope))
         }
     }
 
@@ -43,14 +45,18 @@ extension NeutralEncoding {
         try self.init(value, aligningArrays: Self.alignsArrays)
     }
 
-    fileprivate func segment() throws(PosixError) -> Segment {
+    func joined(after envelope: [UInt8]) -> [UInt8] { envelope.isEmpty ? joined() : envelope + joined() }
+
+    fileprivate func segment(after envelope: [UInt8]) throws(PosixError) -> Segment {
         if let (head, buffer) = headAndBuffer, case .view(let owner as SharedArray, let range) = buffer,
-            owner.head == head, owner.elements == range
+            owner.head == head, owner.elements == range, envelope.isEmpty
         {
             return owner.segment
         }
-        let writer = try SegmentWriter(count: count)
-        var position = 0
+        let writer = try SegmentWriter(count: envelope.count + count)
+        // Safe: the span does not outlive the array.
+        if !envelope.isEmpty { try writer.write(unsafe envelope.span.bytes, at: 0) }
+        var position = envelope.count
         try forEachPiece { piece throws(PosixError) in
             try writer.write(piece, at: position)
             position += piece.byteCount

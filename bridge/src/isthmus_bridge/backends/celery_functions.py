@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from celery import Task
 
-from isthmus_bridge import neutral
+from isthmus_bridge import envelopes, neutral
 from isthmus_bridge.calls import NEUTRAL, PICKLE, load_arguments
 from isthmus_bridge.tied.celery_calls import Message
 
@@ -26,7 +26,7 @@ _TASK_MARK, _MESSAGE_MARK, _MARK_BYTES = b"_unpickle_task", Message.__module__.e
 def may_be_task(call: Call) -> bool:
     """False for most ordinary functions, without unpickling them."""
     codec, data, _ = call.arguments if call.function is None else call.function.definition
-    start = bytes(memoryview(data)[:_MARK_BYTES])
+    start = bytes(memoryview(data)[envelopes.end_of(codec, data) :][:_MARK_BYTES])
     if _MESSAGE_MARK in start:
         return True
     return _TASK_MARK in start if call.function is None else _task_name(codec, bytes(data)) is not None

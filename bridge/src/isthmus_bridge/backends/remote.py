@@ -356,7 +356,7 @@ class _Run:
                 capture.end()
                 return _refused(limit)
             began = time.perf_counter()
-            with here:
+            with here, calls.hooked(*work.arguments[:2], call, work.attempt):
                 value = call(*args, **kwargs)
                 if isinstance(value, CoroutineType):
                     value = asyncio.run(value)

@@ -27,6 +27,7 @@ class Loaded(NamedTuple):
     args: Sequence[Any]
     kwargs: dict[str, Any]
     result_codec: int
+    hooks: contextlib.AbstractContextManager[None] = calls.NO_HOOKS
 
 
 class Loader(Protocol):
@@ -85,7 +86,9 @@ class House:
         ending = self.loader.refusal(item[1])
         if ending is None:
             try:
-                return guest, Loaded(*self.loader.load(item))
+                parts = self.loader.load(item)
+                codec = calls.PICKLE if kind == work.PLAIN_CALL else item[4][0]
+                return guest, Loaded(*parts, calls.hooked(codec, item[3], parts[0], attempt))
             except BaseException as error:
                 ending = endings.of_error(error)
         self.finish(guest, ending)

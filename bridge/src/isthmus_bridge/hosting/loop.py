@@ -117,14 +117,15 @@ class _Reception:
                 guest.runner = self._tasks[guest.ticket]
                 if guest.reason:
                     raise TaskCancelled(guest.reason)
-                value = loaded.call(*loaded.args, **loaded.kwargs)
-                if isinstance(value, CoroutineType):
-                    value = await value
-                elif not self._house.is_actor:
-                    raise TypeError(
-                        f"{loaded.call!r} was submitted with mode asyncio, but is not a coroutine function: "
-                        'use mode="thread"'
-                    )
+                with loaded.hooks:
+                    value = loaded.call(*loaded.args, **loaded.kwargs)
+                    if isinstance(value, CoroutineType):
+                        value = await value
+                    elif not self._house.is_actor:
+                        raise TypeError(
+                            f"{loaded.call!r} was submitted with mode asyncio, but is not a coroutine "
+                            'function: use mode="thread"'
+                        )
             finally:
                 guest.runner = None
         except BaseException as raised:

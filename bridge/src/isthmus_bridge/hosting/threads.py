@@ -102,9 +102,10 @@ def _run(house: House, guest: Guest, loaded: Loaded) -> endings.Ending:
             guest.runner = threading.get_ident()
             if guest.reason:
                 raise TaskCancelled(guest.reason)
-            value = loaded.call(*loaded.args, **loaded.kwargs)
-            if isinstance(value, CoroutineType):
-                value = _awaited(house, loaded, value)
+            with loaded.hooks:
+                value = loaded.call(*loaded.args, **loaded.kwargs)
+                if isinstance(value, CoroutineType):
+                    value = _awaited(house, loaded, value)
         finally:
             with _aiming:
                 guest.runner = None

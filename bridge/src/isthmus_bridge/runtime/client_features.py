@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from contextlib import AbstractContextManager
 
-__all__ = ["CheckpointStore", "ClientFeatures", "load", "when_replaced"]
+__all__ = ["CheckpointStore", "ClientFeatures", "hooks", "load", "when_replaced"]
 
 _PROVIDER: Final = "isthmus._for_bridge"
 
@@ -57,3 +57,7 @@ def load() -> ClientFeatures:
     """Raises `ModuleNotFoundError` where the client is not installed."""
     features: ClientFeatures = importlib.import_module(_PROVIDER).FEATURES
     return features
+
+
+hooks: list[Any] = []
+"""Those of `isthmus_bridge.hooks`, which a process without any does not import."""

@@ -8,10 +8,12 @@ futures or large arguments are sent one by one, unless the user has chosen the s
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import Any
 
 from isthmus_bridge.chunks import run_chunk
+from isthmus_bridge.runtime.client_features import hooks
 
 from .._base import limits
 from .._base.function_names import function_name
@@ -51,6 +53,11 @@ class Sender:
         self._number = 0
         #: Whether the function contains an object of an engine, so that each task has to contain it.
         self._has_handle = False
+        self._context: Callable[[], AbstractContextManager[None]] = nullcontext
+        if hooks:
+            from isthmus_bridge.hooks import pinned
+
+            self._context = pinned()
         name = function_name(function)
         if options.uses_cache() and type(function) is not SwiftFunction:
             function = submitter.cached().wrapped(function, options, is_whole_task=not chunked)
@@ -67,7 +74,8 @@ class Sender:
     def send(self, columns: Columns) -> Iterator[Chunk]:
         """Submit these calls in as few chunks as possible, and yield each at once."""
         try:
-            future = self._submitted(columns)
+            with self._context():
+                future = self._submitted(columns)
         except LimitExceeded as error:
             calls = list(zip(*columns, strict=True))
             raise too_large_calls(self._engine, self._function, calls, error) from None

@@ -274,3 +274,12 @@ def too_large(size: int, what: str = "the arguments take") -> str:
         "in parts: the value of a task, and therefore of a future, has the same limit. "
         f"{ADVICE}."
     )
+
+
+def with_context(codec: int, data: Any, name: str | None = None, queue: str | None = None) -> Any:
+    """The arguments of a task with this `name`, or a message of this `queue`, with what the hooks add."""
+    from isthmus_bridge import envelopes
+    from isthmus_bridge.hooks import envelope
+
+    found = envelope(name, queue)
+    return envelopes.before(found, codec, data) if found else data

@@ -20,6 +20,8 @@ Codec: TypeAlias = Literal["neutral", "pickle"] | None
 
 #: MessagePack's markers of bytes and of text with a length of 8 bits.
 _SHORT_BYTES, _SHORT_TEXT = 0xC4, 0xD9
+#: The marker of an extension, such as the context of hooks.
+_EXTENSION: Final = b"\xc8"
 _SHORT_BYTES_HEADS: Final = tuple(bytes((_SHORT_BYTES, length)) for length in range(256))
 
 
@@ -69,5 +71,9 @@ def decode(codec: int, data: bytes) -> Any:
                 return data[2:]
             if data[0] == _SHORT_TEXT:
                 return data[2:].decode()
+        if data[:1] == _EXTENSION:
+            from isthmus_bridge import envelopes
+
+            return envelopes.unpack_rest(data)
         return neutral.unpack(data)
     return pickle.loads(data) if codec == PICKLE else data

@@ -9,6 +9,8 @@ from functools import partial
 from struct import Struct
 from typing import Any, Final, TypeAlias
 
+from isthmus_bridge.runtime.client_features import hooks
+
 from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._protocol import service_records as records
@@ -19,7 +21,7 @@ from .calls import Calls
 from .codec import decode
 from .confirmation import Confirmation, refused
 from .handle import Owner, microseconds, packed, usual_body
-from .message import Message
+from .message import Message, keep_context
 
 SERVICE: Final = "queues"
 #: The end of the name of a queue of dead letters.
@@ -160,6 +162,8 @@ class Deliveries(Stream):
                     message = Message(
                         decode(codec, data), number, count, priority, put_at / 1e6, reason or None, None
                     )
+                    if hooks:
+                        keep_context(message, self._name, codec, data)
                 except Exception as error:
                     raise_if_from_handler(error)
                     if not self._name.endswith(DEAD):

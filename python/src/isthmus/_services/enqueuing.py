@@ -14,9 +14,12 @@ from datetime import datetime, timedelta
 from hashlib import blake2b
 from typing import Any, Final
 
+from isthmus_bridge.runtime.client_features import hooks
+
 from .._base import limits
 from .._code import shipment
 from .._engine.engine import Engine
+from .._pickling.packing import with_context
 from .._protocol import service_records as records
 from .._protocol import wire
 from .._task import TaskFunction
@@ -86,7 +89,10 @@ def enqueue(
     calls = calls_of(client, SERVICE)
     options = _checked_options(function, task_options)
     about, payloads = jobs.describe(calls.engine, "enqueue", function, task_options, call, with_code=False)
-    definition, arguments = (records.payload(*one) for one in records.decode_payloads(payloads))
+    defined, (codec, data) = records.decode_payloads(payloads)
+    if hooks and about["kind"] != wire.KIND_COMMAND:
+        data = with_context(codec, data, options.name)
+    definition, arguments = records.payload(*defined), records.payload(codec, data)
     code = code_digest = b""
     if about["kind"] == wire.KIND_PYTHON:
         code, code_digest = _code(calls.engine, options, len(definition))

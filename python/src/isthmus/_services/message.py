@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from datetime import timedelta
+from functools import partial
 from typing import Any, Generic, Protocol, TypeVar
 
 from ..errors import NotHeld
@@ -34,7 +37,8 @@ class Message(Generic[T]):
     or actor ends.
     """
 
-    __slots__ = ("deliveries", "id", "priority", "reason", "settler", "time", "value")
+    __slots__ = ("_context", "deliveries", "id", "priority", "reason", "settler", "time", "value")
+    _context: Callable[[], AbstractContextManager[None]]
 
     def __init__(
         self,
@@ -83,6 +87,10 @@ class Message(Generic[T]):
         self.settler = None
         return confirmation
 
+    def context(self) -> AbstractContextManager[None]:
+        """A block that runs inside the hooks, with the context in which the message was put."""
+        return self._context() if hasattr(self, "_context") else nullcontext()
+
     def _not_held(self) -> NotHeld:
         return NotHeld(f"message {self.id} is not held: it has had its ack or nack, or comes from peek")
 
@@ -102,3 +110,11 @@ class Message(Generic[T]):
             return
         if settler is not None:
             settler.abandon(self.id)
+
+
+def keep_context(message: Message[Any], queue: str, codec: int, data: bytes) -> None:
+    """Give a message the context that its payload has."""
+    from isthmus_bridge import envelopes, hooks
+
+    if (fields := envelopes.read(codec, data)) is not None:
+        message._context = partial(hooks.around, fields, queue, None, message.deliveries)

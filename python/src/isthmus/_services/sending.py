@@ -7,9 +7,12 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
+from isthmus_bridge.runtime.client_features import hooks
+
 from .._base import limits
 from .._base.threaded import ThreadedCall, Threads, named_after
 from .._engine.waiting import Condition
+from .._pickling.packing import with_context
 from .._protocol import service_records as records
 from .._protocol.wire import FORM_INLINE
 from ..errors import MessageTooLarge
@@ -49,6 +52,8 @@ class Sender(Handle):
     def _send(self, head: bytes, value: Any) -> Call[Any]:
         """Send one message. `head` is the body of the call without payloads."""
         codec, data = encode(value, self._codec)
+        if hooks and self._service == "queues":
+            data = with_context(codec, data, queue=self.name)
         size = len(data)
         if size > self._bytes_max:
             raise self._too_large(size)
@@ -90,6 +95,8 @@ class Sender(Handle):
         try:
             for value in values:
                 codec, data = encode(value, chosen)
+                if hooks and self._service == "queues":
+                    data = with_context(codec, data, queue=self.name)
                 size = len(data)
                 if used + size > room:
                     if size > self._bytes_max:

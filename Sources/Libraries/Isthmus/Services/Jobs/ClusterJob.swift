@@ -30,6 +30,7 @@ extension Client {
             throw IsthmusError.argumentNotEncodable(
                 path: "", problem: "a job outlives the tasks of this client: await the value and pass that")
         }
+        let envelope = try Envelope.current(for: function, options)
         var rules = rate?.arguments ?? [:]
         if let delay { rules["delay_us"] = delay.microsecondsArgument }
         if let keep { rules["keep_us"] = keep.microsecondsArgument }
@@ -42,7 +43,8 @@ extension Client {
         }
         let definition = try SharedDefinition(function, options, of: lease.session)
         rules["definition"] = .string(definition.name)
-        return try await send(definition, rules, EncodedValue(.neutral, call.encoding.joined()))
+        return try await send(
+            definition, rules, EncodedValue(.neutral, call.encoding.joined(after: envelope)))
     }
 
     private func send(

@@ -73,7 +73,8 @@ public struct MessageQueue<Value: Codable & Sendable>: AsyncSequence, Sendable {
         _ value: Value, delay: Duration = .zero, priority: Int = 0, whenFull: WhenFull = .wait
     ) async throws -> ServiceConfirmation<String> {
         let options = try options(delay, priority, whenFull)
-        let confirmed = try await handle.checkedTransport.put([coding.encode(value)], options)
+        let message = try coding.encode(value, after: handle.envelope())
+        let confirmed = try await handle.checkedTransport.put([message], options)
         return ServiceConfirmation(confirmed, handle.lease)
     }
 
@@ -85,7 +86,7 @@ public struct MessageQueue<Value: Codable & Sendable>: AsyncSequence, Sendable {
         whenFull: WhenFull = .wait
     ) async throws -> ServiceConfirmation<Int> {
         let (options, transport) = (try options(delay, priority, whenFull), try handle.checkedTransport)
-        let batches = try coding.batches(values)
+        let batches = try coding.batches(values, after: handle.envelope())
         var parts: [Promise<String>] = []
         for batch in batches { parts.append(try await transport.put(batch, options)) }
         return ServiceConfirmation(.all(parts, giving: batches.joined().count), handle.lease)
@@ -160,7 +161,7 @@ public struct MessageQueue<Value: Codable & Sendable>: AsyncSequence, Sendable {
     /// The next messages, which stay in the queue. The value of one that cannot be decoded is nil.
     public func peek(count: Int = 10) async throws -> [QueueMessage<Value?>] {
         try await handle.checkedTransport.peek(count: count).map {
-            QueueMessage(try? coding.decode($0.value), $0, handle, isHeld: false)
+            QueueMessage(try? coding.open($0.value).value, $0, handle, isHeld: false)
         }
     }
 

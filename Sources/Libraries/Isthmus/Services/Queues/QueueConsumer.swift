@@ -56,8 +56,8 @@ final class QueueReader<Value: Codable & Sendable> {
         let source = try source ?? open()
         while let delivery = try await source.next(within: timeout) {
             do throws(NeutralError) {
-                let value = try queue.coding.decode(delivery.value)
-                return QueueMessage(value, delivery, queue.handle, isHeld: true)
+                let (value, envelope) = try queue.coding.open(delivery.value)
+                return QueueMessage(value, delivery, queue.handle, isHeld: true, envelope: envelope)
             } catch {
                 reject(delivery.id, "a Swift consumer cannot read it as \(Value.self): \(error)")
             }

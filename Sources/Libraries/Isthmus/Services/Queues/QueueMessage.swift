@@ -17,8 +17,11 @@ public struct QueueMessage<Value: Sendable>: Sendable {
     public let reason: String?
     private let microseconds: Int64
     let hold: MessageHold
+    let envelope: Envelope?
 
-    init(_ value: Value, _ delivery: Delivery, _ queue: QueueHandle, isHeld: Bool) {
+    init(_ value: Value, _ delivery: Delivery, _ queue: QueueHandle, isHeld: Bool, envelope: Envelope? = nil)
+    {
+        self.envelope = envelope
         self.value = value
         deliveries = delivery.deliveries
         priority = delivery.priority

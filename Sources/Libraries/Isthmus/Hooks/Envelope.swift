@@ -1,0 +1,93 @@
+import FoundationEssentials
+import TaskModel
+import Wire
+
+extension Limits {
+    /// The headers of one task or message. The baggage of W3C may take half of this.
+    static let contextBytesMax = 16 << 10
+}
+
+/// The context that precedes the arguments of a task or the value of a message (docs/internals/context.md).
+/// So it is no part of a definition, of options, or of the key of a cached result.
+struct Envelope: Codable, Sendable {
+    let headers: [String: String]
+    let name: String?
+    let queue: String?
+    let sent: Double
+
+    private static let (marker, extensionType, version): (UInt8, UInt8, UInt8) = (0xc8, 16, 1)
+    private static let headBytes = 7
+    /// Arrays after the envelope stay aligned.
+    private static let alignment = 64
+    /// A served queue puts this before a message.
+    private static let listOfOne: UInt8 = 0x91
+
+    /// The bytes for a task that is submitted now. A command has no hooks.
+    static func current(for function: TaskFunction, _ options: TaskOptions) throws -> [UInt8] {
+        function.kind == .command ? [] : try current(name: options.name, queue: nil)
+    }
+
+    /// Empty if the hooks have nothing to send.
+    static func current(name: String?, queue: String?) throws -> [UInt8] {
+        var headers: [String: String] = [:]
+        for hook in TaskHooks.all { hook.inject(into: &headers) }
+        if headers.isEmpty { return [] }
+        let envelope = Envelope(
+            headers: headers, name: name, queue: queue, sent: Date().timeIntervalSince1970)
+        let body = try NeutralWriting<Envelope>().write(envelope).encoded()
+        guard body.count <= Limits.contextBytesMax else {
+            throw IsthmusError.limit(
+                "the context of the hooks has \(body.count) bytes, at most \(Limits.contextBytesMax) are "
+                    + "allowed: pass large data as an argument")
+        }
+        let size = (headBytes + body.count + alignment - 1) / alignment * alignment
+        var bytes = [marker, UInt8((size - 4) >> 8), UInt8((size - 4) & 255), extensionType, version]
+        bytes += [UInt8(body.count >> 8), UInt8(body.count & 255)]
+        bytes += body
+        return bytes + repeatElement(0, count: size - bytes.count)
+    }
+
+    /// Decodes neutral arguments or a message; nil if they have no envelope.
+    static func open(_ buffer: NeutralBuffer) throws(NeutralError) -> (Envelope, NeutralValue)? {
+        guard buffer.count > alignment else { return nil }
+        let start = buffer.withBytes { bytes -> Int? in
+            var reader = ByteReader(bytes)
+            let first = try? reader.uint8("marker")
+            if first == listOfOne, (try? reader.uint8("marker")) == marker { return 1 }
+            return first == marker ? 0 : nil
+        }
+        guard let start else { return nil }
+        let head = buffer.withBytes { $0.copied(start..<(start + headBytes)) }
+        guard head[3] == extensionType else { return nil }
+        guard head[4] == version else {
+            throw NeutralError("a context in format \(head[4]): build this program with the newer release")
+        }
+        func length(at place: Int) -> Int { Int(head[place]) << 8 | Int(head[place + 1]) }
+        let (end, bodyStart) = (start + 4 + length(at: 1), start + headBytes)
+        let body = bodyStart..<(bodyStart + length(at: 5))
+        guard body.upperBound <= end, end < buffer.count else {
+            throw NeutralError("a context that is cut short")
+        }
+        let fields = try NeutralValue(decoding: buffer.withBytes { $0.copied(body) })
+        let value = try NeutralValue(viewing: rest(of: buffer, from: end))
+        return (try NeutralReading<Envelope>().read(fields), start == 0 ? value : .array([value]))
+    }
+
+    private static func rest(of buffer: NeutralBuffer, from start: Int) -> NeutralBuffer {
+        if case .view(let owner, let range) = buffer { return .view(owner, range.dropFirst(start)) }
+        return .array(buffer.withBytes { $0.copied(start..<buffer.count) })
+    }
+
+    func arrival(at receiver: String, task: String?, attempt: Int) -> Arrival {
+        Arrival(
+            headers: headers, name: name ?? receiver, task: task, queue: queue, attempt: attempt,
+            sent: Date(timeIntervalSince1970: sent))
+    }
+}
+
+extension QueueHandle {
+    /// For a message that is put now. Other programs read the entries of Redis, so these have none.
+    func envelope() throws -> [UInt8] {
+        transport is ClusterQueue ? try Envelope.current(name: nil, queue: name) : []
+    }
+}
