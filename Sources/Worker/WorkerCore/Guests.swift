@@ -47,6 +47,11 @@ extension WorkerStateMachine {
         hosts.compactMap { $0 }.flatMap { rows($0.running) }.map { attempts[$0].id }
     }
 
+    /// Whether the executor has a host without any guests.
+    package func hasIdleHost(_ executor: ExecutorIndex) -> Bool {
+        hosts.contains { $0?.executor == executor && $0?.count == 0 }
+    }
+
     func isActor(_ index: AttemptRow) -> Bool { host(of: index)?.order.isActor == true }
     func hasBegunHosting(_ index: AttemptRow) -> Bool { host(of: index)?.executor != nil }
 

@@ -175,6 +175,7 @@ final class WorkerLoop {
             turn()
             if let failure { throw failure }
         }
+        runExitHandlers()
     }
 
     private func turn() {

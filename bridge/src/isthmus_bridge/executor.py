@@ -49,6 +49,7 @@ from isthmus_bridge.runtime.work import (
     PLAIN_CALL,
     REPLACED,
     SETUP,
+    SHUTDOWN,
     THREAD_HOST,
     Work,
 )
@@ -211,8 +212,8 @@ class Executor:
             self._functions.forget(session, function)
         elif kind == DEVICES:
             self._state.rebase(functools.partial(devices.use, payload.decode()))
-        elif kind == REPLACED:
-            _exit(is_replaced=True)
+        elif kind in {REPLACED, SHUTDOWN}:
+            _exit(is_replaced=kind == REPLACED)
 
     def _call(self, kind: int, session: int, function: int, payload: Any, rest: Any) -> None:
         if kind == PLAIN_CALL:

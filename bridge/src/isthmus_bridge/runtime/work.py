@@ -19,6 +19,8 @@ NO_MEMORY = 7
 HOST_ENDS = 8
 STOP_GUEST = 9
 REPLACED = 10
+#: Stands for the work None.
+SHUTDOWN = -1
 
 # Modes of a call.
 ASYNCIO = 2
