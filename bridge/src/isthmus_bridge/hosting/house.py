@@ -27,6 +27,7 @@ class Loaded(NamedTuple):
     args: Sequence[Any]
     kwargs: dict[str, Any]
     result_codec: int
+    hooks: contextlib.AbstractContextManager[None] = calls.NO_HOOKS
 
 
 class Loader(Protocol):
@@ -62,8 +63,9 @@ class House:
         with _divided(sys.stdout, guests.STDOUT), _divided(sys.stderr, guests.STDERR):
             yield
 
-    def receive(self, ticket: int, item: work.Work) -> tuple[Guest, Loaded | None] | None:
+    def receive(self, ticket: int, item: work.Work | None) -> tuple[Guest, Loaded | None] | None:
         """Process an item of `next_guest`. Returns a guest with its call to start, or without one to stop."""
+        item = item or (work.SHUTDOWN, 0, 0, None, None)
         kind = item[0]
         if kind == work.STOP_GUEST:
             stopped = self.guests.get(ticket)
@@ -85,7 +87,9 @@ class House:
         ending = self.loader.refusal(item[1])
         if ending is None:
             try:
-                return guest, Loaded(*self.loader.load(item))
+                parts = self.loader.load(item)
+                codec = calls.PICKLE if kind == work.PLAIN_CALL else item[4][0]
+                return guest, Loaded(*parts, calls.hooked(codec, item[3], parts[0], attempt))
             except BaseException as error:
                 ending = endings.of_error(error)
         self.finish(guest, ending)
