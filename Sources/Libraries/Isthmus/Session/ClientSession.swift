@@ -129,7 +129,7 @@ final class ClientSession: Sendable {
             throw IsthmusError.limit("with their context, the arguments exceed payloadBytesMax: send less")
         }
         let counted = min(envelope.count + arguments.count, Limits.countedPayloadBytesMax)
-        if try !takeCredit(counted) { try await waitForCredit(counted) }
+        if try !takeCredit(counted) { try await waitForCredit(counted, dependencies) }
         let payload = OutgoingPayload(arguments, after: envelope, isLocal: isLocal)
         // Their values must not be released before the scheduler knows that this task needs them.
         defer { withExtendedLifetime(dependencies) {} }
