@@ -19,7 +19,8 @@ print("pip", *sys.argv[1:], file=open(os.environ["CALLS"], "a"), flush=True)
 if sys.argv[-1].startswith("torch"):
     sys.exit(1)
 if "--target" in sys.argv:
-    os.makedirs(sys.argv[sys.argv.index("--target") + 1] + "/cloudpickle")
+    for package in ("/cloudpickle", "/jupyter_server_proxy"):
+        os.makedirs(sys.argv[sys.argv.index("--target") + 1] + package)
 """
 #: The real one takes seconds to install pip.
 ENSUREPIP = """

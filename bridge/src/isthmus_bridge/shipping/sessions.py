@@ -141,7 +141,7 @@ tenants: Final = Tenants()
 
 
 def set_up(
-    mark: str,
+    _format: str,
     *,
     files: Mapping[str, bytes] | None = None,
     executable: Sequence[str] = (),
@@ -156,7 +156,7 @@ def set_up(
     """Add to the wishes of the session whose setup this is.
 
     Args:
-        mark: `FORMAT`, or `WITH_PACKAGES` and a request.
+        _format: `FORMAT`, or `WITH_PACKAGES` and a request.
         files: new and changed files, by their names below `WORKING` and `MODULES`.
         executable: those of them that are programs.
         removed: files of earlier setups that are gone.
@@ -180,7 +180,7 @@ def set_up(
         from isthmus_bridge.shipping import built
 
         built.keep()
-        tenant.packages = mark.removeprefix(WITH_PACKAGES).rstrip("\n")
+        tenant.packages = _format.removeprefix(WITH_PACKAGES).rstrip("\n")
     for name in removed:
         tenant.files.pop(name, None)
     programs = set(executable)
