@@ -63,9 +63,9 @@ class House:
         with _divided(sys.stdout, guests.STDOUT), _divided(sys.stderr, guests.STDERR):
             yield
 
-    def receive(self, ticket: int, item: work.Work | None) -> tuple[Guest, Loaded | None] | None:
+    def receive(self, ticket: int, taken: work.Work | None) -> tuple[Guest, Loaded | None] | None:
         """Process an item of `next_guest`. Returns a guest with its call to start, or without one to stop."""
-        item = item or (work.SHUTDOWN, 0, 0, None, None)
+        item: work.Work = taken or (work.SHUTDOWN, 0, 0, None, None)
         kind = item[0]
         if kind == work.STOP_GUEST:
             stopped = self.guests.get(ticket)
