@@ -119,9 +119,11 @@ class Consumer(Generic[T]):
             received = stream.received
             self._give_credit(stream)
             self._taken, self._since = 1, time.monotonic()
+            if stream.items:
+                self._round_trip.waited(self._since - asked_at)
+            # No calls between this and the return; see `interrupts`.
             message = stream.next_message(self._holder)
             if message is not None:
-                self._round_trip.waited(self._since - asked_at)
                 return message
             if stream.received > received or received >= stream.limit or stream.done():
                 continue
