@@ -4,6 +4,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from kit.cluster import RELEASE
 
 from isthmus.ml import Pipeline
@@ -11,6 +12,7 @@ from isthmus.ml import Pipeline
 EXAMPLE = Path(__file__).resolve().parents[3] / "examples" / "ml-pipeline" / "digits.py"
 
 
+@pytest.mark.long
 def test_the_example(tmp_path):
     options = ["--slots=2", "--folds=2", "--directory", tmp_path, "--program", RELEASE / "DemoFunctions"]
     for _ in range(2):

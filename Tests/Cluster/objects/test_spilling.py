@@ -50,6 +50,7 @@ def watch(futures: list[isthmus.Future[Any]], pids: list[int]) -> int:
     return peak
 
 
+@pytest.mark.long
 def test_ten_times_the_bound_passes_through_a_store(cluster: Cluster, tmp_path: Path) -> None:
     client = small_store(cluster, tmp_path)
     servers = [process.pid for process in cluster.processes.values()]

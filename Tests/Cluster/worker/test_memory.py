@@ -142,6 +142,7 @@ with isthmus.Client({network.address!r}, keys={network.client_key!r}) as client:
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.long
 def test_a_value_may_exceed_the_credit_of_its_session(network: Network) -> None:
     network.scheduler()
     network.worker()

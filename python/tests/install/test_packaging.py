@@ -149,6 +149,7 @@ def test_each_source_gives_a_whole_wheel(repository: Path, tmp_path: Path, way: 
         "graph",
         "joblib",
         "optuna",
+        "otel",
         "packages",
         "progress",
         "ray",

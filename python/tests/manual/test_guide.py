@@ -33,7 +33,12 @@ def test_the_examples_are_found() -> None:
     assert len(PROGRAMS) >= 5
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
+# `make test` runs the guides from a laptop, in Tests/Cluster/hosts.
+@pytest.mark.parametrize(
+    "page",
+    [pytest.param(page, marks=pytest.mark.long if page.parent.name == "guides" else ()) for page in PAGES],
+    ids=lambda page: page.stem,
+)
 def test_the_examples_of_a_page(page: Path) -> None:
     # An empty line in place of each fence ends the expected output, and keeps the numbers of the lines.
     text = re.sub(r"^```.*", "", page.read_text(), flags=re.MULTILINE)

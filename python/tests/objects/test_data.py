@@ -151,7 +151,9 @@ CALLS: dict[str, Callable[[int], Any]] = {
 }
 
 
-@pytest.mark.parametrize("name", CALLS)
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.long if "cached" in name else ()) for name in CALLS]
+)
 def test_a_graph_sends_a_repeated_object_once(cluster: Client, name: str) -> None:
     calls = [CALLS[name](number) for number in range(10)]
     values, size = uploaded(cluster, lambda: cluster.gather(cluster.compute(calls)))
