@@ -73,6 +73,8 @@ let package = Package(
     name: "isthmus",
     products: [
         .library(name: "Isthmus", targets: ["Isthmus"]),
+        .library(name: "IsthmusEmbedded", targets: ["IsthmusEmbedded"]),
+        .library(name: "IsthmusLifecycle", targets: ["IsthmusLifecycle"]),
         .library(name: "IsthmusRedis", targets: ["IsthmusRedis"]),
         .library(name: "IsthmusTracing", targets: ["IsthmusTracing"]),
         .library(name: "IsthmusGraph", targets: ["IsthmusGraph"]),
@@ -184,6 +186,7 @@ folder(
         ours(
             "PythonHost", ["CPython", "CProcessState", "ExecutorRuntime", "Wire", "TaskModel", "Posix"]),
         ours("CommandHost", ["ExecutorRuntime", "Wire", "TaskModel", "Posix"]),
+        ours("ExecutorProgram", ["PythonHost", "CommandHost", "ExecutorRuntime", "Posix"]),
     ])
 
 folder(
@@ -304,6 +307,16 @@ folder(
                 argumentParser, logging, coreMetrics, lifecycle,
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ]),
+        ours("IsthmusLifecycle", ["Isthmus", logging, lifecycle]),
+        .target(
+            name: "CEmbedded",
+            resources: [.copy("../../../python/src/isthmus"), .copy("../../../bridge/src/isthmus_bridge")]),
+        ours(
+            "IsthmusEmbedded",
+            [
+                "Isthmus", "IsthmusLifecycle", "LocalCluster", "ExecutorProgram", "CEmbedded", "TaskModel",
+                "Posix", argumentParser, logging,
+            ]),
     ])
 
 folder(
@@ -321,7 +334,7 @@ folder(
                 .product(name: "SwiftProtobuf", package: "swift-protobuf"),
             ]),
         standalone("LocalCommand", ["LocalCluster", argumentParser]),
-        standalone("ExecutorCommand", ["PythonHost", "CommandHost", "ExecutorRuntime", "Posix"]),
+        standalone("ExecutorCommand", ["ExecutorProgram"]),
         ours(
             "Simulation",
             [
@@ -361,6 +374,12 @@ folder(
                 "Isthmus", "IsthmusGraph", "TestSupport", coreMetrics, "IsthmusTracing", tracing,
                 .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
             ], swiftSettings: settings),
+        .executableTarget(
+            name: "EmbeddedService",
+            dependencies: [
+                "IsthmusEmbedded", logging, lifecycle,
+                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+            ], swiftSettings: settings, linkerSettings: staticRuntimes),
         .executableTarget(
             name: "RedisPeer", dependencies: ["Isthmus", "IsthmusRedis"],
             swiftSettings: settings),

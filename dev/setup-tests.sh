@@ -91,6 +91,16 @@ for release in 3.0.0 3.1.3; do
         pip_install --no-deps --target ".venv/cloudpickle/$release" "cloudpickle==$release"
 done
 
+# What a Swift program with IsthmusEmbedded fetches for a bare Python. Only Python 3.10 needs tomli.
+essentials=$(.venv/bin/python -c 'from isthmus_bridge.packages.essentials import PINS
+print(*(f"{name}=={version}" for name, version in PINS.items()))')
+if [ "$(cat .venv/essentials/.complete 2>/dev/null)" != "$essentials" ]; then
+    # shellcheck disable=SC2086  # It is a list.
+    .venv/bin/python -m pip download --quiet --no-deps --only-binary :all: --python-version 3.10 \
+        --dest .venv/essentials $essentials
+    echo "$essentials" >.venv/essentials/.complete
+fi
+
 # Other Pythons
 
 # A real conda environment, which is also the tests' Python 3.14. With icu, its sqlite3 needs a newer

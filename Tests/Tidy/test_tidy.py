@@ -180,7 +180,7 @@ def test_the_demo_needs_no_package_that_takes_long_to_compile(tmp_path: Path) ->
     command = ["swift", "package", "--scratch-path", tmp_path, "dump-package"]
     manifest = json.loads(subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE).stdout)
     dependencies = {target["name"]: target["dependencies"] for target in manifest["targets"]}
-    packages, pending = set(), ["LocalCommand", "ExecutorCommand", "DemoFunctions"]
+    packages, pending = set(), ["LocalCommand", "ExecutorCommand", "DemoFunctions", "IsthmusEmbedded"]
     while pending:
         for dependency in dependencies.pop(pending.pop(), ()):
             if "product" in dependency:
@@ -217,8 +217,8 @@ def test_each_c_module_has_one_wrapper() -> None:
 
 def test_the_executor_links_only_its_own_modules() -> None:
     allowed = {"TaskModel", "Wire", "Posix", "CPosix", "CPython", "CProcessState"}
-    allowed |= {"ExecutorRuntime", "PythonHost", "CommandHost"}
-    for target in ("ExecutorRuntime", "PythonHost", "CommandHost", "ExecutorCommand"):
+    allowed |= {"ExecutorRuntime", "PythonHost", "CommandHost", "ExecutorProgram"}
+    for target in ("ExecutorRuntime", "PythonHost", "CommandHost", "ExecutorProgram", "ExecutorCommand"):
         assert imports_of(target) & targets() <= allowed, target
 
 

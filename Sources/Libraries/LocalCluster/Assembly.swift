@@ -38,9 +38,12 @@ package struct Assembly {
     /// Runs a scheduler and a worker.
     /// - Parameter chunkPort: that of the worker.
     /// - Parameter isEmbedded: whether to stop when standard input ends, and then remove the directory.
-    package func run(with worker: WorkerOptions, chunkPort: UInt16? = nil, isEmbedded: Bool) async throws {
+    package func run(
+        with worker: WorkerOptions, chunkPort: UInt16? = nil, isEmbedded: Bool, own: BuiltInExecutor? = nil
+    ) async throws {
         let inproc = "inproc://scheduler"
-        var workerConfiguration = try worker.configuration(scheduler: inproc, name: scheduler.clusterName)
+        var workerConfiguration = try worker.configuration(
+            scheduler: inproc, name: scheduler.clusterName, own: own)
         let scaledMax = parts.scaledWorkersMax
         if scaledMax != nil { workerConfiguration.slots = max(worker.slots ?? 1, 1) }
         // Then others will join, one after the other.
@@ -67,7 +70,7 @@ package struct Assembly {
             : WorkerService(
                 configuration: workerConfiguration, context: context, logger: Logger(label: "worker"))
         let backends = try worker.backends(
-            scheduler: ClusterPlaces.schedulerAddress(in: directory), name: scheduler.clusterName)
+            scheduler: ClusterPlaces.schedulerAddress(in: directory), name: scheduler.clusterName, own: own)
         // A backend that gives up later must not take the cluster with it.
         let backendServices = backends.map {
             ServiceGroupConfiguration.ServiceConfiguration(

@@ -28,18 +28,22 @@ package final class BackendService: Service {
     /// - Parameters:
     ///   - address: the address of the engine, such as `ray://host:10001`.
     ///   - python: the `python` of an environment that has the package `isthmus` and those of the engine.
+    ///   - executor: the command that starts an executor; nil: that of the installation.
     ///   - keys: the key file of this worker; only for `tcp://`.
     ///   - labels: each as `KEY=VALUE`.
     ///   - list: replaces `scheduler` for a worker that gossips.
     package init(
-        address: String, python: String, scheduler: String, keys: String?, name: String, labels: [String],
-        list: SchedulerList? = nil, logger: Logger
+        address: String, python: String, executor: [String]? = nil, scheduler: String, keys: String?,
+        name: String, labels: [String], list: SchedulerList? = nil, logger: Logger
     ) throws(WorkerError) {
         self.address = address
         let environment = try PythonEnvironment.probe(Self.python(in: address) ?? python)
+        var executor = executor ?? []
+        if executor.isEmpty {
+            executor = [try WorkerService.locateInstallation(python: environment.python).executor]
+        }
         arguments =
-            [
-                try WorkerService.locateInstallation(python: environment.python).executor,
+            executor + [
                 "--python", environment.python,
                 "--library", environment.library, "--backend", address,
                 "--name", name, "--embedded",

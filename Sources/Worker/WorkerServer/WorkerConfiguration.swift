@@ -25,6 +25,8 @@ package struct WorkerConfiguration: Sendable {
     package var commands = false
     /// The path of the `isthmus-executor` binary.
     package var executor: String
+    /// What makes that binary an executor, if it is other things too.
+    package var executorArguments: [String] = []
     /// The folder of the package `isthmus_bridge`.
     package var bridge: String
     /// The resident memory of one executor and its child processes, in bytes, above which it is killed; nil

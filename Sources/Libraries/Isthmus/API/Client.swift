@@ -49,9 +49,9 @@ public final class Client: Sendable {
     ///   - backends: other engines that the cluster can run tasks on, such as
     ///     `["dask", "ray://host:10001"]`. A task selects one with `TaskOptions.Placement.backend`.
     ///   - dashboard: whether the cluster serves a dashboard, at `dashboardURL`.
-    ///   - binary: the `isthmus` executable; nil: the first one found in `ISTHMUS_BINARY`, next to this
-    ///     executable, in `.build/release` of a folder above it, in the environment of `python`, in the
-    ///     virtual environment, or on the `PATH`.
+    ///   - binary: the `isthmus` executable; nil: `ISTHMUS_BINARY`, else this program if it depends on
+    ///     IsthmusEmbedded, else the first one found next to this executable, in `.build/release` of a folder
+    ///     above it, in the environment of `python`, in the virtual environment, or on the `PATH`.
     ///   - name: the name of this client in listings.
     ///   - initializer: called once in each executor before its first task of this client.
     ///   - forwardOutput: whether to print the output of tasks here, as in `init(connecting:)`. By default
@@ -68,6 +68,8 @@ public final class Client: Sendable {
     ///   - packages: requirements that are installed for Python tasks.
     ///   - project: a `pyproject.toml` whose dependencies are installed likewise.
     ///   - logger: as in `init(connecting:)`. It also gets the log of the cluster, instead of standard error.
+    ///   - renewSession: whether a cluster whose process has ended is started again, and the client goes on
+    ///     as in `init(connecting:)`. It excludes `dashboard`, whose URL would change.
     /// - Throws: `IsthmusError.connection` if the cluster cannot be started, with the reason;
     ///   `IsthmusError.invalidOptions` if `slots`, `reconnectTimeout` or `lease` is out of range, or if
     ///   more `durability` is asked for.
@@ -79,7 +81,7 @@ public final class Client: Sendable {
         lease: Duration? = nil,
         durability: Durability? = nil, pythonModules: [String] = [], workingDirectory: String? = nil,
         environment: [String: String] = [:], maxTasksPerChild: Int? = nil, packages: [String] = [],
-        project: String? = nil, logger: Logger? = nil
+        project: String? = nil, logger: Logger? = nil, renewSession: Bool = false
     ) async throws -> Client {
         if swiftExecutable != nil { OwnExecutor.exitIfCircular() }
         if let slots, slots < 0 { throw IsthmusError.invalidOptions("slots cannot be negative") }
@@ -94,36 +96,30 @@ public final class Client: Sendable {
                 "an embedded cluster ends with this program, so it cannot have the durability \(durability): "
                     + "start `isthmus up --state DIR`, and pass its address to Client(connecting:)")
         }
+        if renewSession, dashboard {
+            throw IsthmusError.invalidOptions(
+                "a cluster that starts again would have another dashboardURL: leave out renewSession or "
+                    + "dashboard, or connect to `isthmus up --dashboard`")
+        }
         let environment = PythonLogRecord.environment(environment, for: logger)
         let shipment = try Shipment(
             pythonModules, workingDirectory, environment, maxTasks: maxTasksPerChild, packages: packages,
             project: project)
-        let path: String
-        if let binary { path = binary } else { path = try await Installation.findBinary(python: python) }
-        let started = Waiter<Result<EmbeddedCluster, IsthmusError>>()
-        // Starting blocks until Python has started, so it must not run on a thread of the cooperative pool.
-        let starter: OSThread
-        do {
-            starter = try OSThread(name: "isthmus-start") {
-                started.give(
-                    Result { () throws(IsthmusError) in
-                        try EmbeddedCluster(
-                            binary: path, slots: slots, python: python, swiftExecutable: swiftExecutable,
-                            backends: backends, on: on, autoscale: autoscale, dashboard: dashboard,
-                            logger: logger)
-                    })
-            }
-        } catch {
-            throw IsthmusError.connection("the embedded cluster cannot be started: \(error)")
+        let operations = ["on": on != nil, "autoscale": autoscale != nil, "dashboard": dashboard]
+        let needs = ClusterCommand.Needs(
+            python: python, installsPackages: shipment.packages != nil,
+            operations: operations.filter(\.value).keys.sorted(), logger: logger)
+        let command = try await ClusterCommand.find(binary: binary, for: needs)
+        let cluster = try await EmbeddedCluster.start { () throws(IsthmusError) in
+            try EmbeddedCluster(
+                command, slots: slots, python: python, swiftExecutable: swiftExecutable, backends: backends,
+                on: on, autoscale: autoscale, dashboard: dashboard, logger: logger)
         }
-        let result = await started.value
-        starter.join()
-        let cluster = try result.get()
         let settings = ClientSettings(
             address: cluster.address, name: name, initializer: initializer,
             forwardOutput: forwardOutput ?? StandardStream.output.isTerminal,
-            reconnectTimeout: reconnectTimeout, lease: lease, durability: durability, shipment: shipment,
-            logger: logger)
+            reconnectTimeout: reconnectTimeout, renewsSession: renewSession, lease: lease,
+            durability: durability, shipment: shipment, logger: logger)
         return try await Client(settings, cluster: cluster)
     }
 
@@ -212,6 +208,12 @@ public final class Client: Sendable {
 
     /// What this client's accepted tasks and their outcomes survive.
     public var durability: Durability { lease.session.state.withLock { $0.durability } }
+
+    /// Changes when `renewSession` begins another session, before what was pending fails.
+    package var sessionNumber: UInt64 { lease.session.id.rawValue }
+
+    /// Waits until this client is over for good, and returns why; nil if the Swift task is cancelled.
+    package func end() async -> IsthmusError? { await lease.end() }
 
     /// The path of the running executable, to pass as `swiftExecutable`.
     public static var thisExecutable: String? { try? executablePath() }

@@ -51,6 +51,10 @@ public struct ActorPool: Sendable {
         load = PoolLoad(actors)
     }
 
+    /// The member that should get the next call, for a generated type around it:
+    /// `Shop.Model(pool.leastBusy).predict(row)`. Ask anew for each call. These count as calls of the pool.
+    public var leastBusy: RemoteActor { load.choose(among: actors) }
+
     /// Calls a method of one of the actors; see `RemoteActor.call`.
     @discardableResult
     nonisolated(nonsending) public func call<each Argument: Encodable, Value: Decodable & Sendable>(
@@ -58,11 +62,8 @@ public struct ActorPool: Sendable {
         keywords: [String: any Encodable & Sendable] = [:], as type: Value.Type = Value.self,
         options: TaskOptions = TaskOptions()
     ) async throws -> RemoteTask<Value> {
-        let member = load.choose()
-        let task = try await actors[member].call(
+        try await leastBusy.call(
             method, repeat each arguments, keywords: keywords, as: type, options: options)
-        load.add(task.handle.entry, to: member)
-        return task
     }
 
     /// Calls a method once per element, and returns the values in the order of the elements, as `Client.map`
@@ -135,6 +136,14 @@ private final class PoolLoad: Sendable {
             state.last = best.member
             return best.member
         }
+    }
+
+    /// The same as a handle that counts its calls.
+    func choose(among actors: [RemoteActor]) -> RemoteActor {
+        let member = choose()
+        var actor = actors[member]
+        actor.submitted = { self.add($0, to: member) }
+        return actor
     }
 
     func add(_ call: TaskEntry, to member: Int) { state.withLock { $0.members[member].calls.append(call) } }

@@ -16,6 +16,8 @@ public struct RemoteActor: Sendable {
     var boundClient: Client?
     /// While it is held, the cluster keeps the exception of a constructor for the calls.
     var host: TaskHandle?
+    /// Tells a pool of each call.
+    var submitted: (@Sendable (TaskEntry) -> Void)?
 
     /// The name of its Python class, or the one under which the Swift actor is registered.
     public var type: String { about.type }
@@ -53,6 +55,7 @@ public struct RemoteActor: Sendable {
         let handle = try await lease.session.submit(
             submission.function, submission.options, call.encoding, dependencies: try call.tasks(),
             lease: lease)
+        submitted?(handle.entry)
         return RemoteTask(handle: handle)
     }
 

@@ -55,7 +55,8 @@ public struct PythonBinding {
         _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?
     ) async throws -> Value {
         let submission = try actor.submission(of: name, options ?? TaskOptions())
-        return try await submit(submission.function, [name], actor.client, submission.options)
+        return try await submit(
+            submission.function, [name], actor.client, submission.options, telling: actor.submitted)
     }
 
     /// Calls an attribute of an object, and returns the value of the result.
@@ -110,11 +111,13 @@ public struct PythonBinding {
     private func function(in module: String) -> TaskFunction { .python("\(module):\(name)", hints: true) }
 
     nonisolated(nonsending) private func submit<Value: Decodable & Sendable>(
-        _ function: TaskFunction, _ leading: [any Encodable], _ client: Client, _ options: TaskOptions
+        _ function: TaskFunction, _ leading: [any Encodable], _ client: Client, _ options: TaskOptions,
+        telling submitted: (@Sendable (TaskEntry) -> Void)? = nil
     ) async throws -> Value {
         let call = try encoded(for: function, leading)
         let handle = try await client.lease.session.submit(
             function, options, call.encoding, dependencies: try call.tasks(), lease: client.lease)
+        submitted?(handle.entry)
         return try await RemoteTask<Value>(handle: handle).value
     }
 

@@ -86,10 +86,10 @@ final class ClientLoop {
         while !isOver {
             let ready = wait()
             let now = MonotonicClock.now
-            if ready.contains(where: { $0.token == Token.cluster }) {
-                let how = cluster?.ending ?? "has ended"
-                lose("the embedded cluster \(how); its last words are on standard error")
-                break
+            if let cluster, ready.contains(where: { $0.token == Token.cluster }) {
+                lose(cluster.ending)
+                if isOver { break }
+                do { try cluster.restart(in: &poller, token: Token.cluster) } catch { return end(error) }
             }
             if ready.contains(where: { $0.token == Token.wake }) { session.wake.drain() }
             while let event = connector.next(now: now) { handle(event, now) }

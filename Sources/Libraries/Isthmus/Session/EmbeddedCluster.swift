@@ -22,13 +22,22 @@ final class EmbeddedCluster: Sendable {
         var logReader: OSThread?
     }
 
+    /// All that is needed to start the child, also a second time.
+    private struct Launch {
+        let arguments: [String]
+        let environment: [String]
+        let timeout: Interval
+        let logger: Logger?
+    }
+
+    private let launch: Launch
     private let child: Mutex<Child>
     let address: String
     /// The control socket.
     let control: String
     let dashboardURL: String
     /// Readable once the child has ended.
-    let endDescriptor: Int32
+    var endDescriptor: Int32 { child.withLock { $0.endDescriptor } }
 
     /// The line that the child prints to standard output when it is ready.
     private struct Ready: Decodable {
@@ -39,11 +48,11 @@ final class EmbeddedCluster: Sendable {
 
     /// Starts the child and blocks until it is ready. Its log goes to `logger`, or to standard error.
     init(
-        binary: String, slots: Int?, python: String?, swiftExecutable: String?, backends: [String],
+        _ command: ClusterCommand, slots: Int?, python: String?, swiftExecutable: String?, backends: [String],
         on engine: String?, autoscale: ClosedRange<Int>?, dashboard: Bool, logger: Logger?
     ) throws(IsthmusError) {
         let directory = Self.newDirectory()
-        var arguments = [binary, "up", "--embedded", "--directory", directory]
+        var arguments = command.words + ["up", "--embedded", "--directory", directory]
         if let slots { arguments += ["--slots", String(slots)] }
         if let autoscale { arguments += ["--autoscale", "\(autoscale.lowerBound):\(autoscale.upperBound)"] }
         if let engine { arguments.append("--on=\(engine)") }
@@ -51,44 +60,79 @@ final class EmbeddedCluster: Sendable {
         if let python { arguments += ["--python", python] }
         if let swiftExecutable { arguments += ["--swift", swiftExecutable] }
         for address in backends { arguments += ["--backend", address] }
-        let command = arguments.joined(separator: " ")
-        var started: Child
+        var added = command.environment
+        // The logs of engines would fill this program's standard error.
+        if environmentVariable("ISTHMUS_LOG") == nil { added["ISTHMUS_QUIET_BACKENDS"] = "1" }
+        let environment =
+            inheritedEnvironment().filter { added[String($0.prefix { $0 != "=" })] == nil }
+            + added.map { "\($0)=\($1)" }
+        launch = Launch(
+            arguments: arguments,
+            environment: swiftExecutable == nil ? environment : OwnExecutor.marking(environment),
+            timeout: engine == nil ? Limits.embeddedStartTimeout : Limits.hostedStartTimeout, logger: logger)
+        var started = Child()
+        let ready = try Self.start(&started, launch)
+        (address, control, dashboardURL) = (ready.address, ready.control, ready.dashboard ?? "")
+        child = Mutex(started)
+    }
+
+    /// Starting blocks until Python has started, so it must not run on a thread of the cooperative pool.
+    static func start(_ make: @escaping @Sendable () throws(IsthmusError) -> EmbeddedCluster)
+        async throws(IsthmusError) -> EmbeddedCluster
+    {
+        let started = Waiter<Result<EmbeddedCluster, IsthmusError>>()
+        let starter: OSThread
         do {
-            started = try Self.start(arguments, hasSwift: swiftExecutable != nil, logger)
+            starter = try OSThread(name: "isthmus-start") { started.give(Result(catching: make)) }
+        } catch {
+            throw .connection("the embedded cluster cannot be started: \(error)")
+        }
+        let result = await started.value
+        starter.join()
+        return try result.get()
+    }
+
+    /// Replaces a child that has ended by one at the same address, and blocks until that is ready.
+    func restart(in poller: inout Poller, token: UInt64) throws(IsthmusError) {
+        try? poller.unwatch(endDescriptor)
+        try child.withLock { child throws(IsthmusError) in
+            _ = Self.stop(&child)
+            _ = try Self.start(&child, launch)
+        }
+        do {
+            try poller.watch(endDescriptor, token: token)
+        } catch {
+            throw .connection("the new embedded cluster cannot be watched: \(error)")
+        }
+    }
+
+    private static func start(_ child: inout Child, _ launch: Launch) throws(IsthmusError) -> Ready {
+        let command = launch.arguments.joined(separator: " ")
+        do {
+            child = try spawn(launch)
         } catch {
             throw .connection("the embedded cluster cannot be started (\(command)): \(error)")
         }
-        endDescriptor = started.endDescriptor
         do {
-            let ready = try Self.waitUntilReady(
-                &started, within: engine == nil ? Limits.embeddedStartTimeout : Limits.hostedStartTimeout)
-            address = ready.address
-            control = ready.control
-            dashboardURL = ready.dashboard ?? ""
+            return try waitUntilReady(&child, within: launch.timeout)
         } catch {
-            let ending = Self.stop(&started).flatMap { $0 == .code(0) ? nil : "; it \($0)" } ?? ""
-            let words = started.log?.lastLines ?? ""
+            let ending = stop(&child).flatMap { $0 == .code(0) ? nil : "; it \($0)" } ?? ""
+            let words = child.log?.lastLines ?? ""
             throw .connection(
                 "the embedded cluster did not start (\(command)): \(error)\(ending)"
                     + (words.isEmpty ? "" : ". Its last output:\n\(words)"))
         }
-        child = Mutex(started)
     }
 
-    private static func start(_ arguments: [String], hasSwift: Bool, _ logger: Logger?) throws(PosixError)
-        -> Child
-    {
+    private static func spawn(_ launch: Launch) throws(PosixError) -> Child {
         var child = Child()
-        // The logs of engines would fill this program's standard error.
-        let quiet = environmentVariable("ISTHMUS_LOG") == nil ? ["ISTHMUS_QUIET_BACKENDS=1"] : []
-        let environment = inheritedEnvironment() + quiet
         let errors = try SocketPair()
         let errorDescriptor = errors.theirs.rawValue
-        let log = ClusterLog(reading: try errors.ours.duplicate(), logger: logger)
+        let log = ClusterLog(reading: try errors.ours.duplicate(), logger: launch.logger)
         try SocketPair().split { ours, theirs throws(PosixError) in
             let descriptor = theirs.rawValue
             let process = try ChildProcess(
-                arguments, environment: hasSwift ? OwnExecutor.marking(environment) : environment,
+                launch.arguments, environment: launch.environment,
                 descriptors: [descriptor, descriptor, errorDescriptor])
             child.endDescriptor = process.rawValue
             child.process = consume process
@@ -132,9 +176,11 @@ final class EmbeddedCluster: Sendable {
         throw PosixError("it was not ready within \(seconds) seconds", code: 0)
     }
 
-    /// How the child ended; nil while it runs.
-    var ending: String? {
-        child.withLock { child in (try? child.process?.reap()).flatMap { $0 }?.description }
+    /// Says how the child has ended.
+    var ending: String {
+        let how = child.withLock { child in (try? child.process?.reap()).flatMap { $0 }?.description }
+        return "the embedded cluster \(how ?? "has ended"); its last words are "
+            + (launch.logger == nil ? "on standard error" : "in the log")
     }
 
     /// Closes the child's standard input and waits for its exit. Kills it after `Limits.closeTimeout`.
@@ -142,7 +188,7 @@ final class EmbeddedCluster: Sendable {
 
     /// Returns how the child has ended, unless it had to be killed.
     private static func stop(_ child: inout Child) -> ExitStatus? {
-        _ = child.stream.take()
+        guard child.stream.take() != nil else { return nil }
         let deadline = MonotonicClock.now + Limits.closeTimeout
         if var poller = try? Poller(), (try? poller.watch(child.endDescriptor, token: 0)) != nil {
             while MonotonicClock.now < deadline {

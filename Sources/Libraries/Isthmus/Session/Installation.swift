@@ -3,11 +3,15 @@ import TaskModel
 
 /// Finds the `isthmus` executable.
 enum Installation {
+    static var namedBinary: String? {
+        environmentVariable("ISTHMUS_BINARY").flatMap { $0.isEmpty ? nil : $0 }
+    }
+
     /// Looks in `ISTHMUS_BINARY`, next to this executable, in `.build/release` of the folders above it, in
     /// the environment of the tasks, in the active virtual environment and on the `PATH`, in this order. A
     /// checkout in which only `make demo` has run has `isthmus-local` in its place.
     static func findBinary(python: String?) async throws(IsthmusError) -> String {
-        if let named = environmentVariable("ISTHMUS_BINARY"), !named.isEmpty {
+        if let named = namedBinary {
             guard isProgram(named) else {
                 throw .connection("ISTHMUS_BINARY is \(named), which is not an executable")
             }
@@ -40,7 +44,8 @@ enum Installation {
         throw .connection(
             "the isthmus executable is not found beside this one, in a .build/release above it, \(asked)"
                 + "in the active virtual environment, or on the PATH: install Isthmus there, or build it "
-                + "(make build) and set ISTHMUS_BINARY to it")
+                + "(make build) and set ISTHMUS_BINARY to it. For Client.makeEmbedded, it is enough to depend "
+                + "on the product IsthmusEmbedded")
     }
 
     /// A folder is executable too, and the Python package has the same name.

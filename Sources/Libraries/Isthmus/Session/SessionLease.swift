@@ -65,6 +65,18 @@ final class SessionLease: Sendable {
         thread.withLock { $0.take() }?.join()
     }
 
+    /// Waits until the loop has ended, and returns why; nil if the Swift task is cancelled.
+    func end() async -> IsthmusError? {
+        let waiter = Waiter<Void>()
+        finished.wait(waiter)
+        await withTaskCancellationHandler {
+            await waiter.value
+        } onCancel: {
+            waiter.give(())
+        }
+        return session.state.withLock { if case .over(let error) = $0.phase { error } else { nil } }
+    }
+
     /// Sends a goodbye, which ends unfinished tasks, and waits until the loop and the embedded cluster have
     /// ended.
     func close() async {

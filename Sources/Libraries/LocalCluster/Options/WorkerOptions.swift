@@ -224,9 +224,14 @@ package struct WorkerOptions: ParsableArguments {
         return names.first { !seen.insert($0).inserted }
     }
 
-    package func configuration(scheduler: String, name: String) throws -> WorkerConfiguration {
+    /// - Parameter own: nil if executor and bridge are those of an installation.
+    package func configuration(scheduler: String, name: String, own: BuiltInExecutor? = nil) throws
+        -> WorkerConfiguration
+    {
         let interpreter = try python.choose()
-        let place = try WorkerService.locateInstallation(python: interpreter ?? (try? PythonChoice.find(nil)))
+        let place =
+            try own.map { (executor: $0.command[0], bridge: $0.bridge) }
+            ?? WorkerService.locateInstallation(python: interpreter ?? (try? PythonChoice.find(nil)))
         if let swift, !ClusterPlaces.isProgram(swift) {
             throw CommandFailure(
                 "there is no executable \"\(swift)\"; build it, then give its path with --swift")
@@ -235,6 +240,7 @@ package struct WorkerOptions: ParsableArguments {
             scheduler: scheduler, slots: slots ?? min(Machine.cpus, Limits.slotsPerWorkerMax),
             python: interpreter, swift: swift.map(ClusterPlaces.absolute),
             executor: place.executor, bridge: place.bridge)
+        configuration.executorArguments = Array(own?.command.dropFirst() ?? [])
         // A Python task can start any program anyway. A worker of Swift functions runs only those.
         configuration.commands = commands || configuration.python != nil
         if !configuration.commands && configuration.swift == nil {
@@ -290,7 +296,8 @@ package struct WorkerOptions: ParsableArguments {
 
     /// Creates a service for each engine.
     package func backends(
-        scheduler: String, keys: String? = nil, name: String, list: SchedulerList? = nil
+        scheduler: String, keys: String? = nil, name: String, list: SchedulerList? = nil,
+        own: BuiltInExecutor? = nil
     ) throws -> [BackendService] {
         if backend.isEmpty { return [] }
         guard let python = try python.choose() else {
@@ -298,9 +305,8 @@ package struct WorkerOptions: ParsableArguments {
         }
         return try backend.map { address in
             try BackendService(
-                address: address, python: python, scheduler: scheduler, keys: keys, name: name,
-                labels: labels, list: list,
-                logger: Logger(label: "backend"))
+                address: address, python: python, executor: own?.command, scheduler: scheduler, keys: keys,
+                name: name, labels: labels, list: list, logger: Logger(label: "backend"))
         }
     }
 

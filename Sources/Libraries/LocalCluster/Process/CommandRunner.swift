@@ -5,14 +5,14 @@ internal import TaskModel
 
 /// Parses the command line, runs the command, and converts errors to a message and an exit code.
 package enum CommandRunner<Verbs: ParsableCommand> {
-    package static func run() async {
+    package static func run(_ arguments: [String] = Array(CommandLine.arguments.dropFirst())) async {
         _ = StandardStream.missing
         // If the parent process ignores SIGCHLD, as some servers do, this process inherits that, and could
         // not wait for its children.
         signal(SIGCHLD, SIG_DFL)
         do {
-            try Repetition.check(Array(CommandLine.arguments.dropFirst()))
-            var verb = try Verbs.parseAsRoot()
+            try Repetition.check(arguments)
+            var verb = try Verbs.parseAsRoot(arguments)
             if var verb = verb as? any AsyncParsableCommand {
                 try await verb.run()
             } else {

@@ -36,6 +36,7 @@ extension WorkerLoop {
             throw WorkerError(
                 "There is no isthmus-executor at \(configuration.executor); set ISTHMUS_EXECUTOR to it.")
         }
+        let executor = [configuration.executor] + configuration.executorArguments
         if let python = configuration.python {
             let library: String
             if let known = configuration.library {
@@ -44,8 +45,7 @@ extension WorkerLoop {
                 library = try PythonEnvironment.probe(python).library
             }
             commandLines[.python] = ExecutorCommandLine(
-                arguments: [configuration.executor, "--python", python, "--library", library],
-                environment: environment)
+                arguments: executor + ["--python", python, "--library", library], environment: environment)
         }
         if let swift = configuration.swift {
             guard isExecutable(swift) else {
@@ -56,7 +56,7 @@ extension WorkerLoop {
         }
         if configuration.commands {
             commandLines[.command] = ExecutorCommandLine(
-                arguments: [configuration.executor, "--commands"], environment: environment)
+                arguments: executor + ["--commands"], environment: environment)
         }
     }
 

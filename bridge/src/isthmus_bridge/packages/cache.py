@@ -19,7 +19,7 @@ from typing import Final
 from isthmus_bridge.packages.limits import CACHE_GIB_DEFAULT, UNUSED_ENVIRONMENTS_MAX
 from isthmus_bridge.packages.plans import PackagesError
 
-__all__ = ["Entry"]
+__all__ = ["Entry", "root"]
 
 _PREFIX: Final = "environment-v1-"
 
@@ -29,7 +29,7 @@ class Entry:
 
     def __init__(self, digest: str) -> None:
         self._bytes_max = _bytes_max()
-        self.folder = _root() / (_PREFIX + digest)
+        self.folder = root() / (_PREFIX + digest)
         self.environment = self.folder / "venv"
         with _locked(self.folder.parent / "lock"):
             self.folder.mkdir(exist_ok=True)
@@ -110,7 +110,8 @@ def _bytes_max() -> float:
     raise PackagesError(f"the worker's ISTHMUS_PACKAGES_GIB is {text!r}: set it to a number, such as 20")
 
 
-def _root() -> Path:
+def root() -> Path:
+    """The folder of the cache, which only this user can change. Raises `PackagesError`."""
     caches = os.environ.get("XDG_CACHE_HOME", "")
     caches = caches if os.path.isabs(caches) else os.path.expanduser("~/.cache")
     root = Path(os.environ.get("ISTHMUS_PACKAGES_DIR") or f"{caches}/isthmus/packages").resolve()

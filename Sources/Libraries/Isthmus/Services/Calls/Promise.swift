@@ -7,8 +7,8 @@ import TaskModel
 ///
 /// The client's loop may release the last reference to a promise, so neither its value nor an observer may
 /// hold a `SessionLease`: releasing that waits for the loop.
-final class Promise<Value: Sendable>: Sendable {
-    typealias Outcome = Result<Value, any Error>
+package final class Promise<Value: Sendable>: Sendable {
+    package typealias Outcome = Result<Value, any Error>
 
     private struct State {
         var result: Outcome?
@@ -21,7 +21,7 @@ final class Promise<Value: Sendable>: Sendable {
     private let logsFailure: Bool
 
     /// - Parameter logsFailure: whether to log a failure if `result` is never read.
-    init(logsFailure: Bool = false) { self.logsFailure = logsFailure }
+    package init(logsFailure: Bool = false) { self.logsFailure = logsFailure }
 
     convenience init(failing error: any Error) {
         self.init(logsFailure: true)
@@ -32,7 +32,7 @@ final class Promise<Value: Sendable>: Sendable {
 
     var isDone: Bool { state.withLock { $0.result != nil } }
 
-    var result: Outcome? {
+    package var result: Outcome? {
         state.withLock { state in
             if state.result != nil { state.isSeen = true }
             return state.result
@@ -48,7 +48,7 @@ final class Promise<Value: Sendable>: Sendable {
     func ignoreFailure() { state.withLock { $0.isSeen = true } }
 
     /// Only the first result counts.
-    func resolve(_ result: Outcome) {
+    package func resolve(_ result: Outcome) {
         let before = state.withLock { state -> State? in
             guard state.result == nil else { return nil }
             defer { state = State(result: result, isSeen: state.isSeen) }
@@ -69,7 +69,7 @@ final class Promise<Value: Sendable>: Sendable {
     }
 
     /// Returns when there is a result, the time has passed, or the Swift task is cancelled.
-    func wait(within timeout: Duration? = nil) async {
+    package func wait(within timeout: Duration? = nil) async {
         if let timeout, timeout <= .zero { return }
         let waiter = Waiter<Void>()
         let isDone = state.withLock { state in

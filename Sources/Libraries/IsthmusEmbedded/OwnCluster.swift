@@ -1,0 +1,79 @@
+internal import Isthmus
+internal import LocalCluster
+internal import Logging
+internal import Posix
+internal import TaskModel
+
+extension Limits {
+    /// For fetching cloudpickle and uv once: 25 MB, also over a slow link.
+    fileprivate static let essentialsTimeout = Interval.seconds(600)
+}
+
+/// Prepares the start of this program as a cluster.
+enum OwnCluster {
+    /// SwiftPM copies the resources of CEmbedded to this folder beside the program.
+    private static let resourcesName = "isthmus_CEmbedded.resources"
+
+    static func command(for needs: ClusterCommand.Needs) async throws -> ClusterCommand {
+        guard needs.operations.isEmpty else {
+            throw IsthmusError.invalidOptions(
+                "the cluster of IsthmusEmbedded has no \(needs.operations.joined(separator: " or ")): install "
+                    + "Isthmus, and give the path of `isthmus` as binary: or in ISTHMUS_BINARY")
+        }
+        let program: String
+        let python: String?
+        do {
+            (program, python) = (try executablePath(), try PythonChoice.find(needs.python))
+        } catch let failure as CommandFailure {
+            throw IsthmusError.connection("the embedded cluster cannot be started: \(failure.message)")
+        } catch {
+            throw IsthmusError.connection("the embedded cluster cannot be started: \(error)")
+        }
+        let resources = program[...(program.lastIndex(of: "/") ?? program.startIndex)] + resourcesName
+        guard fileExists(resources + "/isthmus_bridge/__init__.py") else {
+            throw IsthmusError.connection(
+                "the Python packages of Isthmus are not in \(resources): copy that folder along with the "
+                    + "program, from the folder that `swift build --show-bin-path` prints")
+        }
+        guard let python else {
+            throw IsthmusError.connection(
+                "there is no python3 on the PATH: install Python 3.10 or later, or give its path as python:")
+        }
+        var environment = [Role.variable: String(resources)]
+        let lent = try await lend(to: python, from: String(resources), needs)
+        if !lent.isEmpty {
+            let others = environmentVariable("PYTHONPATH").flatMap { $0.isEmpty ? nil : [$0] } ?? []
+            environment["PYTHONPATH"] = (others + lent).joined(separator: ":")
+        }
+        return ClusterCommand([program, Role.cluster.rawValue], environment: environment)
+    }
+
+    /// Returns folders with what Isthmus needs and this Python lacks.
+    private static func lend(to python: String, from resources: String, _ needs: ClusterCommand.Needs)
+        async throws -> [String]
+    {
+        let script = resources + "/isthmus_bridge/packages/essentials.py"
+        let result: ExternalCommand.Result
+        do {
+            result = try await ExternalCommand([python, script] + (needs.installsPackages ? ["--uv"] : []))
+                .run(timeout: Limits.essentialsTimeout)
+        } catch {
+            throw IsthmusError.connection("the embedded cluster cannot be started: \(error)")
+        }
+        try Task.checkCancellation()
+        guard result.status == .code(0) else {
+            let how = result.status.map { "\($0)" } ?? "took too long"
+            let words = result.errors.split(separator: "\n").suffix(20).joined(separator: "\n")
+            throw IsthmusError.connection(
+                "\(python) cannot be prepared for tasks: " + (words.isEmpty ? "it \(how)" : words))
+        }
+        func lines(_ mark: String) -> [String] {
+            result.output.split(separator: "\n").filter { $0.hasPrefix(mark) }
+                .map { String($0.dropFirst(mark.count)) }
+        }
+        for note in lines("isthmus note ") {
+            (needs.logger ?? Logger(label: "isthmus.packages")).info("\(note)")
+        }
+        return lines("isthmus folder ")
+    }
+}

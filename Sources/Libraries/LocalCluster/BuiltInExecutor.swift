@@ -1,0 +1,9 @@
+/// The executor of a program that brings its own, in place of that of an installation.
+package struct BuiltInExecutor: Sendable {
+    /// A program, and the arguments with which it behaves as `isthmus-executor`.
+    let command: [String]
+    /// The folder of the package `isthmus_bridge`.
+    let bridge: String
+
+    package init(command: [String], bridge: String) { (self.command, self.bridge) = (command, bridge) }
+}

@@ -1,0 +1,127 @@
+"""`IsthmusService` drains at a graceful shutdown, and outlives restarts of its cluster."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+
+import pytest
+from kit import wheels
+from kit.cluster import descendants_of, eventually, is_alive
+from kit.servers import RESOURCES, Server, deploy, machine
+
+pytestmark = pytest.mark.xdist_group("service")
+
+
+@pytest.fixture(scope="module")
+def program(tmp_path_factory):
+    return deploy(tmp_path_factory.mktemp("deployment"))
+
+
+@pytest.fixture
+def server(program, tmp_path):
+    with Server(program, tmp_path, machine(tmp_path, sys.executable)) as made:
+        yield made
+
+
+def hold(server, folder):
+    """Starts a request whose task runs until the gate exists that this returns."""
+    began, gate = folder / "began", folder / "gate"
+    code = f"import os, time\nopen({str(began)!r}, 'w')\nwhile not os.path.exists({str(gate)!r}): time.sleep(0.01)"
+    server.send(f"python exec({code!r})")
+    eventually(began.exists, "the task runs")
+    return gate
+
+
+def is_noted(server, text):
+    """Its two lines come in any order."""
+    return {server.ask(f"note {text}"), server.line()} == {"ok put", f"noted {text}"}
+
+
+def test_a_graceful_shutdown_waits_for_tasks_but_not_for_actors_and_consumers(server, tmp_path):
+    assert server.ask("count") == "ok 0"
+    gate = hold(server, tmp_path)
+    processes = descendants_of(server.process.pid)
+    server.process.send_signal(signal.SIGTERM)
+    eventually(lambda: "closed" in server.ask("python 1"), "new requests are refused")
+    gate.touch()
+    assert server.line() == "ok None"
+    assert server.status() == 0
+    assert not any(map(is_alive, processes))
+
+
+def test_a_cancellation_drops_tasks(server, tmp_path):
+    hold(server, tmp_path)
+    processes = descendants_of(server.process.pid)
+    server.process.send_signal(signal.SIGINT)
+    server.status()
+    eventually(lambda: not any(map(is_alive, processes)), "the cluster has ended")
+
+
+def test_a_shutdown_does_not_wait_for_packages(program, tmp_path):
+    (tmp_path / "wheels").mkdir()
+    wheels.slow_source(tmp_path / "wheels", "tea", tmp_path / "gate")
+    (tmp_path / "pyproject.toml").write_text('[project]\ndependencies = ["tea"]\n')
+    variables = machine(tmp_path, sys.executable, tmp_path / "wheels") | {"PROJECT": str(tmp_path)}
+    with Server(program, tmp_path, variables) as server:
+        eventually((tmp_path / "gate.builds").exists, "the build has begun")
+        server.process.send_signal(signal.SIGTERM)
+        assert server.status() == 0
+
+
+def test_an_embedded_cluster_starts_again(server, tmp_path):
+    for round_ in range(2):
+        assert [server.ask("count"), server.ask("count")] == ["ok 0", "ok 1"]
+        assert is_noted(server, f"round {round_}")
+        (tmp_path / str(round_)).mkdir()
+        hold(server, tmp_path / str(round_))
+        old = descendants_of(server.process.pid)
+        os.kill(server.cluster, signal.SIGKILL)
+        assert "the embedded cluster was killed" in server.line()
+        eventually(lambda old=old: not any(map(is_alive, old)), "the old executors have ended")
+    assert server.ask("swift 6 * 7") == "ok 42"
+
+
+def test_an_embedded_cluster_that_was_stopped_starts_again(server):
+    assert server.ask("python 1") == "ok 1"
+    old = server.cluster
+    os.kill(old, signal.SIGTERM)
+    eventually(lambda: not is_alive(old), "the cluster ends")
+    eventually(lambda: server.ask("python 2") == "ok 2", "there is a new cluster")
+
+
+def test_a_cluster_that_cannot_start_again_ends_the_server(tmp_path):
+    with Server(deploy(tmp_path / "own"), tmp_path, machine(tmp_path, sys.executable)) as server:
+        assert server.ask("python 1") == "ok 1"
+        (tmp_path / "own" / RESOURCES).rename(tmp_path / "gone")
+        os.kill(server.cluster, signal.SIGKILL)
+        said = server.line()
+        assert said.startswith("failed")
+        assert "isthmus_bridge" in said
+        assert server.status() == 1
+
+
+def test_a_value_that_could_not_be_made_is_tried_again(program, tmp_path):
+    variables = machine(tmp_path, sys.executable) | {"START": "int(open('start').read())"}
+    with Server(program, tmp_path, variables) as server:
+        assert "FileNotFoundError" in server.ask("count")
+        (tmp_path / "start").write_text("5")
+        for _ in range(8):
+            server.send("count")
+        assert {server.line() for _ in range(8)} == {f"ok {number}" for number in range(5, 13)}
+
+
+def test_a_connected_service_outlives_its_scheduler(program, tmp_path, cluster):
+    cluster.scheduler()
+    cluster.worker(slots=2)
+    with Server(program, tmp_path, {"ADDRESS": cluster.address}) as server:
+        assert [server.ask("count"), server.ask("count")] == ["ok 0", "ok 1"]
+        hold(server, tmp_path)
+        cluster.kill("scheduler")
+        cluster.scheduler(name="second")
+        assert server.line().startswith("error")
+        assert server.ask("count") == "ok 0"
+        assert is_noted(server, "again")
+        server.process.send_signal(signal.SIGTERM)
+        assert server.status() == 0

@@ -1,0 +1,108 @@
+"""Provides what Isthmus itself needs to a Python in which nothing was installed for it.
+
+A Swift program with IsthmusEmbedded runs this file before it starts its cluster; with `--uv` if its client
+asks for packages. The interpreter's own folders are never changed. It prints these lines:
+
+    isthmus note TEXT
+    isthmus folder PATH   for `PYTHONPATH`. It has only what the interpreter lacks, so it hides nothing
+"""
+
+from __future__ import annotations
+
+import hashlib
+import importlib.util
+import os
+import platform
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import Final
+
+PINS: Final = {"cloudpickle": "3.1.2", "tomli": "2.5.0", "uv": "0.13.15"}
+
+
+def _lacking(needs_uv: bool) -> list[str]:
+    names = ["cloudpickle"]
+    if needs_uv and sys.version_info < (3, 11):
+        names.append("tomli")
+    if needs_uv and shutil.which("uv") is None:
+        names.append("uv")
+    return [f"{name}=={PINS[name]}" for name in names if importlib.util.find_spec(name) is None]
+
+
+def _installer() -> list[str] | None:
+    """The beginning of a command that takes `--target FOLDER` and requirements."""
+    uv = importlib.import_module("uv").find_uv_bin() if importlib.util.find_spec("uv") else shutil.which("uv")
+    if uv is not None:
+        return [uv, "pip", "install", "--python", sys.executable, "--no-cache"]
+    # A user's settings may ask for what `--target` excludes.
+    options = ["install", "--no-user", "--no-input", "--disable-pip-version-check", "--no-cache-dir"]
+    if importlib.util.find_spec("pip"):
+        return [sys.executable, "-m", "pip", *options]
+    # An environment without pip still has its wheel, which can be run as it is.
+    if (ensurepip := importlib.util.find_spec("ensurepip")) and ensurepip.origin:
+        for wheel in Path(ensurepip.origin).parent.glob("_bundled/pip-*.whl"):
+            return [sys.executable, f"{wheel}/pip", *options]
+    return None
+
+
+def _install(requirements: list[str], folder: Path) -> None:
+    installer, names = _installer(), " ".join(requirements)
+    if installer is None:
+        sys.exit(
+            f"it lacks {names}, and has neither pip nor uv to fetch that: put uv on the PATH, or install pip "
+            "(Debian and Ubuntu: apt install python3-pip)"
+        )
+    with tempfile.TemporaryDirectory(prefix="essentials-scratch-", dir=folder.parent) as scratch:
+        command = [*installer, "--no-deps", "--only-binary=:all:", "--target", f"{scratch}/new", *requirements]
+        done = subprocess.run(
+            command, env=os.environ | {"PIP_REQUIRE_VIRTUALENV": "0"}, stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT, encoding="utf-8", errors="replace", check=False,
+        )  # fmt: skip
+        if done.returncode:
+            sys.exit(f"{done.stdout}It lacks {names}, which could not be fetched: install that in it.")
+        try:
+            os.rename(f"{scratch}/new", folder)
+        except OSError:
+            # Another program may have been faster.
+            if not folder.is_dir():
+                raise
+    print(f"isthmus note installed {names} in {folder}")
+
+
+def _fetched(requirements: list[str], bridge: Path) -> Path:
+    spec = importlib.util.spec_from_file_location("isthmus_bridge", bridge / "__init__.py")
+    assert spec is not None
+    sys.modules[spec.name] = importlib.util.module_from_spec(spec)
+    from isthmus_bridge.packages import cache, plans
+
+    # Machines may share a home folder.
+    content = repr([requirements, sys.version_info[:2], platform.machine(), platform.libc_ver()])
+    try:
+        folder = cache.root() / f"essentials-v1-{hashlib.sha256(content.encode()).hexdigest()[:16]}"
+        if not folder.is_dir():
+            _install(requirements, folder)
+    except (plans.PackagesError, OSError) as error:
+        sys.exit(str(error))
+    return folder
+
+
+def _main() -> None:
+    if sys.version_info[:2] < (3, 10):
+        sys.exit(f"it is Python {platform.python_version()}, and Isthmus needs 3.10 or later")
+    here = Path(__file__).resolve().parent
+    sys.path[:] = [path for path in sys.path if Path(path).resolve() != here]
+    # Engines are driven by a module of this package, and the child processes of tasks may import it.
+    folders = [] if importlib.util.find_spec("isthmus") else [here.parents[1]]
+    if requirements := _lacking("--uv" in sys.argv):
+        folders.append(_fetched(requirements, here.parent))
+    for folder in folders:
+        if ":" in str(folder):
+            sys.exit(f"{folder} has a colon, so it cannot be on PYTHONPATH: move it")
+        print(f"isthmus folder {folder}")
+
+
+if __name__ == "__main__":
+    _main()
