@@ -1,6 +1,6 @@
 # The commands for working with this repository. `make` without arguments lists them.
 .DEFAULT_GOAL := help
-.PHONY: help setup setup-tests demo build quick check test test-long docs fuzz simulate soak mutants bench \
+.PHONY: help setup setup-tests demo build quick check test test-long docs docc fuzz simulate soak mutants bench \
 	test-samples test-oldest test-celery setup-bench wheel client-wheel proto clean
 # Swift uses all cores by itself, and tests with real clocks should not compete with a build.
 .NOTPARALLEL:
@@ -71,6 +71,10 @@ simulate: build ## simulate 10,000 seeds at each fault level, and 3 with 1,000 n
 docs: ## build the manual as a site in .build/site
 	@dev/setup.sh --docs
 	@.venv/bin/mkdocs build --strict --site-dir .build/site
+
+docc: setup ## build the reference of the Swift API in .build/Isthmus.doccarchive
+	@dev/build-products.sh EmbeddedService
+	@dev/docc.sh
 
 setup-bench: setup-tests ## also build and install what the benchmarks need, in .venv-bench
 	@dev/bench.sh --install

@@ -24,6 +24,7 @@ has openssl || want openssl
 has redis-server || has redis-check-rdb || want redis-tools
 has shellcheck || want shellcheck
 has systemd-analyze || want systemd
+has wrk || want wrk
 [ -e .venv/pythons/system ] || runs_tasks /usr/bin/python3 2>/dev/null || want python3-dev
 # Slurm is linked with these.
 has_library libhwloc.so.15 || want libhwloc15

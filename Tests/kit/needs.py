@@ -99,6 +99,7 @@ NEEDS = {
     ),
     "systemd": _programs("systemd, which need not run", "systemd-analyze"),
     "torch": _files("torch/torch", f"set PIP_EXTRA_INDEX_URL to PyTorch's index of CPU builds, and {_RETRY}"),
+    "wrk": _programs("wrk", "wrk"),
     **{
         f"python{version}": _files(
             f"pythons/[!_]*/lib/python{version}",

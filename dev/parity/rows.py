@@ -103,7 +103,11 @@ ROWS: dict[str, list[Row]] = {
             "Client(reconnect_timeout)",
             "Client(reconnectTimeout); Client.makeEmbedded(reconnectTimeout)",
         ),
-        Row("outliving a lost session", "Client(renew_session)", "Client(renewSession)"),
+        Row(
+            "outliving a lost session",
+            "Client(renew_session)",
+            "Client(renewSession); Client.makeEmbedded(renewSession)",
+        ),
         Row(
             "time until a silent client is considered lost",
             "Client(lease)",

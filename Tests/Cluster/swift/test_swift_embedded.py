@@ -83,7 +83,9 @@ def test_a_task_leaves_nothing_to_the_next(program, tmp_path):
 @pytest.mark.needs("conda")
 def test_conda_gets_its_newer_libstdcxx(program, tmp_path):
     with Server(program, tmp_path, machine(tmp_path, VENV / "conda/bin/python")) as server:
-        assert server.ask("python __import__('sqlite3').connect('').execute('select 7').fetchone()[0]") == "ok 7"
+        assert (
+            server.ask("python __import__('sqlite3').connect('').execute('select 7').fetchone()[0]") == "ok 7"
+        )
         assert server.ask("python __import__('os').environ.get('LD_PRELOAD')") == "ok None"
         assert server.ask("python __import__('zmq').Context().socket(8).closed") == "ok False"
 

@@ -28,7 +28,7 @@ def server(program, tmp_path):
 def hold(server, folder):
     """Starts a request whose task runs until the gate exists that this returns."""
     began, gate = folder / "began", folder / "gate"
-    code = f"import os, time\nopen({str(began)!r}, 'w')\nwhile not os.path.exists({str(gate)!r}): time.sleep(0.01)"
+    code = f"import os, time\nopen('{began}', 'w')\nwhile not os.path.exists('{gate}'): time.sleep(0.01)"
     server.send(f"python exec({code!r})")
     eventually(began.exists, "the task runs")
     return gate

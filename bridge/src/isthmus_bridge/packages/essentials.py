@@ -56,7 +56,14 @@ def _install(requirements: list[str], folder: Path) -> None:
             "(Debian and Ubuntu: apt install python3-pip)"
         )
     with tempfile.TemporaryDirectory(prefix="essentials-scratch-", dir=folder.parent) as scratch:
-        command = [*installer, "--no-deps", "--only-binary=:all:", "--target", f"{scratch}/new", *requirements]
+        command = [
+            *installer,
+            "--no-deps",
+            "--only-binary=:all:",
+            "--target",
+            f"{scratch}/new",
+            *requirements,
+        ]
         done = subprocess.run(
             command, env=os.environ | {"PIP_REQUIRE_VIRTUALENV": "0"}, stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT, encoding="utf-8", errors="replace", check=False,
@@ -90,7 +97,7 @@ def _fetched(requirements: list[str], bridge: Path) -> Path:
 
 
 def _main() -> None:
-    if sys.version_info[:2] < (3, 10):
+    if sys.version_info[:2] < (3, 10):  # noqa: UP036 - nobody has checked this Python yet
         sys.exit(f"it is Python {platform.python_version()}, and Isthmus needs 3.10 or later")
     here = Path(__file__).resolve().parent
     sys.path[:] = [path for path in sys.path if Path(path).resolve() != here]

@@ -1,0 +1,191 @@
+"""Packages that depend on this one: the article of the DocC catalogue, and examples/search-service.
+
+The long tests build them, and fetch their Python packages and the model as a user's machine does.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import urllib.parse
+import urllib.request
+from pathlib import Path
+
+import pytest
+from kit.cluster import RELEASE, ROOT, children_of, descendants_of, eventually, is_alive, resident_bytes
+from kit.ports import free_port
+from kit.servers import bare_python
+
+import isthmus
+
+pytestmark = pytest.mark.xdist_group("swift-packages")
+
+ARTICLE = ROOT / "Sources/Libraries/IsthmusEmbedded/IsthmusEmbedded.docc/GettingStarted.md"
+EXAMPLE = ROOT / "examples/search-service"
+SOURCES = EXAMPLE / "Sources/SearchService"
+DOCUMENTS = [
+    "A puppy is playing in the garden",
+    "Interest rates rose again",
+    "Boil the pasta for ten minutes",
+]
+#: Every other query is new, so it needs the model and pushes an old one out of the cache.
+QUERIES = """
+local n = 0
+request = function()
+    n = n + 1
+    return wrk.format("GET", "/search?q=dog+" .. (n % 2 == 0 and os.time() .. "+" .. n or n % 20))
+end
+"""
+
+
+def test_the_catalogue_builds_without_warnings(tmp_path):
+    subprocess.run([ROOT / "dev/docc.sh", tmp_path], check=True)
+    pages = {path.stem for path in tmp_path.glob("data/documentation/isthmusembedded/*.json")}
+    assert {"gettingstarted", "client", "isthmusservice"} <= pages
+
+
+def test_the_bindings_of_the_example_are_up_to_date():
+    files = [SOURCES / "python/embedding.py", "-o", SOURCES / "Embedding.swift"]
+    variables = os.environ | {"PYTHONDONTWRITEBYTECODE": "1"}
+    command = [RELEASE / "isthmus", "bindings", "--python", sys.executable, *files, "--check"]
+    subprocess.run(command, env=variables, check=True)
+
+
+def users_machine(folder):
+    """It has this machine's settings for indexes and models, but nothing of Isthmus."""
+    hints = ("ISTHMUS_", "VIRTUAL_ENV", "PYTHONPATH", "LD_LIBRARY_PATH")
+    variables = {name: value for name, value in os.environ.items() if not name.startswith(hints)}
+    python = bare_python(folder, os.path.realpath(sys.executable))
+    if links := os.environ.get("PIP_FIND_LINKS"):
+        variables.setdefault("UV_FIND_LINKS", ",".join(links.split()))
+    if extra := os.environ.get("PIP_EXTRA_INDEX_URL"):
+        variables.setdefault("UV_INDEX", extra)
+    path = [str(python.parent), os.path.dirname(shutil.which("swift")), os.defpath]
+    return variables | {"PATH": os.pathsep.join(path), "ISTHMUS_PACKAGES_DIR": str(folder / "packages")}
+
+
+def published(folder):
+    """The URL of a repository with the present files as a release."""
+    git = ["git", f"--git-dir={folder}/isthmus.git", "-c", "user.name=test", "-c", "user.email=test@invalid"]
+    subprocess.run([*git, "init", "--quiet", "--bare"], check=True)
+    for words in (["add", "--all"], ["commit", "--quiet", "-m", "A release"], ["tag", isthmus.__version__]):
+        subprocess.run([*git, f"--work-tree={ROOT}", *words], cwd=ROOT, check=True)
+    return (folder / "isthmus.git").as_uri()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+def test_a_new_package_gets_its_result_from_swift_run_alone(tmp_path):
+    manifest, project, program, *_ = re.findall(r"```\w+\n(.*?)```", ARTICLE.read_text(), re.DOTALL)
+    package = tmp_path / "Shop"
+    (package / "Sources/Shop").mkdir(parents=True)
+    (package / "Package.swift").write_text(manifest.replace("https://…/isthmus.git", published(tmp_path)))
+    (package / "pyproject.toml").write_text(project)
+    (package / "Sources/Shop/main.swift").write_text(program)
+    done = subprocess.run(
+        ["swift", "run"], cwd=package, env=users_machine(tmp_path), stdout=subprocess.PIPE, text=True,
+        check=True,
+    )  # fmt: skip
+    assert done.stdout.splitlines()[-1] == "3.0 MB"
+    compiled = {
+        path.relative_to(package / ".build/debug").parts[0] for path in package.glob(".build/debug/**/*.o")
+    }
+    assert "SchedulerServer.build" in compiled
+    assert not [name for name in compiled if re.search("GRPC|BoringSSL|NIO|Protobuf", name)]
+
+
+class Search:
+    def __init__(self, process, port):
+        self.process, self.port, self.url = process, port, f"http://127.0.0.1:{port}"
+
+    def call(self, path, body=None):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(self.url + path, body, timeout=1200) as response:
+            return json.loads(response.read() or "null")
+
+    def listens(self):
+        assert self.process.poll() is None
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", self.port)) == 0
+
+    def best(self, query):
+        return [one["text"] for one in self.call(f"/search?q={urllib.parse.quote(query)}")]
+
+    @property
+    def cluster(self):
+        (child,) = children_of(self.process.pid)
+        return child
+
+    def models(self):
+        """The executors that have loaded PyTorch, the oldest first."""
+        found = [pid for pid in children_of(self.cluster) if is_alive(pid)]
+        return sorted(pid for pid in found if "libtorch" in Path(f"/proc/{pid}/maps").read_text())
+
+    def load(self, script, seconds):
+        """Kills a model twice meanwhile. Returns the number of requests."""
+        command = ["wrk", "-t1", "-c8", f"-d{seconds}s", "--timeout", "60s", "-s", script, self.url]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as wrk:
+            for _ in range(2):
+                with pytest.raises(subprocess.TimeoutExpired):
+                    wrk.wait(seconds / 4)
+                os.kill(eventually(self.models, "a model is loaded")[0], signal.SIGKILL)
+            report = wrk.communicate()[0]
+        print(report)
+        assert not re.search("Socket errors|Non-2xx", report)
+        return int(re.search(r"(\d+) requests in", report)[1])
+
+
+@pytest.fixture
+def search(tmp_path):
+    """A release build of the example, copied, on a machine without the checkout and the toolchain."""
+    scratch = ROOT / ".build/search-service"
+    flags = ["-c", "release", "--static-swift-stdlib", "-debug-info-format", "none"]
+    subprocess.run(
+        ["swift", "build", *flags, "--package-path", EXAMPLE, "--scratch-path", scratch], check=True
+    )
+    (tmp_path / "app").mkdir()
+    built = [scratch / "release/SearchService", *scratch.glob("release/*.resources")]
+    subprocess.run(["cp", "-r", *built, tmp_path / "app"], check=True)
+
+    info = json.loads(subprocess.run(["swift", "-print-target-info"], capture_output=True, check=True).stdout)
+    hide = 'mount -t tmpfs none "$1" && mount -t tmpfs none "$2" && exec app/SearchService'
+    command = ["unshare", "-rm", "sh", "-c", hide, "sh", ROOT, info["paths"]["runtimeResourcePath"]]
+    port = free_port()
+    with subprocess.Popen(
+        command, cwd=tmp_path, env=users_machine(tmp_path) | {"PORT": str(port)}
+    ) as process:
+        try:
+            yield Search(process, port)
+        finally:
+            process.kill()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+@pytest.mark.needs("namespaces", "torch", "wrk")
+def test_the_example_serves_while_its_executors_are_killed(search, tmp_path):
+    eventually(search.listens, "it listens")
+    for text in DOCUMENTS:
+        search.call("/documents", text.encode())
+    eventually(lambda: len(search.best("anything")) == 3, "the documents are indexed", 600)
+    assert [search.best(query)[0] for query in ("young dog", "central bank", "cooking")] == DOCUMENTS
+
+    (tmp_path / "queries.lua").write_text(QUERIES)
+    search.load(tmp_path / "queries.lua", 80)
+    before = [resident_bytes(pid) for pid in (search.process.pid, search.cluster)]
+    requests = search.load(tmp_path / "queries.lua", 120)
+    after = [resident_bytes(pid) for pid in (search.process.pid, search.cluster)]
+    print(f"server and cluster: from {before} to {after} bytes, in {requests} requests")
+    assert all(late - early < 8 << 20 for early, late in zip(before, after, strict=True))
+    assert len(search.models()) == 2
+
+    processes = descendants_of(search.process.pid)
+    search.process.terminate()
+    assert search.process.wait(60) == 0
+    eventually(lambda: not any(map(is_alive, processes)), "all processes have ended")

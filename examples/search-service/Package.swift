@@ -1,0 +1,20 @@
+// swift-tools-version:6.2
+import PackageDescription
+
+let package = Package(
+    name: "search-service",
+    dependencies: [
+        // Outside of this repository: .package(url: "https://…/isthmus.git", from: "0.2.0")
+        .package(name: "isthmus", path: "../.."),
+        .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1", traits: []),
+    ],
+    targets: [
+        .executableTarget(
+            name: "SearchService",
+            dependencies: [
+                .product(name: "IsthmusEmbedded", package: "isthmus"),
+                .product(name: "Hummingbird", package: "hummingbird"),
+            ],
+            resources: [.copy("python")])
+    ]
+)
