@@ -28,59 +28,70 @@ nav:
   - quickstart.md
   - upgrading.md
   - performance.md
-  - Guides:
+  - Write a Python program:
       - guides/python-client.md
-      - guides/notebooks.md
       - guides/asyncio.md
+      - guides/notebooks.md
       - guides/code.md
       - guides/packages.md
+  - Use Swift and Python together:
       - guides/swift-client.md
       - guides/python-objects.md
       - guides/bindings.md
       - guides/swift-functions.md
       - guides/typed-swift-functions.md
-      - guides/commands.md
+      - guides/swift-actors.md
+  - Control how tasks run:
+      - guides/graphs.md
       - guides/retries.md
       - guides/resources.md
-      - guides/graphs.md
+      - guides/nested-tasks.md
+  - Run more than functions:
       - guides/concurrency.md
       - guides/actors.md
-      - guides/swift-actors.md
-      - guides/graph-analytics.md
-      - guides/graph-files.md
-      - guides/networkx.md
-      - guides/hypergraphs.md
-      - guides/swift-graphs.md
-      - guides/rendering.md
-      - guides/maps.md
-      - guides/drawing-graphs.md
       - guides/streams.md
-      - guides/nested-tasks.md
+      - guides/commands.md
+  - Move and keep data:
       - guides/large-values.md
       - guides/files.md
       - guides/cache.md
       - guides/cached-tasks.md
-      - guides/grpc.md
       - guides/dask.md
-      - guides/scikit-learn.md
-      - guides/optuna.md
-      - guides/batch-inference.md
-      - guides/gangs.md
-      - guides/pipelines.md
+  - Run work in the background:
       - guides/jobs.md
       - guides/background-jobs.md
-      - guides/queues.md
-      - guides/broker-transports.md
-      - guides/coordination.md
       - guides/schedules.md
-      - guides/tracing.md
-      - guides/metrics.md
+  - Exchange messages:
+      - guides/queues.md
+      - guides/coordination.md
+      - guides/broker-transports.md
+      - guides/grpc.md
+  - Work with Ray, Dask or Celery:
       - guides/moving.md
       - guides/hosted.md
       - guides/backends.md
       - guides/engine-objects.md
       - guides/celery.md
       - guides/own-backend.md
+  - Train and apply models:
+      - guides/scikit-learn.md
+      - guides/optuna.md
+      - guides/batch-inference.md
+      - guides/gangs.md
+      - guides/pipelines.md
+  - Analyse networks of nodes and edges:
+      - guides/graph-analytics.md
+      - guides/graph-files.md
+      - guides/networkx.md
+      - guides/hypergraphs.md
+      - guides/swift-graphs.md
+  - Draw large data:
+      - guides/rendering.md
+      - guides/maps.md
+      - guides/drawing-graphs.md
+  - Observe your tasks:
+      - guides/tracing.md
+      - guides/metrics.md
   - Deploy:
       - deploy/cluster.md
       - deploy/new-code.md
@@ -110,6 +121,7 @@ nav:
       - reference/json.md
       - reference/errors.md
       - reference/limits.md
+      - reference/glossary.md
       - reference/versions.md
       - reference/metrics.md
       - reference/views.md
@@ -132,8 +144,13 @@ nav:
       - reference/grpc.md
       - reference/parity.md
   - Internals:
-      - internals/code-tour.md
       - internals/architecture.md
+      - internals/code-tour.md
+      - internals/testing.md
+      - internals/simulation.md
+      - internals/build.md
+      - internals/python-packages.md
+      - internals/transport.md
       - internals/wire-protocol.md
       - internals/context.md
       - internals/values.md
@@ -142,8 +159,8 @@ nav:
       - internals/python-objects.md
       - internals/cache.md
       - internals/redis-broker.md
+      - internals/operations.md
       - internals/gossip.md
       - internals/user-metrics.md
       - internals/state-formats.md
       - internals/hosting-python.md
-      - internals/testing.md

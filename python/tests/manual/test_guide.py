@@ -22,7 +22,7 @@ def blocks(page: Path, language: str) -> list[str]:
 PAGES = [page for page in sorted((ROOT / "docs").rglob("*.md")) if "\n>>> " in page.read_text()]
 #: Whole programs. The comment after each `print` is its output.
 PROGRAMS = {
-    "README": blocks(ROOT / "README.md", "python")[0],
+    **{f"README-{n}": text for n, text in enumerate(blocks(ROOT / "README.md", "python"), 1)},
     "guide": blocks(ROOT / "docs/guides/python-client.md", "python")[0],
     **{f"quickstart-{n}": text for n, text in enumerate(blocks(ROOT / "docs/quickstart.md", "python"), 1)},
 }
@@ -30,7 +30,7 @@ PROGRAMS = {
 
 def test_the_examples_are_found() -> None:
     assert sum(page.read_text().count("\n>>> ") for page in PAGES) > 50
-    assert len(PROGRAMS) >= 5
+    assert len(PROGRAMS) >= 6
 
 
 # `make test` runs the guides from a laptop, in Tests/Cluster/hosts.
@@ -54,8 +54,12 @@ def test_the_examples_of_a_page(page: Path) -> None:
 def test_a_program_prints_what_its_comments_say(name: str, tmp_path: Path) -> None:
     script = tmp_path / "example.py"
     script.write_text(PROGRAMS[name])
+    # The README names the executable of examples/swift-functions. That of the tests has its `tokenize` too.
+    functions = tmp_path / ".build/release/Functions"
+    functions.parent.mkdir(parents=True)
+    functions.symlink_to(ROOT / ".build/release/TestFunctions")
     expected = re.findall(r"^ *print\(.*\) +# (.*)", PROGRAMS[name], re.MULTILINE)
-    done = subprocess.run([sys.executable, script], capture_output=True, text=True, check=False)
+    done = subprocess.run([sys.executable, script], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     assert expected
     assert done.stdout.splitlines() == expected
