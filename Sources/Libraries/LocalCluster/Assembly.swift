@@ -83,7 +83,7 @@ package struct Assembly {
         defer { if isEmbedded { removeDirectory(directory) } }
         // The services are stopped in reverse order, so the control API still works while the worker drains.
         try await ServiceRunner(isEmbedded: isEmbedded, logger: Logger(label: "isthmus")).run(
-            process.services + own + backendServices
+            process.services + own + backendServices, beforeStop: workerService?.stop
         ) {
             let line = try await process.readyLine(slots: slots)
             try await workerService?.joined()

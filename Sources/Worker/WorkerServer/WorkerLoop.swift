@@ -230,7 +230,7 @@ final class WorkerLoop {
         }
     }
 
-    private func takeCommands() {
+    func takeCommands() {
         mailbox.takeAll(into: &commands)
         for command in commands {
             switch command {

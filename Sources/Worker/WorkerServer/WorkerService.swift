@@ -17,6 +17,8 @@ package final class WorkerService: Service {
     private let logger: Logger
     private let end = Milestone()
     private let join = Milestone()
+    /// Nil until the loop runs.
+    private let sender = Mutex<(@Sendable (WorkerCommand) -> Void)?>(nil)
 
     /// - Parameters:
     ///   - context: the context of a scheduler in the same process (`inproc://`); otherwise nil.
@@ -50,6 +52,7 @@ package final class WorkerService: Service {
                 logger.error("the worker's loop accepts no commands", metadata: ["why": "\(error)"])
             }
         }
+        sender.withLock { $0 = tell }
         let result = await withTaskCancellationHandler {
             await withGracefulShutdownHandler {
                 await end.wait()
@@ -62,6 +65,10 @@ package final class WorkerService: Service {
         thread.join()
         try result.get()
     }
+
+    /// Does what a cancellation of `run` does. Call it before a scheduler in the same process is cancelled:
+    /// a worker that loses its session first kills the executors of actors, without their exit handlers.
+    package func stop() { sender.withLock { $0 }?(.stop) }
 
     /// Far more than the windows of the parts allow, so that there is room for a drain and a stop.
     private static let commandsMax = 1 << 20

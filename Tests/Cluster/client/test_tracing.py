@@ -223,10 +223,12 @@ def test_a_stored_message_of_version_1_opens():
         envelopes.read(calls.NEUTRAL, stored[:4] + b"\x02" + stored[5:])
 
 
-def test_the_example_of_the_guide_exports_before_it_ends(tmp_path):
+@pytest.mark.parametrize("options", ["", "mode='thread', concurrency=2"])
+def test_the_example_of_the_guide_exports_before_it_ends(tmp_path, options):
     example = (
         (RELEASE.parents[1] / "docs/guides/tracing.md").read_text().split("```")[1].removeprefix("python")
     )
+    example = example.replace("client.submit", f"client.options({options}).submit")
     unused = "import sys, isthmus; isthmus.Client; assert 'isthmus_bridge.envelopes' not in sys.modules"
     with Receiver(tmp_path) as own:
         environment = os.environ | own.environment | {"OTEL_BSP_SCHEDULE_DELAY": "600000"}

@@ -34,8 +34,9 @@ package struct ServiceRunner {
 
     /// - Parameter ready: waits until the services are ready, and returns the line to print to standard
     ///   output. It runs concurrently with the services.
+    /// - Parameter beforeStop: called before the services are stopped at once, which happens in any order.
     package func run(
-        _ services: [ServiceGroupConfiguration.ServiceConfiguration],
+        _ services: [ServiceGroupConfiguration.ServiceConfiguration], beforeStop: (() -> Void)? = nil,
         ready: @Sendable @escaping () async throws -> String
     ) async throws {
         let group = ServiceGroup(configuration: .init(services: services, logger: quiet(logger)))
@@ -74,6 +75,7 @@ package struct ServiceRunner {
                 case .ready: continue
                 case .services: break
                 case .stopNow:
+                    beforeStop?()
                     // Hanging services must not keep the process alive. Its executors die with it.
                     ProcessEnd.force(
                         afterSeconds: UInt32(Limits.forcedStopTimeout.nanoseconds / 1_000_000_000))

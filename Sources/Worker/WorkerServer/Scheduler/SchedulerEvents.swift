@@ -36,6 +36,9 @@ extension WorkerLoop {
             case .refused(let refusal):
                 refused(refusal)
             case .closed:
+                // If this worker is stopping too, it needs no new session, and idle hosts end by themselves.
+                takeCommands()
+                if case .ended = stage { return }
                 logger.info("the scheduler has closed the session")
                 if canReturn { returnWithWork() } else { beginAnew(after: Limits.reconnectDelayMax) }
             }
