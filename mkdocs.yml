@@ -36,6 +36,7 @@ nav:
       - guides/packages.md
   - Use Swift and Python together:
       - guides/swift-client.md
+      - guides/swift-service.md
       - guides/python-objects.md
       - guides/bindings.md
       - guides/swift-functions.md

@@ -12,7 +12,8 @@ enum CxxRuntime {
     static func preferNewer(beside library: String) {
         if let before = environmentVariable(saved) {
             removeVariable(saved)
-            return before.isEmpty ? removeVariable("LD_PRELOAD") : setEnvironmentVariable("LD_PRELOAD", before)
+            return before.isEmpty
+                ? removeVariable("LD_PRELOAD") : setEnvironmentVariable("LD_PRELOAD", before)
         }
         let folder = URL(filePath: library).deletingLastPathComponent()
         let own = folder.appending(path: "libstdc++.so.6").path

@@ -83,6 +83,17 @@ import Testing
         try await pool.close()
     }
 
+    @Test func `Calls of the least busy member count for its pool`() async throws {
+        let pool = try await SharedCluster.client.actorPool(.swift("Counter"), 0, size: 2)
+        let busy = pool.leastBusy
+        // Nobody comes to this meeting, so the call ends only when it is cancelled.
+        let typed = Task { try await PythonBinding("meet", [.pass(2)]).value(Int.self, in: busy, nil) }
+        try await eventually("the call counts") { pool.leastBusy == pool.leastBusy }
+        #expect(pool.leastBusy != busy)
+        typed.cancel()
+        try await pool.kill()
+    }
+
     @Test func `An actor ends with its client, unless it outlives it`() async throws {
         let client = try await SharedCluster.client
         let creator = try await Client(connecting: client.address)
