@@ -34,9 +34,8 @@ def python_names() -> set[str]:
     }
     for node in nodes:
         if isinstance(node, ast.ClassDef) and node.name in exported:
-            names |= _members(node.name, node)
-            for base in _hidden_bases(node, hidden):
-                names |= _members(node.name, base)
+            for one in (node, *(hidden[base] for base in map(ast.unparse, node.bases) if base in hidden)):
+                names |= _members(node.name, one)
         elif isinstance(node, ast.FunctionDef) and node.name in exported:
             names |= {f"{node.name}({parameter})" for parameter in _parameters(node)}
         if isinstance(node, ast.ClassDef) and node.name == "TaskOptions":
@@ -44,13 +43,6 @@ def python_names() -> set[str]:
             names |= {f"options({ast.unparse(field)})" for field in fields}
     # These options are not public, see TaskOptions.
     return _without_repeats(names) - {"options(quiet)", "options(role)"}
-
-
-def _hidden_bases(node: ast.ClassDef, hidden: dict[str, ast.ClassDef]) -> list[ast.ClassDef]:
-    """Its private bases, and through them the classes into which the methods of a view are split."""
-    direct = [hidden[name] for name in map(ast.unparse, node.bases) if name in hidden]
-    further = [base for one in direct for base in _hidden_bases(one, hidden)]
-    return direct + [base for base in further if base.name.endswith(("View", "Methods"))]
 
 
 def _without_repeats(names: set[str]) -> set[str]:
@@ -71,21 +63,32 @@ def _members(name: str, node: ast.ClassDef) -> set[str]:
         if isinstance(item, ast.AnnAssign):
             found.add(ast.unparse(item.target))
         elif isinstance(item, ast.Assign):
-            found.add(ast.unparse(item.targets[0]))
+            member = ast.unparse(item.targets[0])
+            found |= {member} | {f"{member}({parameter})" for parameter in _bound_parameters(item.value)}
         elif isinstance(item, (ast.FunctionDef, ast.AsyncFunctionDef)):
+            found |= _attributes(item)
             if item.name == "__init__":
-                found |= {f"({parameter})" for parameter in _parameters(item)} | _attributes(item)
+                found |= {f"({parameter})" for parameter in _parameters(item)}
             else:
                 found |= {item.name} | {f"{item.name}({parameter})" for parameter in _parameters(item)}
     public = {member for member in found if not member.startswith("_")}
     return {name + member if member.startswith("(") else f"{name}.{member}" for member in public}
 
 
-def _attributes(constructor: ast.FunctionDef | ast.AsyncFunctionDef) -> set[str]:
+def _bound_parameters(value: ast.expr) -> list[str]:
+    """Those of a function in `_methods` that a class has as a method."""
+    module, _, name = ast.unparse(value).lstrip("_").partition(".")
+    path = PYTHON / "_methods" / f"{module}.py"
+    body = ast.parse(path.read_text()).body if module.isidentifier() and path.exists() else []
+    functions = (node for node in body if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)))
+    return [parameter for node in functions if node.name == name for parameter in _parameters(node)]
+
+
+def _attributes(method: ast.FunctionDef | ast.AsyncFunctionDef) -> set[str]:
     """The attributes that are declared with a type."""
     return {
         item.target.attr
-        for item in ast.walk(constructor)
+        for item in ast.walk(method)
         if isinstance(item, ast.AnnAssign) and isinstance(item.target, ast.Attribute)
     }
 

@@ -150,7 +150,11 @@ ROWS: dict[str, list[Row]] = {
             "Swift: cancel the task that reads the results",
         ),
         Row("options for one call", "", "Client.submit(options); Client.map(options)", "Python: use a view"),
-        Row("a view with options", "Client.options; TaskView", "Client.options; TaskView; TaskView.client"),
+        Row(
+            "a view with options",
+            "Client.options; TaskView; TaskView.client",
+            "Client.options; TaskView; TaskView.client",
+        ),
         Row("a view of a view", "TaskView.options", "TaskView.options"),
         Row(
             "submitting with a view",

@@ -5,44 +5,32 @@ from __future__ import annotations
 import asyncio
 import os
 import secrets
-import weakref
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Executor
 from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Literal, cast
+from typing import TYPE_CHECKING, Any, Final, Literal, ParamSpec, TypeVar, cast
 
 from . import _batches, _memory
 from ._base import import_guard as _import_guard
 from ._base.durations import Duration, in_seconds
-from ._base.folder import FolderWatch
 from ._base.interrupts import is_interactive
-from ._client import metric_outlet as _metric_outlet
-from ._client import process_events as _process_events
-from ._client.arguments import (
-    Durability,
-    check_arguments,
-    check_autoscale,
-    check_durability,
-    check_renewal,
-    check_times,
-    slots_of,
-)
-from ._client.awaiting import AwaitableMethods
+from ._base.threaded import ThreadedCall, awaitable, leave_block, request
+from ._client import arguments as _arguments
+from ._client.arguments import Durability
+from ._client.connection import Connection, Settings
 from ._client.embedded import Cluster
-from ._client.hosted import check_host, on_host, only_host
-from ._client.session import new_session, send_main_by_value, take_over
-from ._client.shipping_view import ShippingView
+from ._client.hosted import check_host
+from ._client.view import View
 from ._code.files import Module
 from ._code.nested import tenant_at
+from ._code.report import RestartReport
 from ._code.shipment import shipment_of
-from ._code.stale import StaleWatch
 from ._completion import gather
+from ._completion_async import gather_async
 from ._current import enter, leave, offer
-from ._engine.engine import Engine
-from ._link.output import is_watched
-from ._methods.deploying import DeployMethods
-from ._methods.services import ServiceMethods
+from ._methods import jobs as _jobs
+from ._methods import services as _services
 from ._protocol.wire_fields import check_text
 from ._requests import questions as _questions
 from ._transport.addresses import joined
@@ -56,36 +44,37 @@ if TYPE_CHECKING:
     from ._link.outage import Timeout
     from .options import Options
 
+P = ParamSpec("P")
+T = TypeVar("T")
+
 #: Exceptions that interrupt a program. Under `asyncio.run`, Ctrl-C cancels the running task.
 _INTERRUPTS: Final = (KeyboardInterrupt, asyncio.CancelledError)
 
 
-class TaskView(ShippingView):
+class TaskView(View):
     """A client with a set of options, created by `Client.options`. Creating one is cheap."""
 
     def __init__(self, client: Client, options: TaskOptions) -> None:
-        # Keep a reference to the client, since it is in use.
-        self._client = client
-        client._leave_parent()
-        self._engine, self._submitter = client._engine, client._submitter
-        self._slots, self._shipment = client._slots, client._shipment
-        self._check_backend(options)
-        self._task_options = options
-        self._option_set = client._submitter.options(options)
-        self._time_limits, self._is_plain = options.time_limits, options.is_plain
+        # It would fail on the engine, and end the session there.
+        if options.has_engine and client._connection.shipment.has_code:
+            raise ValueError(
+                f"packages, py_modules and working_dir work only on the workers of Isthmus: for backend="
+                f"{options.backend!r}, install the code on the engine and use a client without them"
+            )
+        super().__init__(client._connection, options)
+        #: The client whose `options` has made this view.
+        self.client: Client = client
+
+    @property
+    def _root(self) -> Client:
+        return self.client
 
     def options(self, **changes: Unpack[Options]) -> TaskView:
         """A view with additional options. Options of this view stay in effect unless they are given again."""
-        return TaskView(self._client, self._task_options.changed(on_host(changes, self._client._only_host)))
-
-    def _leave_parent(self) -> None:
-        if self._engine.needs_successor:
-            client = self._client
-            client._leave_parent()
-            self._submitter, self._engine = client._submitter, client._engine
+        return TaskView(self.client, self._changed(changes))
 
 
-class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Executor):  # type: ignore[misc]
+class Client(View, Executor):  # type: ignore[misc]
     """Runs Python callables and registered Swift functions on a cluster.
 
     Without an address, it starts a cluster on this machine, which ends together with the client. With an
@@ -139,6 +128,8 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         ClusterError: no cluster could be started or reached, or the scheduler refused this client.
     """
 
+    _connection: Connection
+
     def __init__(
         self,
         address: str | Sequence[str] | None = None,
@@ -167,103 +158,43 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         lease: Duration | None = None,
         renew_session: bool = False,
     ) -> None:
-        slots = slots_of(slots, max_workers)
+        slots = _arguments.slots_of(slots, max_workers)
         address = None if address is None else joined(address)
-        check_arguments(address, slots, python, swift, backends, initializer, keys, dashboard)
-        check_autoscale(autoscale, address, max_workers)
+        _arguments.check_arguments(address, slots, python, swift, backends, initializer, keys, dashboard)
+        _arguments.check_autoscale(autoscale, address, max_workers)
         check_host(on, address, python, max_workers)
-        self._only_host = only_host(on, backends)
-        reconnect_timeout, lease = cast("Timeout", in_seconds(reconnect_timeout)), in_seconds(lease)
-        check_times(reconnect_timeout, lease)
-        check_durability(durability, address)
-        check_renewal(renew_session, address)
+        timeout, lease = cast("Timeout", in_seconds(reconnect_timeout)), in_seconds(lease)
+        _arguments.check_times(timeout, lease)
+        _arguments.check_durability(durability, address)
+        _arguments.check_renewal(renew_session, address)
         check_text("the name of a client", str(name))
         tenant = tenant_at(address)
         shipment = shipment_of(py_modules, working_dir, env, max_tasks_per_child, tenant, packages, project)
-        cluster: Cluster | None = None
+        cluster, folder = None, None
         loaded = read_keys(keys) if keys is not None else None
         if address is None:
             _import_guard.check("starts a cluster")
             cluster = Cluster(slots, python, swift, backends, autoscale, dashboard, on)
             cluster.wait_until_ready()
-            address = cluster.address
+            address, folder = cluster.address, cluster.folder
+        settings = Settings(
+            address, loaded, name, lease, durability, timeout, forward_output, initializer, initargs,
+            renew_session,
+        )  # fmt: skip
+        self._use(Connection(settings, shipment, cluster, folder))
+        offer(self)
+
+    def _use(self, connection: Connection) -> None:
+        View.__init__(self, connection, TaskOptions())
+        cluster = connection.cluster
         #: The scheduler's address, or several with commas between them. Other clients can connect to it.
-        self.address: str = address
+        self.address: str = connection.settings.address
         #: The control socket of an embedded cluster, for `isthmus status --control`; otherwise empty.
         self.control: str = cluster.control if cluster is not None else ""
-        self._is_embedded = cluster is not None
         #: The URL of the page of `dashboard=True`, with its token; otherwise empty.
         self.dashboard_url: str = cluster.dashboard_url if cluster is not None else ""
         #: Its name in listings, and that of its batch.
-        self.name: str = name
-        self._detached_arguments: dict[str, Any] = {
-            "keys": keys, "initializer": initializer, "initargs": initargs, "durability": durability,
-            "forward_output": forward_output, "reconnect_timeout": reconnect_timeout, "lease": lease,
-            "py_modules": shipment, "renew_session": renew_session,
-        }  # fmt: skip
-        if forward_output is None:
-            forward_output = cluster is not None and is_watched()
-        make_session = partial(
-            new_session, address, loaded, name=name, lease=lease, durability=durability,
-            is_detached=isinstance(self, _DetachedClient), discards=isinstance(self, _DiscardingClient),
-            reconnect_timeout=reconnect_timeout, forward_output=forward_output, initializer=initializer,
-            initargs=initargs, renews=renew_session,
-        )  # fmt: skip
-        #: For forked children. An embedded cluster would end under them whenever their parent is done.
-        self._new_session = make_session if cluster is None else None
-        send_main_by_value()
-        try:
-            engine, submitter = make_session(shipment)
-        except BaseException:
-            if cluster is not None:
-                cluster.stop()
-            raise
-        if cluster is not None:
-            engine.watch_process(cluster.descriptor, cluster.say_why_it_ended)
-            engine.link.quote_log = cluster.quoted_log
-            engine.when_closed(cluster.stop)
-            engine.shares_files = not backends and on is None
-        self._engine, self._submitter, self._shipment = engine, submitter, shipment
-        self._watch(engine, None if cluster is None else cluster.folder)
-        self._task_options = TaskOptions()
-        self._slots = cluster.slots if cluster is not None else None
-        self._start(engine)
-        # Tasks that outlive the program should not be submitted without saying so.
-        if not isinstance(self, _DetachedClient):
-            offer(self)
-
-    def _watch(self, engine: Engine, folder: str | None) -> None:
-        """Warn if tasks would not see what the program sees. `folder` is that of an embedded cluster."""
-        self._folder = folder
-        if folder is not None and not self._shipment.has_working_dir:
-            engine.outbox.folder = FolderWatch(folder, engine.later)
-        self._stale = StaleWatch(engine, self._shipment, is_embedded=self._is_embedded)
-
-    def _start(self, engine: Engine) -> None:
-        _process_events.live.add(engine)
-        self._abandon = weakref.finalize(self, engine.abandon)
-        self._abandon.atexit = False
-        engine.start()
-        _metric_outlet.attach(engine)
-        self._follow_packages(engine)
-
-    def _leave_parent(self) -> None:
-        if not self._engine.needs_successor:
-            return
-        with _process_events.leaving:
-            old = self._engine
-            if not old.needs_successor or old.is_shut or self._new_session is None:
-                return
-            shipment = self._shipment.for_new_session()
-            engine, submitter = self._new_session(shipment)
-            self._shipment = self._detached_arguments["py_modules"] = shipment
-            self._watch(engine, None)
-            if not old.is_inherited:
-                take_over(engine, old)
-                self._abandon()
-            self._start(engine)
-            # The engine comes last, because other threads look at it without the lock.
-            self._submitter, self._engine = submitter, engine
+        self.name: str = connection.settings.name
 
     #: Dask reads this attribute of a client that is passed as `scheduler=client`.
     asynchronous = False
@@ -301,7 +232,7 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         cache_ttl: with `cache`, a result that is older than so many seconds is computed again.
         cache_refresh: with `cache`, compute the result again, and replace the stored one.
         """
-        return TaskView(self, TaskOptions().changed(on_host(options, self._only_host)))
+        return TaskView(self, self._changed(options))
 
     def gather(self, futures: Any, timeout: Duration | None = None) -> Any:
         """The values of futures: `gather([a, {"b": b}])` is `[a.result(), {"b": b.result()}]`.
@@ -320,12 +251,28 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         and so do served queues and schedules; see `restart_all_executors`.
         Raises `LimitExceeded`, `OSError` if a file cannot be read, and `RuntimeError` after `shutdown`.
         """
-        self._leave_parent()
-        if self._engine.ledger.refusal is not None:
-            raise self._submitter.refusal()
-        self._shipment.restart(self._engine)
-        self._stale.restarted()
-        self._engine.push()
+        self._connection.restart_executors()
+
+    def restart_all_executors(self) -> RestartReport:
+        """Replace the executors of all workers, as `isthmus restart-executors` does.
+
+        Tasks that start afterwards run the code that is installed now, whoever has submitted them. Running
+        tasks finish, and this does not wait for them. Actors keep their processes, and shipped code stays.
+        Raises `ServiceError` if the scheduler is of an older release.
+        """
+        from ._services import executors, steps
+
+        report = steps.run(executors.restart(self))
+        self._connection.stale.all_restarted()
+        return report
+
+    async def restart_all_executors_async(self) -> RestartReport:
+        """Like `restart_all_executors`, without blocking the event loop."""
+        from ._services import executors, steps
+
+        report = await steps.run_async(executors.restart(self))
+        self._connection.stale.all_restarted()
+        return report
 
     def memory(self) -> list[_memory.StoreMemory]:
         """The state of the stores that keep large values: one for each worker, and the scheduler's own.
@@ -333,8 +280,7 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         Waits for the scheduler's answer. Raises `RuntimeError` after `shutdown`, and the reason if the
         session is lost.
         """
-        self._leave_parent()
-        return _memory.ask(self._engine, self._submitter)
+        return _memory.ask(*self._connection.session())
 
     @property
     def durability(self) -> Durability:
@@ -348,8 +294,7 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         future; a detached client also raises `TaskRefused` here. A `map` submits its calls bit by bit. Raises
         `TimeoutError` after `timeout` seconds, and the reason if the session is lost.
         """
-        self._leave_parent()
-        _questions.flush(self._engine, self._submitter, in_seconds(timeout))
+        _questions.flush(*self._connection.session(), in_seconds(timeout))
 
     def detached(self, name: str | None = None, *, discard_results: bool = False) -> Client:
         """A new client of the same cluster, whose tasks outlive it. `attach(name)` finds them later.
@@ -365,9 +310,9 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         _batches.check_name(name)
         if not isinstance(discard_results, bool):
             raise TypeError(f"discard_results is True or False, not {discard_results!r}")
-        kind = _DiscardingClient if discard_results else _DetachedClient
-        client = kind(self.address, name=name, **self._detached_arguments)
-        client._watch(client._engine, self._folder)
+        # It is not offered as the current client: tasks should outlive a program only where that is said.
+        client = Client.__new__(Client)
+        client._use(self._connection.detached(name, discards=discard_results))
         return client
 
     def attach(self, name: str) -> list[Future[Any]]:
@@ -376,28 +321,25 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
         They can be arguments of other tasks. `cancel` reaches the task in the batch, but Ctrl-C does not.
         Raises `UnknownBatch`.
         """
-        self._leave_parent()
-        return _batches.attach(self._engine, self._submitter, name)
+        return _batches.attach(*self._connection.session(), name)
 
     def batches(self) -> list[_batches.Batch]:
         """The batches that the scheduler keeps, oldest first."""
-        self._leave_parent()
-        return _batches.listed(self._engine, self._submitter)
+        return _batches.listed(*self._connection.session())
 
     def forget(self, name: str) -> None:
         """Drop a batch with its results and its unfinished tasks.
 
         Raises `UnknownBatch`, and `ClusterError` while a client with this name is connected.
         """
-        self._leave_parent()
-        _batches.forget(self._engine, self._submitter, name)
+        _batches.forget(*self._connection.session(), name)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Accept no more tasks, and end the session (and an embedded cluster) when all tasks have ended.
 
         If `wait` is true, this returns afterwards. If `cancel_futures` is true, tasks that have not started
         are cancelled. An interrupt of this wait in a notebook or at a prompt cancels all tasks, including
-        running ones.
+        running ones. A detached client only waits for acceptance, and raises the reason if that fails.
         """
         if not wait:
             self._engine.limit_patience()
@@ -407,6 +349,10 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
             if is_interactive():
                 self._engine.interrupt(wait=False)
             raise
+        if wait and self._engine.ledger.detached and not self._engine.is_inherited:
+            if self._engine.ledger.has_failed:
+                self.flush()
+            _questions.raise_if_batch_lacks_task(self._engine)
 
     def close(self) -> None:
         """Cancel all unfinished tasks, including running ones, and end the session and an embedded cluster.
@@ -469,28 +415,78 @@ class Client(ShippingView, ServiceMethods, DeployMethods, AwaitableMethods, Exec
     @property
     def is_open(self) -> bool:
         """Whether the client accepts tasks."""
-        engine = self._engine
-        if engine.needs_successor:
-            return not engine.is_shut and self._new_session is not None
-        return not engine.is_shut and not engine.ledger.has_failed
+        return self._connection.is_open
 
     def __repr__(self) -> str:
         return f"<Client {self._engine.session_id:016x} of {self.address}>"
 
+    @classmethod
+    async def open_async(cls: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        """Like `Client(...)`, without blocking the event loop while it starts a cluster or connects."""
+        return await request(cls, *args, **kwargs)
 
-class _DetachedClient(Client):
-    """See `Client.detached`."""
+    async def __aenter__(self) -> Self:
+        """Make this the current client, which `isthmus.get_client` returns."""
+        enter(self)
+        return self
 
-    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """Like `Client.shutdown`, but it only waits for acceptance, and raises the reason if that fails."""
-        super().shutdown(wait, cancel_futures=cancel_futures)
-        if self._engine.is_inherited:
-            return
-        if wait and self._engine.ledger.has_failed:
-            self.flush()
-        if wait:
-            _questions.raise_if_batch_lacks_task(self._engine)
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> Literal[False]:
+        """Like the end of a `with` block, without blocking the event loop."""
+        leave(self)
+        await leave_block(self, kind, error, trace)
+        return False
 
+    async def shutdown_async(self, *, cancel_futures: bool = False) -> None:
+        """Like `shutdown`, without blocking the event loop. If this is cancelled, the tasks go on."""
+        await ThreadedCall(partial(self.shutdown, cancel_futures=cancel_futures)).result()
 
-class _DiscardingClient(_DetachedClient):
-    """See `discard_results` of `Client.detached`."""
+    async def close_async(self) -> None:
+        """Like `close`, without blocking the event loop."""
+        leave(self)
+        await ThreadedCall(self.close).result()
+
+    async def gather_async(self, futures: Any, timeout: Duration | None = None) -> Any:
+        """Like `gather`, without blocking the event loop. If this is cancelled, the tasks go on."""
+        return await gather_async(futures, timeout)
+
+    async def detached_async(self, name: str | None = None, *, discard_results: bool = False) -> Self:
+        """Like `detached`, without blocking the event loop."""
+        return cast("Self", await request(self.detached, name, discard_results=discard_results))
+
+    async def flush_async(self, timeout: Duration | None = None) -> None:
+        """Like `flush`, without blocking the event loop."""
+        await request(self.flush, timeout)
+
+    memory_async = awaitable(memory)
+    attach_async = awaitable(attach)
+    batches_async = awaitable(batches)
+    forget_async = awaitable(forget)
+
+    queue = _services.queue
+    topic = _services.topic
+    lock = _services.lock
+    semaphore = _services.semaphore
+    event = _services.event
+    counter = _services.counter
+    cache = _services.cache
+    schedule = _services.schedule
+    schedules = _services.schedules
+    unschedule = _services.unschedule
+    nodes = _services.nodes
+    nodes_async = _services.nodes_async
+    expects_nodes = _services.expects_nodes
+    expects_nodes_async = _services.expects_nodes_async
+    queue_async = awaitable(queue)
+    topic_async = awaitable(topic)
+    cache_async = awaitable(cache)
+    schedule_async = awaitable(schedule)
+    schedules_async = awaitable(schedules)
+    unschedule_async = awaitable(unschedule)
+
+    enqueue = _jobs.enqueue
+    enqueue_async = _jobs.enqueue_async
+    job = _jobs.job
+    jobs = _jobs.jobs
+    jobs_async = _jobs.jobs_async

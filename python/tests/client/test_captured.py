@@ -259,7 +259,7 @@ def test_a_large_global_is_sent_again_only_after_a_change(cluster: Client) -> No
     program = Program()
     exec("import numpy\nlarge = numpy.zeros(100_000)\ndef get(n): return large[n]", program.space)
     get, ledger = program.space["get"], cluster._engine.ledger
-    definitions = cluster._submitter._values.known
+    definitions = cluster._connection.submitter._values.known
 
     def submitted(count: int) -> tuple[set[float], int, set[int]]:
         before = ledger.bytes_submitted

@@ -13,7 +13,8 @@ from typing import Any, Final
 from isthmus_bridge import actors
 
 from .._engine.engine import Engine
-from .._services.handle import calls_of, check_integer, check_name, engine_of
+from .._owner import engine_of
+from .._services.handle import calls_of, check_integer, check_name
 from .._task import TaskFunction
 from .._ties.functions import resolved_class
 from .._ties.hosts import on_hosted_workers

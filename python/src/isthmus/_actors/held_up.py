@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from .._engine.engine import Engine
-from .._services.handle import engine_of
+from .._owner import engine_of
 from ..errors import ClusterError
 from ..future import Future
 from . import limits

@@ -10,7 +10,8 @@ from typing import Any
 
 from .._base.durations import Duration
 from .._engine.waiting import Condition
-from .._services.handle import check_integer, engine_of
+from .._owner import engine_of
+from .._services.handle import check_integer
 from .._services.steps import checked_timeout
 from ..future import Future
 from . import limits

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from .._owner import Owner
 from .._protocol.service_records import call_body
 from .._services.call import Call
-from .._services.handle import Owner, calls_of, packed
+from .._services.handle import calls_of, packed
 from .._services.steps import ask, run
 
 SERVICE: Final = "actors"

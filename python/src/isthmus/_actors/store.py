@@ -7,10 +7,11 @@ from typing import Any
 from isthmus_bridge.runtime import guests
 
 from .. import _current
+from .._owner import Owner
 from .._protocol import service_records as records
 from .._protocol.wire import PICKLE
 from .._services.call import Call, Reply, wait_async
-from .._services.handle import Owner, calls_of
+from .._services.handle import calls_of
 from ..errors import LimitExceeded
 from . import limits
 from .service import SERVICE, request

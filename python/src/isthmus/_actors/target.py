@@ -9,7 +9,7 @@ from isthmus_bridge import actors
 
 from .. import _current
 from .._ledger import label_of
-from .._services.handle import engine_of
+from .._owner import engine_of
 from .._streams.reader import Reader
 from ..future import Future
 from ..options import ActorRole, SwiftFunction, TaskOptions

@@ -12,8 +12,9 @@ from typing import Any, Generic, Literal, TypeAlias, TypeVar, cast, get_args, ov
 
 from .._base import limits
 from .._base.threaded import awaitable
+from .._owner import Owner
 from .._services.codec import Codec, check_codec
-from .._services.handle import Owner, check_integer, microseconds
+from .._services.handle import check_integer, microseconds
 from .._services.locks import Lock
 from ..errors import ServiceError
 from . import units

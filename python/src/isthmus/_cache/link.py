@@ -14,10 +14,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from .._base import limits
+from .._owner import Owner
 from .._protocol import service_records as records
 from .._protocol.wire import RAW
 from .._services.call import Call
-from .._services.handle import Handle, Owner, check_name, packed
+from .._services.handle import Handle, check_name, packed
 from .._services.steps import ask
 from ..errors import CacheUnavailable, MessageTooLarge, ServiceError
 from . import line as lines

@@ -25,13 +25,13 @@ from .._base.interrupts import raise_if_from_handler
 from .._command import Command
 from .._engine.engine import Engine
 from .._link.option_sets import DEFAULTS, OptionSet
-from .._methods.services import ServiceMethods
+from .._methods import services
 from .._outcomes import OnHit
+from .._owner import Owner, engine_of
 from .._pickling.captured import Watch
 from .._pickling.packing import definition_by_name, pack, registered
 from .._places import workers
 from .._protocol import wire
-from .._services.handle import engine_of
 from .._submitter import Submitter
 from ..future import Future, keep
 from ..options import SwiftFunction, TaskOptions
@@ -39,14 +39,19 @@ from .answers import Answered, Answers, Lease
 from .groups import group_of
 
 
-class _Session(ServiceMethods):
-    """Reaches the services of a session without keeping its client alive."""
+class _Session:
+    """Reaches the services of one session without keeping its client alive."""
 
-    def __init__(self, engine: Engine) -> None:
-        self._engine = engine
+    def __init__(self, engine: Engine, submitter: Submitter) -> None:
+        self._parts = engine, submitter
 
-    def _leave_parent(self) -> None:
+    @property
+    def _connection(self) -> _Session:
+        return self
+
+    def session(self) -> tuple[Engine, Submitter]:
         """A forked child gets another submitter, and with it another object of this class."""
+        return self._parts
 
 
 class _Known:
@@ -157,7 +162,7 @@ class CachedCalls:
         group = group_of(function)
         if isinstance(options.cache, str):
             return self._clear_files(options, group)
-        cache = self._client().cache(NAME)
+        cache = services.cache(self._client(), NAME)
         count: int = cache.delete_many(cache.keys(f"{group}/"))
         cache.delete(TOKEN)
         return count
@@ -192,14 +197,14 @@ class CachedCalls:
                 local.warn_of_older()
         return options.cache
 
-    def _client(self) -> Any:
+    def _client(self) -> Owner:
         own = (client for client in _current.task_clients if engine_of(client) is self._engine)
-        return next(own, None) or _Session(self._engine)
+        return next(own, None) or _Session(self._engine, self._submitter)
 
     def _open(self) -> bytes:
         client = self._client()
-        self._answers = Answers(client.cache(NAME, timeout=limits.ANSWER_CHECK_SECONDS))
-        self._handle = pickle.dumps(client.cache(NAME))
+        self._answers = Answers(services.cache(client, NAME, timeout=limits.ANSWER_CHECK_SECONDS))
+        self._handle = pickle.dumps(services.cache(client, NAME))
         return self._handle
 
     def _learn(self, key: tuple[int, OptionSet], function: Callable[..., Any]) -> _Known:

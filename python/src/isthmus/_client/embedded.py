@@ -189,6 +189,10 @@ class Cluster:
         command = [str(binary), "up", "--embedded", "--directory", str(self.directory)]
         #: Unless it is given, the cluster chooses it and says so when it is ready; older releases do not.
         self.slots = slots
+        #: Whether all its tasks run on this machine.
+        self.shares_files = not backends and on is None
+        #: The name of the engine, if all tasks run on the workers that it hosts.
+        self.only_host = None if on is None or backends else on.partition(":")[0]
         if slots is not None:
             command += ["--slots", str(slots)]
         command += ["--python", os.fspath(python) if python is not None else sys.executable]

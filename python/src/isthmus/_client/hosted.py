@@ -6,7 +6,7 @@ import json
 import logging
 import re
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -30,11 +30,6 @@ def check_host(on: object, address: str | None, python: object, max_workers: int
         raise TypeError('the Python of the engine\'s machines is part of the address: on="...?python=PATH"')
     if max_workers is not None:
         raise TypeError("with on, say autoscale=(0, N) in place of max_workers")
-
-
-def only_host(on: str | None, backends: Sequence[str]) -> str | None:
-    """The name of the engine, if all tasks run on the workers that it hosts."""
-    return None if on is None or backends else on.partition(":")[0]
 
 
 def on_host(options: Mapping[str, Any], host: str | None) -> dict[str, Any]:

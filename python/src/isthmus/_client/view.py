@@ -1,11 +1,11 @@
-"""Methods that a client and its views share: submitting calls and graphs with a set of options."""
+"""What a client and its views have in common: they submit calls and graphs with a set of options."""
 
 from __future__ import annotations
 
 import asyncio
 import threading
 import time
-from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
@@ -16,29 +16,27 @@ from .._base.threaded import awaitable
 from .._batches import map_calls
 from .._engine.engine import Engine
 from .._graph.run import compute, start
-from .._link.option_sets import DEFAULTS, OptionSet
+from .._link.option_sets import option_set
 from .._map.feed import map_chunks
-from .._methods.actors import ActorMethods
-from .._methods.clearing import CachedMethods
-from .._methods.collections import CollectionMethods
-from .._methods.gangs import GangMethods
-from .._methods.streams import StreamMethods
-from .._outcomes import Limits
+from .._methods import actors as _actors
+from .._methods import collections, gangs
 from .._progress import shown
 from .._requests.put import put, put_argument
 from .._signatures.calls import Calls
-from .._submitter import Submitter, makes_cached_calls
 from .._task import Node, TaskFunction, TaskMethod
 from .._ties.functions import ORDINARY, find, resolved
 from ..errors import ClusterError
 from ..future import Future, set_limits
 from ..options import SwiftFunction, TaskOptions
+from .connection import Connection
+from .hosted import on_host
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from .._signatures.argument_types import DaskCollection
     from .._signatures.calls import Reading
+    from .._streams.stream import Stream
     from ..options import Options
 
 T = TypeVar("T")
@@ -66,33 +64,34 @@ class _Turn(threading.local):
 _turn = _Turn()
 
 
-def _cached_calls(engine: Engine, submitter: Submitter) -> Any:
-    from .._cached_tasks.calls import CachedCalls
+class View(Calls):
+    """A connection with a set of options. Larger features are functions of a view, in `_methods`."""
 
-    return CachedCalls(engine, submitter)
+    def __init__(self, connection: Connection, options: TaskOptions) -> None:
+        self._connection, self._task_options = connection, options
+        # What `submit` needs of the options, ready to be used.
+        self._option_set = option_set(options)
+        self._time_limits, self._is_plain = options.time_limits, options.is_plain
 
+    @property
+    def _root(self) -> Any:
+        """The client of a view, or the client itself."""
+        return self
 
-makes_cached_calls.append(_cached_calls)
+    @property
+    def _engine(self) -> Engine:
+        return self._connection.engine
 
+    @property
+    def _slots(self) -> int | None:
+        """The number of slots of an embedded cluster; None if it is not known."""
+        cluster = self._connection.cluster
+        return None if cluster is None else cluster.slots
 
-class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods, CachedMethods):
-    """Submits calls with one set of options."""
-
-    _engine: Engine
-    _submitter: Submitter
-    _task_options: TaskOptions
-    #: The same, ready to be sent.
-    _option_set: OptionSet = DEFAULTS
-    #: The options `timeout` and `deadline`, if one of them is set.
-    _time_limits: Limits | None = None
-    #: See `TaskOptions.is_plain`.
-    _is_plain = True
-    #: The number of slots of an embedded cluster; None if it is not known.
-    _slots: int | None
-
-    def _leave_parent(self) -> None:
-        """Replace a session that is the parent's of this forked child, or is lost, if that is possible."""
-        raise NotImplementedError
+    def _changed(self, changes: Mapping[str, Any]) -> TaskOptions:
+        """The options for a view of this one."""
+        cluster = self._connection.cluster
+        return self._task_options.changed(on_host(changes, None if cluster is None else cluster.only_host))
 
     if not TYPE_CHECKING:  # `Calls` has the signatures
 
@@ -110,22 +109,26 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods, C
             exceed a limit, `RuntimeError` after `shutdown`, and the reason if the cluster has ended. If
             `submit` is interrupted, the task is cancelled, because the caller did not receive its future.
             """
-            options = self._option_set
+            connection, options = self._connection, self._option_set
             if self._is_plain and type(fn) in ORDINARY:
+                submitter = connection.submitter
                 # Unlike a check, this costs the other calls nothing.
                 try:
-                    return self._submitter.submit(fn, args, kwargs, options)
+                    return submitter.submit(fn, args, kwargs, options)
                 except ClusterError:
-                    if not self._engine.needs_successor:
+                    # Another thread may have replaced the session already.
+                    if not connection.engine.needs_successor and connection.submitter is submitter:
                         raise
-            if self._engine.ledger.has_failed:
-                self._leave_parent()
+            if connection.engine.ledger.has_failed:
+                connection.session()
+            submitter = connection.submitter
             if type(fn) not in ORDINARY and find(fn):
-                fn, given = resolved(self._engine, fn, self._task_options)
-                options = self._submitter.options(given)
+                fn, given = resolved(connection.engine, fn, self._task_options)
+                options = option_set(given)
             if type(fn) is TaskFunction or type(fn) is TaskMethod:
-                return self._submitter.submit_task(fn, args, kwargs, options)
-            submitter = self._submitter.cached() if options.given.uses_cache() else self._submitter
+                return submitter.submit_task(fn, args, kwargs, options)
+            if options.given.uses_cache():
+                submitter = submitter.cached()
             future: Future[T] = submitter.submit(fn, args, kwargs, options)
             time_limits = self._time_limits if options is self._option_set else options.given.time_limits
             if time_limits is not None:
@@ -142,7 +145,7 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods, C
             x)`, then `await future`.
             """
             await _turn.pause()
-            engine = self._engine
+            engine = self._connection.engine
             if not engine.is_inherited and engine.ledger.has_credit(limits.COUNTED_PAYLOAD_BYTES_MAX):
                 return self.submit(fn, *args, **kwargs)
             return await asyncio.to_thread(self.submit, fn, *args, **kwargs)
@@ -175,13 +178,16 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods, C
 
             A detached client submits all calls at once, each as a task of its own, and cancels none.
             """
-            self._leave_parent()
+            engine, submitter = self._connection.session()
             timeout = in_seconds(timeout)
-            if self._engine.ledger.detached:
+            if chunksize is None and self._connection.shipment.max_tasks:
+                # Executors count tasks, so each call is one, as in a process pool.
+                chunksize = 1
+            if engine.ledger.detached:
                 results = map_calls(partial(self.submit, fn), iterables, timeout, buffersize)
             else:
                 results = map_chunks(
-                    self, self._engine, self._submitter, self._task_options, self._slots,
+                    self, engine, submitter, self._task_options, self._slots,
                     fn, iterables, timeout, chunksize, buffersize,
                 )  # fmt: skip
             return shown(results, iterables, progress, fn) if progress else results
@@ -200,8 +206,7 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods, C
         futures or the option `result` asks for another codec: then a task makes it. The option `replicas`
         says how many copies of a large value are kept. Blocks and fails like `submit`.
         """
-        self._leave_parent()
-        return put(self._engine, self._submitter, value, self._option_set)
+        return put(*self._connection.session(), value, self._option_set)
 
     def put_argument(self, value: object, /) -> Any:
         """Like `put`, for a function or an object that uses classes of a script or notebook.
@@ -209,8 +214,7 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods, C
         A value of `put` does not change a class that an executor knows. This one brings its classes, and the
         globals of their methods, as they are now. The result is only good as an argument of Python tasks.
         """
-        self._leave_parent()
-        return put_argument(self._engine, self.put, value)
+        return put_argument(self._connection.session()[0], self.put, value)
 
     def get(self, graph: Mapping[Any, Any] | Any, keys: Any, *, callbacks: Any = None, **how: Any) -> Any:
         """Compute a graph on the cluster, with each node as a task, and return the values of `keys`.
@@ -228,13 +232,7 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods, C
         as `dask_get`. It calls Dask's callbacks, either the given ones or the active ones. Of the arguments
         that Dask passes on from `compute`, those that are annotations, such as `retries`, apply to each node.
         """
-        self._leave_parent()
-        return compute(self._engine, self._submitter, self._task_options, graph, keys, callbacks, how)
-
-    dask_get = get
-    put_async = awaitable(put)
-    put_argument_async = awaitable(put_argument)
-    get_async = awaitable(get, waits_for_tasks=True)  # type: ignore[arg-type]
+        return compute(*self._connection.session(), self._task_options, graph, keys, callbacks, how)
 
     @overload
     def compute(self, nodes: Node[T], **options: Unpack[Options]) -> Future[T]: ...
@@ -255,5 +253,56 @@ class View(Calls, ActorMethods, StreamMethods, GangMethods, CollectionMethods, C
         example `backend="dask"`. They apply to each task and have precedence over those of its function.
         """
         asked = self._task_options.changed(options, "compute")
-        self._leave_parent()
-        return start(self._engine, self._submitter, asked, nodes)
+        return start(*self._connection.session(), asked, nodes)
+
+    @overload
+    def stream(self, fn: SwiftFunction, /, *args: Any, **kwargs: Any) -> Stream[Any]: ...
+
+    @overload
+    def stream(
+        self, fn: Callable[..., Iterator[T] | AsyncIterator[T]], /, *args: Any, **kwargs: Any
+    ) -> Stream[T]: ...
+
+    def stream(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Stream[Any]:
+        """Run the generator `fn(*args, **kwargs)` on the cluster, and read its items as they come.
+
+        `fn` may also be an asynchronous generator, or `swift(name)`. Arguments are as for `submit`. The
+        result is for `for` and `async for`, and raises an exception of the task after the items before it.
+
+        The generator waits while the reader is far behind. It is stopped when the stream is closed or
+        dropped, and when the client is shut down. If its process is lost, the stream ends with an error. With
+        the option `idempotent=True` it runs again instead, and the items that were delivered are left out.
+        """
+        from .._streams.stream import start
+
+        return start(self, fn, args, kwargs)
+
+    def clear_cached(self, fn: Callable[..., Any], /) -> int:
+        """Remove the stored results of a function, for all arguments and versions. Returns their number.
+
+        They are removed where `submit` would store them, so name a directory as for a call:
+        `client.options(cache="results/").clear_cached(fn)`. Without the option `cache`, here or on the
+        function, it is the cache of the cluster. A directory is cleared by a task on each worker.
+        """
+        asked = self._task_options
+        options = fn.merged_options(asked) if isinstance(fn, TaskFunction) else asked
+        count: int = self._connection.session()[1].cached().clear(fn, options)
+        return count
+
+    actor = _actors.actor
+    actor_pool = _actors.actor_pool
+    get_actor = _actors.get_actor
+    actors = _actors.actors
+    gang = gangs.gang
+    as_dask_default = collections.as_dask_default
+    persist = collections.persist
+    dask_get = get
+
+    put_async = awaitable(put)
+    put_argument_async = awaitable(put_argument)
+    get_async = awaitable(get, waits_for_tasks=True)  # type: ignore[arg-type]
+    clear_cached_async = awaitable(clear_cached)
+    actor_async = _actors.actor_async
+    get_actor_async = awaitable(get_actor)
+    actors_async = awaitable(actors)
+    gang_async = awaitable(gang, waits_for_tasks=True)

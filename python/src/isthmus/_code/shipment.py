@@ -146,7 +146,7 @@ of_engine: Final[weakref.WeakKeyDictionary[Engine, Shipment]] = weakref.WeakKeyD
 
 
 def shipment_of(
-    py_modules: Sequence[files.Module] | Shipment,
+    py_modules: Sequence[files.Module],
     working_dir: str | os.PathLike[str] | None,
     env: Mapping[str, str] | None,
     max_tasks: int | None,
@@ -154,9 +154,7 @@ def shipment_of(
     packages: Sequence[str] = (),
     project: str | os.PathLike[str] | None = None,
 ) -> Shipment:
-    """The shipment of a new client. `Client.detached` gives its own in the place of `py_modules`."""
-    if isinstance(py_modules, Shipment):
-        return py_modules.for_new_session()
+    """The shipment of a new client."""
     shipment = Shipment(py_modules, working_dir, env, max_tasks)
     if packages != () or project is not None:
         from .packages import request

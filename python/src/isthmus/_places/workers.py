@@ -8,8 +8,8 @@ from concurrent.futures import FIRST_COMPLETED
 from typing import Any, Final
 
 from .._completion import wait
+from .._owner import Owner
 from .._services import nodes, steps
-from .._services.handle import Owner
 from .._services.nodes import NodeInfo
 from ..errors import ServiceError
 from ..future import Future

@@ -7,7 +7,8 @@ from typing import Any
 
 from .. import _current
 from .._base import limits
-from .._services.handle import Owner, check_many, engine_of
+from .._owner import Owner, engine_of
+from .._services.handle import check_many
 from .address import parse
 from .answer import Answer
 from .lane import Lane, lane_for

@@ -9,9 +9,10 @@ from datetime import timedelta
 from typing import Any, Final, NoReturn, TypeVar
 
 from .._base import limits
+from .._owner import Owner
 from .._services.confirmation import Confirmation
 from .._services.consumer import Consumer
-from .._services.handle import Owner, check_integer, microseconds
+from .._services.handle import check_integer, microseconds
 from .._services.message import Message
 from .._services.prefetch import fitting, growth
 from .._services.queues import Queue, QueueStatus

@@ -9,8 +9,8 @@ from datetime import timedelta
 from typing import Any, Final, TypeVar
 
 from .._base import limits
+from .._owner import Owner
 from .._services.confirmation import Confirmation
-from .._services.handle import Owner
 from .._services.topics import Subscription, Topic
 from .port import Port
 from .reading import NOTHING, Reader

@@ -10,11 +10,12 @@ from typing import Any, Final
 
 from .. import _current
 from .._engine.engine import Engine
+from .._owner import engine_of
 from .._protocol.service_records import call_body
 from ..errors import ClusterError
 from .call import Call, Reply
 from .calls import Calls
-from .handle import calls_in, engine_of, packed
+from .handle import calls_in, packed
 
 SERVICE: Final = "checks"
 

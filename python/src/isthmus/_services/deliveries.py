@@ -13,6 +13,7 @@ from isthmus_bridge.runtime.client_features import hooks
 
 from .._base import limits
 from .._base.interrupts import raise_if_from_handler
+from .._owner import Owner
 from .._protocol import service_records as records
 from .._protocol.wire import WireError
 from ..errors import NotHeld
@@ -20,7 +21,7 @@ from .call import Call, Group, Scope, Stream
 from .calls import Calls
 from .codec import decode
 from .confirmation import Confirmation, refused
-from .handle import Owner, microseconds, packed, usual_body
+from .handle import microseconds, packed, usual_body
 from .message import Message, keep_context
 
 SERVICE: Final = "queues"

@@ -8,12 +8,13 @@ from datetime import datetime, timedelta, timezone
 from typing import Any, Final, Generic, Literal, TypeAlias, TypeVar, get_args
 
 from .. import _current, _outcomes
+from .._owner import Owner
 from .._protocol import service_records as records
 from .._running_task import get_task
 from ..errors import ServiceError, UnknownJob
 from .call import Call
 from .calls import Calls
-from .handle import Handle, Owner, calls_of, check_integer, packed
+from .handle import Handle, calls_of, check_integer, packed
 from .steps import Steps, ask, checked_timeout, run, run_async
 
 T = TypeVar("T")

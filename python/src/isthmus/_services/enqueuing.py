@@ -19,6 +19,7 @@ from isthmus_bridge.runtime.client_features import hooks
 from .._base import limits
 from .._code import shipment
 from .._engine.engine import Engine
+from .._owner import Owner
 from .._pickling.packing import with_context
 from .._protocol import service_records as records
 from .._protocol import wire
@@ -27,7 +28,7 @@ from ..errors import LimitExceeded
 from ..options import TaskOptions
 from . import jobs
 from .enqueued import EPOCH, SERVICE, Job, request
-from .handle import Owner, calls_of, check_integer, check_name, microseconds, packed
+from .handle import calls_of, check_integer, check_name, microseconds, packed
 from .steps import Steps
 
 #: The scheduler's `rateCountMax`.

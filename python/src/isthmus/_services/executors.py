@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import Any, Final
 
 from .._code.report import RestartReport
+from .._owner import Owner
 from .._protocol.service_records import call_body
 from .call import Call
-from .handle import Owner, calls_of
+from .handle import calls_of
 from .steps import Steps, ask
 
 SERVICE: Final = "executors"

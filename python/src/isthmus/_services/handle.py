@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import timedelta
 from functools import lru_cache
-from typing import Any, ClassVar, Final, Protocol, TypeVar
+from typing import Any, ClassVar, Final, TypeVar
 
 from isthmus_bridge import neutral
 
 from .. import _current
 from .._base import limits
 from .._engine.engine import Engine
+from .._owner import Owner, engine_of
 from .._protocol import service_records as records
 from .call import Call
 from .calls import Calls
@@ -21,21 +22,6 @@ C = TypeVar("C", bound=Call[Any])
 
 #: `call_body` for calls with small arguments, which loops repeat.
 usual_body: Final = lru_cache(limits.CALL_BODIES_KEPT_MAX)(records.call_body)
-
-
-class Owner(Protocol):
-    """A client."""
-
-    _engine: Engine
-
-    def _leave_parent(self) -> None:
-        """In a forked child, replace the parent's session by a new one, if that is possible."""
-
-
-def engine_of(client: Owner) -> Engine:
-    """The engine of a client in this process."""
-    client._leave_parent()
-    return client._engine
 
 
 def calls_of(client: Owner, service: str) -> Calls:

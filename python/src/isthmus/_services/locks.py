@@ -7,10 +7,11 @@ import threading
 from datetime import timedelta
 from typing import Any, Final
 
+from .._owner import Owner
 from ..errors import NotHeld
 from .call import Call
 from .calls import Calls
-from .handle import Handle, Owner, check_integer, packed, usual_body
+from .handle import Handle, check_integer, packed, usual_body
 from .steps import Steps, ask, checked_timeout, run, run_async
 
 _SERVICE: Final = "locks"

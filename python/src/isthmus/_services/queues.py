@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
 
 from .._base import limits
 from .._base.threaded import awaitable
+from .._owner import Owner
 from .._protocol import service_records as records
 from ..errors import NotHeld
 from . import deliveries, jobs
@@ -18,7 +19,7 @@ from .codec import Codec
 from .confirmation import Confirmation
 from .consumer import Consumer
 from .deliveries import Deliveries, Holder
-from .handle import Owner, check_integer, microseconds, packed
+from .handle import check_integer, microseconds, packed
 from .message import Message
 from .sending import Sender, confirmed
 from .steps import Steps, ask, checked_timeout, deadline_of, left_until, run, run_async

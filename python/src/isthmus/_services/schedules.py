@@ -9,11 +9,12 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from .._base.threaded import awaitable
+from .._owner import Owner
 from .._protocol import service_records as records
 from ..errors import ServiceError
 from . import jobs
 from .call import Call
-from .handle import Handle, Owner, calls_of, microseconds
+from .handle import Handle, calls_of, microseconds
 from .steps import ask, run
 
 _SERVICE: Final = "schedules"

@@ -12,6 +12,7 @@ from isthmus_bridge.runtime.client_features import hooks
 from .._base import limits
 from .._base.threaded import ThreadedCall, Threads, named_after
 from .._engine.waiting import Condition
+from .._owner import Owner
 from .._pickling.packing import with_context
 from .._protocol import service_records as records
 from .._protocol.wire import FORM_INLINE
@@ -20,7 +21,7 @@ from .call import Call, Group, Reply, Window, wait_for_confirmation
 from .calls import Calls
 from .codec import Codec, check_codec, encode
 from .confirmation import Confirmation
-from .handle import Handle, Owner, check_many
+from .handle import Handle, check_many
 
 _pack_payload: Final = records.PAYLOAD_HEAD.pack
 

@@ -11,13 +11,14 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
 from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._base.threaded import awaitable
+from .._owner import Owner
 from .._protocol import service_records as records
 from ..errors import NotHeld
 from .call import Items, Stream
 from .calls import Calls
 from .codec import Codec, decode
 from .confirmation import Confirmation
-from .handle import Owner, packed
+from .handle import packed
 from .sending import Sender, confirmed
 from .steps import Steps, catch_up, checked_timeout, deadline_of, left_until, run, run_async
 

@@ -11,12 +11,11 @@ from isthmus_bridge.pickles import pickling
 
 from .._base.interrupts import raise_if_from_handler
 from .._base.limits import PAYLOAD_BYTES_MAX
-from .._engine.engine import Engine
 from .._link.option_sets import DEFAULTS
+from .._owner import Owner, session_of
 from .._protocol import service_records as records
 from .._protocol import wire
 from .._services.call import Call
-from .._submitter import Submitter
 from ..errors import LimitExceeded, NotSerializable, pickling_error
 from ..future import Future
 from . import limits
@@ -25,14 +24,8 @@ _SCALARS: Final = frozenset({type(None), bool, int, float, str, bytes})
 _pack_head: Final = records.PAYLOAD_HEAD.pack
 
 
-class TaskClient(Protocol):
+class TaskClient(Owner, Protocol):
     """The interface that is needed from the client of a task."""
-
-    _engine: Engine
-    _submitter: Submitter
-
-    def _leave_parent(self) -> None:
-        """See `View`."""
 
     def detached(self, *, discard_results: bool) -> TaskClient:
         """See `Client`."""
@@ -78,12 +71,13 @@ class Shelf:
 
     def __init__(self, client: TaskClient) -> None:
         self._client = client.detached(discard_results=True)
+        self._engine, self._submitter = session_of(self._client)
         #: Each with the write that ends when the reader has taken it.
         self.kept: deque[tuple[Future[Any], Call[Any]]] = deque()
 
     def put(self, item: wire.Payload) -> tuple[Future[Any], bytes]:
         """Block until the cluster has an item. Returns its future, and the payload that stands for it."""
-        engine, submitter = self._client._engine, self._client._submitter
+        engine, submitter = self._engine, self._submitter
         payload = wire.Payload(item.codec, item.data, [submitter.keep(buffer) for buffer in item.buffers])
         number = submitter.importable_number(calls.put)
         future = submitter.add(number, DEFAULTS, wire.KIND_PYTHON, payload, [], flags=wire.IS_VALUE)
@@ -96,8 +90,8 @@ class Shelf:
         """Free the items that the reader has."""
         while self.kept and self.kept[0][1].done():
             self.kept.popleft()
-            self._client._engine.release_now()
-            self._client._engine.push()
+            self._engine.release_now()
+            self._engine.push()
 
     def close(self) -> None:
         """Free all items."""

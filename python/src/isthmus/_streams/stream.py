@@ -8,13 +8,14 @@ import secrets
 from collections.abc import Callable
 from concurrent.futures import CancelledError
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from isthmus_bridge import neutral
 
 from .._base.interrupts import raise_if_from_handler
 from .._engine.engine import Engine
 from .._link.option_sets import DEFAULTS
+from .._owner import AnyView, client_and_options, session_of
 from .._protocol import wire
 from .._services.handle import calls_of
 from .._submitter import Submitter
@@ -38,28 +39,17 @@ T_co = TypeVar("T_co", covariant=True)
 _loads: Final = pickle.loads
 
 
-class Starter(Protocol):
-    """A client or a view."""
-
-    _engine: Engine
-    _submitter: Submitter
-    _task_options: TaskOptions
-
-    def _leave_parent(self) -> None:
-        """See `View`."""
-
-
 class Stream(Generic[T_co]):
     """The items that a task yields, for `for` and `async for`; see `Client.stream`.
 
     Like a generator, it is read once, by one thread or coroutine at a time.
     """
 
-    def __init__(self, view: Starter, reader: Reader) -> None:
+    def __init__(self, view: AnyView, submitter: Submitter, reader: Reader) -> None:
         self._reader = reader
         # Keep a reference to the client, since it is in use.
         self._view = view
-        self._submitter = view._submitter
+        self._submitter = submitter
         #: The rest of the write that is being taken, the next item last.
         self._batch: list[tuple[int, bytes]] = []
         self._taken = 0
@@ -209,13 +199,13 @@ class Stream(Generic[T_co]):
 
 
 def start(
-    view: Starter, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+    view: AnyView, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Stream[Any]:
     """Submit a task that calls `function` and sends what it yields."""
     if not callable(function) and not find(function):
         raise TypeError(f"stream takes a generator function and its arguments, not {function!r}")
     calls = calls_of(view, SERVICE)
-    submitter, options = view._submitter, view._task_options
+    submitter, options = session_of(view)[1], client_and_options(view)[1]
     if isinstance(function, TaskFunction):
         options, function = function.merged_options(options), function.importable()
     options = on_hosted_workers(calls.engine, options)
@@ -249,7 +239,7 @@ def start(
         raise
     set_limits(task, options.time_limits)
     reader.follow(task)
-    return Stream(view, reader)
+    return Stream(view, submitter, reader)
 
 
 def _check(options: TaskOptions, engine: Engine) -> None:

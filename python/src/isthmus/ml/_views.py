@@ -23,10 +23,9 @@ def check_view(view: object) -> None:
         raise TypeError(f"client must be an isthmus.Client or a view of one, not {type(view).__name__}")
 
 
-def client_of(view: Any) -> isthmus.Client:
+def client_of(view: isthmus.Client | isthmus.TaskView) -> isthmus.Client:
     """The client behind a view."""
-    client: isthmus.Client = getattr(view, "_client", view)
-    return client
+    return view.client if isinstance(view, isthmus.TaskView) else view
 
 
 def known_slots(view: Any) -> int | None:

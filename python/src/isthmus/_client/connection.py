@@ -1,0 +1,214 @@
+"""What a client and its views share: a session with a cluster, and the sessions that follow it."""
+
+from __future__ import annotations
+
+import logging
+import secrets
+import sys
+import weakref
+from collections.abc import Callable
+from functools import partial
+from typing import Any, NamedTuple
+
+import cloudpickle
+
+from .._base.folder import FolderWatch
+from .._code.shipment import Shipment
+from .._code.stale import StaleWatch
+from .._engine.engine import Engine
+from .._link.outage import Timeout
+from .._link.output import is_watched
+from .._outcomes import surveyors
+from .._submitter import Submitter, makes_cached_calls
+from .._ties.values import Tie
+from .._transport.addresses import check_address, needs_keys, search_at
+from .._transport.keys import Keys
+from ..options import TaskOptions
+from . import metric_outlet, process_events
+from .arguments import Durability, introduction
+from .embedded import Cluster
+
+
+class Settings(NamedTuple):
+    """What all sessions of a client have in common; see `Client` and `Client.detached`."""
+
+    address: str
+    keys: Keys | None
+    name: str
+    lease: float | None
+    durability: Durability | None
+    reconnect_timeout: Timeout
+    forward_output: bool | None
+    initializer: Callable[..., object] | None
+    initargs: tuple[Any, ...]
+    renews: bool
+    is_detached: bool = False
+    discards: bool = False
+
+
+class Connection:
+    """Owns the session and an embedded cluster. Both end when no reference to this is left.
+
+    `engine` and `submitter` may be those of the parent process, or of a lost session. That is enough to look
+    at tasks and to end them. New work asks `session`.
+    """
+
+    def __init__(
+        self, settings: Settings, shipment: Shipment, cluster: Cluster | None, folder: str | None
+    ) -> None:
+        """Connect, or raise `ClusterError`. Tasks resolve relative paths in `folder`, if that is known."""
+        self.settings, self.cluster, self._folder = settings, cluster, folder
+        _send_main_by_value()
+        try:
+            engine, submitter = self._new_session(shipment)
+        except BaseException:
+            if cluster is not None:
+                cluster.stop()
+            raise
+        if cluster is not None:
+            engine.watch_process(cluster.descriptor, cluster.say_why_it_ended)
+            engine.link.quote_log = cluster.quoted_log
+            engine.when_closed(cluster.stop)
+            engine.shares_files = cluster.shares_files
+        self._start(engine, submitter, shipment)
+
+    def session(self) -> tuple[Engine, Submitter]:
+        """The session for new work. One that is lost, or is the parent's, is replaced if that is possible."""
+        if self.engine.needs_successor:
+            with process_events.leaving:
+                if self.engine.needs_successor and self.is_open:
+                    self._renew(self.engine)
+        return self.engine, self.submitter
+
+    @property
+    def is_open(self) -> bool:
+        """Whether it accepts tasks."""
+        engine = self.engine
+        if engine.needs_successor:
+            # An embedded cluster would end under a forked child whenever its parent is done.
+            return not engine.is_shut and self.cluster is None
+        return not engine.is_shut and not engine.ledger.has_failed
+
+    def detached(self, name: str, *, discards: bool) -> Connection:
+        """See `Client.detached`."""
+        settings = self.settings._replace(name=name, is_detached=True, discards=discards)
+        return Connection(settings, self.shipment.for_new_session(), None, self._folder)
+
+    def restart_executors(self) -> None:
+        """See `Client.restart_executors`."""
+        engine, submitter = self.session()
+        if engine.ledger.refusal is not None:
+            raise submitter.refusal()
+        self.shipment.restart(engine)
+        self.stale.restarted()
+        engine.push()
+
+    def _new_session(self, shipment: Shipment) -> tuple[Engine, Submitter]:
+        """The parts of a session that is not connected yet."""
+        given = self.settings
+        address, keys = given.address, given.keys
+        hello: dict[str, Any] = {}
+        if keys is None and needs_keys(address):
+            from .._transport.task_keys import access_of_task
+
+            keys, hello = access_of_task()
+        check_address(address, keys)
+        hello |= introduction(address, given.name, given.lease, given.durability, given.is_detached)
+        if given.discards:
+            hello["discard"] = True
+        engine = Engine(search_at(address, keys), secrets.randbits(64) | 1, hello, given.reconnect_timeout)
+        if given.renews:
+            engine.link.renews = True
+            engine.link.search.expect_restarts()
+        submitter = Submitter(engine)
+        if given.forward_output or (given.forward_output is None and self.cluster and is_watched()):
+            engine.when_closed(engine.forward_output())
+        shipment.begin(engine)
+        engine.ledger.ships_code = shipment.has_code
+        if given.initializer is not None:
+            with Tie(engine, TaskOptions(), "an initializer runs everywhere").pickling(warns=False):
+                submitter.set_up(given.initializer, given.initargs)
+        if shipment.env:
+            # Like the initializer, the variables may change results, so they count in the keys of the cache.
+            submitter.initializer += (sorted(shipment.env.items()),)
+        if shipment.packages:
+            from .._code.packages import digest
+
+            _with_packages.add(engine)
+            submitter.initializer += (digest(shipment.packages),)
+        return engine, submitter
+
+    def _renew(self, old: Engine) -> None:
+        shipment = self.shipment.for_new_session()
+        engine, submitter = self._new_session(shipment)
+        self._folder = None
+        if not old.is_inherited:
+            _take_over(engine, old)
+            self._abandon()
+        self._start(engine, submitter, shipment)
+
+    def _start(self, engine: Engine, submitter: Submitter, shipment: Shipment) -> None:
+        self.shipment = shipment
+        # These warn if tasks would not see what the program sees.
+        if self._folder is not None and not shipment.has_working_dir:
+            engine.outbox.folder = FolderWatch(self._folder, engine.later)
+        self.stale = StaleWatch(engine, shipment, is_embedded=self.cluster is not None)
+        process_events.live.add(engine)
+        self._abandon = weakref.finalize(self, engine.abandon)
+        self._abandon.atexit = False
+        engine.start()
+        metric_outlet.attach(engine)
+        if shipment.shows_progress:
+            from .._services import packages
+
+            packages.follow(engine)
+        # The engine comes last, because other threads look at it without the lock.
+        self.submitter, self.engine = submitter, engine
+
+
+def _take_over(engine: Engine, lost: Engine) -> None:
+    """Let a session follow a lost one. It takes work before its welcome, so no call waits for the cluster."""
+    engine.link.is_renewal = True
+    lost.link.successor = weakref.ref(engine)
+    ledger, old = engine.ledger, lost.ledger
+    ledger.reset(old.credit_tasks, old.credit_bytes)
+    ledger.services, ledger.labels_tasks = old.services, old.labels_tasks
+    ledger.engines = [*old.engines, *old.backends.values()]
+    engine.outbox.forgets_options = lost.outbox.forgets_options
+    # The next `flush` must not report that all tasks were accepted.
+    ledger.lacking_task = old.lacking_task
+    if old.detached and not old.has_accepted(old.sequence):
+        ledger.lacking_task = f"the batch {old.detached!r} may lack tasks: {old.refusal}"
+    engine.later(partial(logging.getLogger("isthmus").warning, "%s", str(old.refusal)))
+
+
+#: Their tasks do not run with the packages that a worker tells of.
+_with_packages: weakref.WeakSet[Engine] = weakref.WeakSet()
+
+
+def _survey(engine: Engine, worker: int) -> Any:
+    from .._services import checks
+
+    found = checks.survey_of(engine, worker)
+    return found | {"packages": {}} if found and engine in _with_packages else found
+
+
+def _cached_calls(engine: Engine, submitter: Submitter) -> Any:
+    from .._cached_tasks.calls import CachedCalls
+
+    return CachedCalls(engine, submitter)
+
+
+surveyors.append(_survey)
+makes_cached_calls.append(_cached_calls)
+
+
+def _send_main_by_value() -> None:
+    """Send functions of the script by value, if this is a child process spawned by multiprocessing.
+
+    The script is then a module that executors cannot import.
+    """
+    main = sys.modules.get("__mp_main__")
+    # In the parent process, this is only another name for `__main__`.
+    if main is not None and main.__name__ == "__mp_main__":
+        cloudpickle.register_pickle_by_value(main)

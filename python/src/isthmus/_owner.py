@@ -1,0 +1,47 @@
+"""What features need of a client or a view, whose classes are in a higher layer."""
+
+from __future__ import annotations
+
+from typing import Any, Protocol
+
+from ._engine.engine import Engine
+from ._submitter import Submitter
+from .options import TaskOptions
+
+
+class Connected(Protocol):
+    """See `Connection`."""
+
+    def session(self) -> tuple[Engine, Submitter]:
+        """The session of this process."""
+
+
+class Owner(Protocol):
+    """What reaches a cluster, and keeps its connection open."""
+
+    @property
+    def _connection(self) -> Connected: ...
+
+
+class AnyView(Owner, Protocol):
+    """See `View`."""
+
+    _task_options: TaskOptions
+
+    @property
+    def _root(self) -> Any: ...
+
+
+def session_of(owner: Owner) -> tuple[Engine, Submitter]:
+    """The session of a client in this process."""
+    return owner._connection.session()
+
+
+def engine_of(owner: Owner) -> Engine:
+    """The engine of that session."""
+    return owner._connection.session()[0]
+
+
+def client_and_options(view: AnyView) -> tuple[Any, TaskOptions]:
+    """What a view consists of. A client is its own view, without options."""
+    return view._root, view._task_options
