@@ -187,7 +187,7 @@ class Submitter:
         except (StaleNumber, LimitExceeded) as error:
             return self._not_submitted(error, function, args, kwargs, options)
         except BaseException as error:
-            engine.submit_interrupted(future, error)
+            engine.cancelling.submit_interrupted(future, error)
             raise
         return future
 
@@ -309,7 +309,7 @@ class Submitter:
                     outbox.close_frame()
             self._engine.send_gathered(is_first)
         except BaseException as error:
-            self._engine.submit_interrupted(future, error)
+            self._engine.cancelling.submit_interrupted(future, error)
             raise
         return future
 

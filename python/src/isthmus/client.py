@@ -285,7 +285,7 @@ class Client(View, Executor):  # type: ignore[misc]
     @property
     def durability(self) -> Durability:
         """What the accepted tasks of this client survive: "none", "journal" or "redis"."""
-        return cast("Durability", self._engine.link.durability)
+        return cast("Durability", self._engine.link.joining.durability)
 
     def flush(self, timeout: Duration | None = None) -> None:
         """Wait until the scheduler has accepted all tasks that were submitted so far.
@@ -371,7 +371,7 @@ class Client(View, Executor):  # type: ignore[misc]
 
         Iterators of `map` end with `CancelledError`. The client can still be used afterwards.
         """
-        self._engine.cancel_everything(running)
+        self._connection.cancel_all(running=running)
 
     def __enter__(self) -> Self:
         """Make this the current client, which `isthmus.get_client` returns."""

@@ -17,7 +17,7 @@ from .._code.shipment import Shipment
 from .._code.stale import StaleWatch
 from .._engine.engine import Engine
 from .._link.outage import Timeout
-from .._link.output import is_watched
+from .._link.output import Forwarder, is_watched
 from .._outcomes import surveyors
 from .._submitter import Submitter, makes_cached_calls
 from .._ties.values import Tie
@@ -103,6 +103,13 @@ class Connection:
         self.stale.restarted()
         engine.push()
 
+    def cancel_all(self, *, running: bool) -> None:
+        """Cancel all tasks and stop reading the iterables of maps. Actors go on."""
+        engine = self.engine
+        for feed in list(engine.feeds):
+            feed.give_up()
+        engine.cancelling.cancel_all(engine.hosts.without(list(engine.table)), running)
+
     def _new_session(self, shipment: Shipment) -> tuple[Engine, Submitter]:
         """The parts of a session that is not connected yet."""
         given = self.settings
@@ -118,11 +125,13 @@ class Connection:
             hello["discard"] = True
         engine = Engine(search_at(address, keys), secrets.randbits(64) | 1, hello, given.reconnect_timeout)
         if given.renews:
-            engine.link.renews = True
+            engine.link.ending.renews = True
             engine.link.search.expect_restarts()
         submitter = Submitter(engine)
         if given.forward_output or (given.forward_output is None and self.cluster and is_watched()):
-            engine.when_closed(engine.forward_output())
+            forwarder = engine.link.receiver.forwarder = Forwarder(engine.outbox)
+            engine.ledger.labels_tasks = True
+            engine.when_closed(forwarder.close)
         shipment.begin(engine)
         engine.ledger.ships_code = shipment.has_code
         if given.initializer is not None:
@@ -168,8 +177,8 @@ class Connection:
 
 def _take_over(engine: Engine, lost: Engine) -> None:
     """Let a session follow a lost one. It takes work before its welcome, so no call waits for the cluster."""
-    engine.link.is_renewal = True
-    lost.link.successor = weakref.ref(engine)
+    engine.link.joining.is_renewal = True
+    lost.link.ending.successor = weakref.ref(engine)
     ledger, old = engine.ledger, lost.ledger
     ledger.reset(old.credit_tasks, old.credit_bytes)
     ledger.services, ledger.labels_tasks = old.services, old.labels_tasks

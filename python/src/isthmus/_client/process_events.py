@@ -43,7 +43,7 @@ def _finish_at_exit() -> None:
             # Only callbacks and other threads can still read results.
             if engine.link.unfetched.wanted == "all" and not has_threads:
                 engine.link.unfetched.wanted = "callbacks"
-            engine.stop_interrupted()
+            engine.cancelling.stop_interrupted()
             engine.close(wait=True)
     except KeyboardInterrupt:
         if threading.current_thread() is threading.main_thread():

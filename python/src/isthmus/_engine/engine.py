@@ -15,7 +15,7 @@ import select
 import threading
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
 
@@ -24,7 +24,6 @@ from .._ledger import Callbacks, Ledger, OpenCalls
 from .._link import authkey
 from .._link.link import Link
 from .._link.outage import Outage, Timeout
-from .._link.output import Forwarder
 from .._protocol import wire
 from .._transport.search import Search
 from ..errors import ClusterError, ForkedClientError
@@ -42,7 +41,7 @@ _monotonic = time.monotonic
 _logger = logging.getLogger("isthmus")
 
 
-class Engine(Cancelling):
+class Engine:
     """One session with a scheduler, and the threads that serve it."""
 
     def __init__(
@@ -66,8 +65,9 @@ class Engine(Cancelling):
         self.outbox = self.link.outbox
         self.table = self.ledger.table
         self.hosts = Hosts(self.link)
+        self.cancelling = Cancelling(self.link, self.hosts, self.push, self._wake_all, self.later)
         #: Maps whose iterables have not been read completely.
-        self.feeds = set()
+        self.feeds: set[Feed] = set()
         #: After the shutdown, only operations that had already begun may still submit tasks.
         self.is_shut = False
         #: Whether the session belongs to a process from which this one was forked.
@@ -79,7 +79,6 @@ class Engine(Cancelling):
         self.waits_for_room = True
         #: Inside a task: tells the scheduler when the task waits for others.
         self.blocked: BlockedTask | None = None
-        self._interrupted = set()
         self._when_closed: list[Callable[[], None]] = []
         #: Run when a closing client has no tasks left. They may still call services.
         self.last_calls: list[Callable[[], None]] = []
@@ -98,18 +97,18 @@ class Engine(Cancelling):
     @property
     def needs_successor(self) -> bool:
         """Whether its client has to open another session, unless it was shut down."""
-        return self.is_inherited or (self.ledger.has_failed and self.link.is_renewable())
+        return self.is_inherited or (self.ledger.has_failed and self.link.ending.is_renewable())
 
     def start(self, seconds: float | None = None) -> None:
         """Connect and wait until the scheduler has accepted the session. Raises `ClusterError`."""
-        link = self.link
+        link, joining = self.link, self.link.joining
         link.open()
         assert self._thread is not None
         self._thread.start()
-        if not link.is_renewal:
-            self.wait_for(Condition(link.is_answered), seconds or link.connect_seconds)
-            if not link.is_answered() or link.channel.is_key_refused:
-                self._fail(link.why_unanswered())
+        if not joining.is_renewal:
+            self.wait_for(Condition(joining.is_answered), seconds or joining.connect_seconds)
+            if not joining.is_answered() or link.channel.is_key_refused:
+                self._fail(joining.why_unanswered())
             if self.ledger.refusal is not None:
                 self.close(wait=True, cancel=True)
                 raise self.ledger.refusal
@@ -127,12 +126,6 @@ class Engine(Cancelling):
     def when_closed(self, action: Callable[[], None]) -> None:
         """Run `action` after the session has ended."""
         self._when_closed.append(action)
-
-    def forward_output(self) -> Callable[[], None]:
-        """Print the output of tasks in this process. Returns a function that stops this."""
-        forwarder = self.link.receiver.forwarder = Forwarder(self.outbox)
-        self.ledger.labels_tasks = True
-        return forwarder.close
 
     def wait_for_credit(self, size: int, late: bool = False) -> None:
         """Block until the scheduler accepts more work.
@@ -215,6 +208,10 @@ class Engine(Cancelling):
         """Wake the background thread. Can be called from any thread at any time."""
         self._waker.wake()
 
+    def _wake_all(self) -> None:
+        self.lead.waker.wake()
+        self.wake()
+
     def push_soon(self) -> None:
         """Let the background thread send the outbox within a tick, unless another thread does so first."""
         if self._napping or self._thread_sleeps:
@@ -246,6 +243,14 @@ class Engine(Cancelling):
         """Request the value of a task, even if it is large."""
         if self.link.unfetched.fetch(future):
             self.push()
+
+    def cancel(self, future: Future[Any], running: bool) -> bool:
+        """See `Owner`."""
+        return self.cancelling.cancel(future, running)
+
+    def cancel_interrupted(self, sequences: Iterable[int]) -> None:
+        """See `Owner`."""
+        self.cancelling.cancel_interrupted(sequences)
 
     def share_authkey(self) -> None:
         """Let executors use proxies of this process's `multiprocessing` managers."""
@@ -287,7 +292,7 @@ class Engine(Cancelling):
             if self._closing and self.table:
                 room.tend(may_submit=bool(self.feeds))
                 if self.hosts.count and not self.feeds:
-                    self.hosts.end(self.cancel_own)
+                    self.hosts.end(self.cancelling.cancel_own)
             look = math.inf if self.blocked is None else self.blocked.look()
             if calls is not None:
                 look = min(look, calls.look())
@@ -372,7 +377,7 @@ class Engine(Cancelling):
     def _fail(self, error: BaseException) -> None:
         """Complete all futures with `error`."""
         with self.ledger.link_lock:
-            self.link.fail(error)
+            self.link.ending.fail(error)
         self.lead.waker.wake()
 
     def close(self, wait: bool, cancel: bool = False) -> None:
@@ -391,7 +396,7 @@ class Engine(Cancelling):
             self.wait_for(
                 Condition(lambda: ledger.accepted >= last or not self.table), limits.HAND_OVER_SECONDS
             )
-            self.let_go()
+            self.cancelling.let_go()
             self.link.ask_to_cancel()
         self._closing = True
         self.wake()
@@ -436,8 +441,8 @@ class Engine(Cancelling):
                 self.ledger.refusal = RuntimeError(f"cannot schedule new futures after {after}")
         for feed in list(self.feeds):
             feed.give_up()
-        self.cancel_own(list(self.table))
-        self.let_go()
+        self.cancelling.cancel_own(list(self.table))
+        self.cancelling.let_go()
         self.link.unfetched.wanted = "none"
         self.limit_patience(is_interrupted=True)
         # An embedded cluster has to end together with its client.
@@ -480,7 +485,7 @@ class Engine(Cancelling):
             feed.forked()
         self.feeds.clear()
         self.link.search.forsake()
-        self.link.fail(
+        self.link.ending.fail(
             ForkedClientError(
                 "this belongs to the parent process: a forked child cannot use its unfinished futures, its "
                 "embedded cluster, or a client that was shut down. Make a new Client in the child; "

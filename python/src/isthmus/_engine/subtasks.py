@@ -7,7 +7,7 @@ that task is a host, each of its guests also has a list of its own.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
 from typing import Any, Protocol
 
@@ -15,6 +15,7 @@ from isthmus_bridge import cancellation
 from isthmus_bridge.runtime import guests, task_end
 
 from .._ledger import Ledger
+from .cancelling import Cancelling
 
 #: Session and sequence number of the running task, and the number of the attempt.
 Attempt = tuple[int, int, int]
@@ -41,12 +42,10 @@ class Canceller(Protocol):
 
     ledger: Ledger
     feeds: set[Feed]
+    cancelling: Cancelling
 
     def later(self, action: Callable[[], object]) -> None:
         """Run `action` in the background thread. Can be called from a signal handler."""
-
-    def cancel_own(self, sequences: Iterable[int]) -> None:
-        """Cancel unfinished tasks among these, unless they are meant to outlive the client."""
 
     def when_closed(self, action: Callable[[], None]) -> None:
         """Run `action` after the session has ended."""
@@ -154,7 +153,7 @@ class SubTasks:
         for feed in list(self._engine.feeds):
             if feed.parent == attempt:
                 feed.give_up()
-        self._engine.cancel_own(sequences)
+        self._engine.cancelling.cancel_own(sequences)
 
 
 def running_attempt() -> Callable[[], Attempt | None] | None:

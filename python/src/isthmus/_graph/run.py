@@ -293,7 +293,7 @@ class Run:
     def cancel(self) -> list[int]:
         """Cancel all unfinished tasks, including running ones. Returns their sequence numbers."""
         tasks = [task for task in self._tasks if task in self._ledger.table]
-        self._engine.cancel_all(tasks)
+        self._engine.cancelling.cancel_all(tasks)
         return tasks
 
 

@@ -10,19 +10,27 @@ processed, so each side repeats what the other lacks, and duplicates are ignored
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 
 from .._base import limits
 from .._ledger import Callbacks, Ledger
 from .._outcomes import RawOutcome, initializer_words
 from .._protocol import wire
+from .._protocol.session import Session
 from .._transport.search import Search
-from ..errors import ClusterError, InitializerFailed, SessionRefused
+from ..errors import ClusterError, InitializerFailed
 from ..future import Future
 from . import single
+from .ending import Ending
+from .fallbacks import Fallbacks
+from .history import History
 from .joining import Joining
 from .outage import Outage
+from .outbox import Frame, Outbox
+from .receiving import Receiver
+from .unfetched import UnfetchedValues
 
 _monotonic = time.monotonic
 _monotonic_ns = time.monotonic_ns
@@ -31,13 +39,33 @@ _monotonic_ns = time.monotonic_ns
 _PLAIN_FRAMES: Final = {"acknowledge": wire.ACKNOWLEDGE, "resend": wire.RESEND, "goodbye": wire.GOODBYE}
 
 
-class Link(Joining):
-    """The link of one session to its scheduler."""
+class Link:
+    """The numbered frames of one session, over the channel that is in use."""
 
     def __init__(
         self, search: Search, hello: dict[str, wire.FieldValue], ledger: Ledger, outage: Outage
     ) -> None:
-        super().__init__(search, hello, ledger, outage)
+        self.search, self.ledger, self._outage = search, ledger, outage
+        self.channel = search.channel
+        self.session = Session(ledger.session, search.policy, _monotonic_ns())
+        self.outbox = outbox = Outbox(ledger)
+        #: Frames that the scheduler has not acknowledged, by number.
+        self.kept: dict[int, Frame] = {}
+        #: The number of the last frame whose records were processed.
+        self.absorbed = 0
+        #: The number of messages received.
+        self.messages = 0
+        #: The time of the last send.
+        self.pushed_at = 0.0
+        #: Returns the end of the scheduler's log, if it belongs to an embedded cluster.
+        self.quote_log: Callable[[], str] = str
+        #: Values that stay in the cluster until they are requested.
+        self.unfetched = UnfetchedValues(ledger, outbox)
+        fallbacks = Fallbacks(ledger, outage.later, lambda: self.quote_log())
+        self.receiver = Receiver(ledger, self.unfetched, fallbacks)
+        self.ending = Ending(search, ledger, outbox, self.unfetched, self.receiver.transfers)
+        self.joining = Joining(hello, search, ledger, outbox, outage, self.ending)
+        self.receiver.when_refused = self.joining.task_refused
         #: What the scheduler waits for in transfers. The next turn sends it.
         self.answers = self.receiver.transfers.answers
         self._must_reconnect = False
@@ -49,20 +77,6 @@ class Link(Joining):
     def open(self) -> None:
         """Connect at the next turn."""
         self.session.opened(_monotonic_ns())
-
-    def is_answered(self) -> bool:
-        """Whether the scheduler has accepted or refused the session, or is known never to answer."""
-        return self.welcomed or self.ledger.refusal is not None or self.channel.is_key_refused
-
-    def why_unanswered(self) -> ClusterError:
-        """The reason why there was no welcome, as far as it is known."""
-        channel, search = self.channel, self.search
-        if channel.is_key_refused:
-            return SessionRefused(f"{channel.trouble}. {limits.KEY_ADVICE}", "key")
-        why = f": {search.trouble}" if search.trouble else ". Is it running there?"
-        return ClusterError(
-            f"no scheduler answered at {search.address} within {self.connect_seconds:.0f} s{why}"
-        )
 
     def turn(self) -> float:
         """Send, receive and maintain the session.
@@ -130,20 +144,11 @@ class Link(Joining):
     def close(self) -> None:
         """Say goodbye. The scheduler then drops everything of the session, unless it belongs to a batch."""
         self._closing = True
-        ledger, words = self.ledger, "the client was shut down"
-        if ledger.detached:
-            words += f". Its tasks go on: `client.attach({ledger.detached!r})` has their results"
-        error = ClusterError(words)
+        ledger = self.ledger
         if (ledger.leaves_tasks or ledger.detached) and not ledger.has_failed:
             self.push()
-        with self.outbox.lock:
-            ledger.has_failed = True
-        self.end_calls(error)
-        self.lose_unfetched(error)
-        self.drop_transfers()
-        self.history = None
-        # Some tasks may have been submitted at the moment when the last task ended.
-        self.end_tasks(lambda _: error)
+        self.ending.close()
+        self.joining.history = None
         self.session.close_requested()
         self._act()
         self.channel.close()
@@ -161,16 +166,16 @@ class Link(Joining):
             return 0.0
         now = _monotonic_ns()
         self._drain()
-        session, ledger = self.session, self.ledger
-        if self.history is not None:
-            self.history.trim()
+        session, ledger, joining = self.session, self.ledger, self.joining
+        if joining.history is not None:
+            joining.history.trim()
         if ledger.released and ledger.release_is_due():
             self._release()
         if self.outbox:
             self._push()
         if self.answers:
             self._answer()
-        if session.phase != "established" and (self.welcomed or self.is_renewal) and self._has_given_up(now):
+        if session.phase != "established" and self._has_given_up(now):
             return 1.0
         if now >= session.last_heard + session.policy.heartbeat:
             self.channel.report_progress(session, now)
@@ -197,11 +202,13 @@ class Link(Joining):
 
         Ends the session if it has lasted too long.
         """
-        search, outage = self.search, self.outage
+        search, outage = self.search, self._outage
+        if not (self.joining.welcomed or self.joining.is_renewal):
+            return False
         if not outage.look(now / 1e9, search.address, search.trouble, len(self.ledger.table)):
             return False
         why = f" ({search.trouble})" if search.trouble else ""
-        self.lose(
+        self.ending.lose(
             f"no connection to the scheduler at {search.address} for {outage.timeout:g} s "
             f"(reconnect_timeout){why}",
             "unreachable",
@@ -217,19 +224,17 @@ class Link(Joining):
         try:
             return step()
         except wire.WireError as error:
-            self.fail(ClusterError(f"the scheduler at {self.channel.address} sent malformed data: {error}"))
-            self.session.close_requested()
-            self._act()
-            return 1.0
+            words = f"the scheduler at {self.channel.address} sent malformed data: {error}"
+            self.ending.fail(ClusterError(words))
         except ClusterError as error:
             self.channel.close()
-            self.fail(error)
-            self.session.close_requested()
-            self._act()
-            return 1.0
+            self.ending.fail(error)
         except BaseException:
             self._must_reconnect = True
             raise
+        self.session.close_requested()
+        self._act()
+        return 1.0
 
     def _recover(self) -> None:
         """Recover after an interrupt, using only the state that is certainly correct."""
@@ -288,7 +293,9 @@ class Link(Joining):
     def _message(self, frame: bytes, attachments: Sequence[wire.Bytes]) -> None:
         self.messages += 1
         if frame[:1] == b"\0":
-            self.take_handshake(wire.decode_handshake(frame))
+            now = _monotonic_ns()
+            if history := self.joining.take(wire.decode_handshake(frame), self.session, now):
+                self._begin_again(history, now)
             self._act()
             return
         session, now = self.session, _monotonic_ns()
@@ -311,12 +318,46 @@ class Link(Joining):
                 self.absorbed = header.number
         self._act()
 
+    def _begin_again(self, history: History, now: int) -> None:
+        """The link has ended. Prepare a new one to the same scheduler, without a goodbye."""
+        old, joining = self.session, self.joining
+        self.channel.close()
+        history.trim()
+        frames = history.repetition(self.kept.values(), self._requests())
+        session = Session(old.identity, old.policy, now, old.epoch)
+        for frame in frames:
+            session.frame_closed(frame.size, now)
+        session.opened(now + old.policy.reconnect_delay_min)
+        self.ledger.inner.clear()
+        self.receiver.transfers.clear()
+        self.search.stay()
+        kept = dict(enumerate(frames, 1))
+        history.frames, history.cleanups, self.session, self.kept, self.absorbed, joining.is_returning = (
+            deque(), deque(), session, kept, 0, True,
+        )  # fmt: skip
+
+    def _requests(self) -> Iterator[bytes]:
+        """The records that ask again for everything that the client waits for."""
+        ledger, sent = self.ledger, self.outbox.tasks_sent
+        # A restored scheduler sends no outcome unasked, and no value before it has sent the outcome.
+        awaited = {*ledger.table.copy(), *ledger.given_up, *self.unfetched.sequences()}
+        asked = self.unfetched.asked()
+        for sequence in sorted(awaited):
+            if sequence > sent:
+                break
+            if sequence in asked:
+                yield wire.want(sequence)
+            yield wire.expect(sequence)
+        yield from ledger.questions.copy().values()
+        if ledger.calls is not None:
+            yield from ledger.calls.repetition()
+
     def _initializer_failed(self, raw: RawOutcome) -> None:
         """The client's initializer failed in an executor, so its tasks cannot run there."""
         head, _ = wire.decode_outcome_head(raw.body, 0)
         # Packages are a matter of single workers, and other tasks may be allowed on other ones.
         if not (words := initializer_words(head.detail)).startswith("the packages"):
-            self.fail(InitializerFailed(words))
+            self.ending.fail(InitializerFailed(words))
 
     def _act(self) -> None:
         """Carry out the actions of the session state machine, in order."""
@@ -332,23 +373,33 @@ class Link(Joining):
                 channel.send(head + frame.body, frame.attachments)
             elif name == "drop":
                 while self.kept and (oldest := next(iter(self.kept))) <= value:
-                    if self.history is not None:
-                        self.history.add(self.kept[oldest], self.outbox.tasks_sent)
+                    if self.joining.history is not None:
+                        self.joining.history.add(self.kept[oldest], self.outbox.tasks_sent)
                     del self.kept[oldest]
             elif name in _PLAIN_FRAMES:
                 channel.send(self._header(_PLAIN_FRAMES[name], value or 0))
             elif name == "hello":
-                channel.send(self.greeting())
+                channel.send(self.joining.greeting(session))
             elif name == "connect":
                 channel = self.channel = self.search.connect()
             elif name == "disconnect":
                 channel.close()
                 self.search.disconnected()
             elif name == "established":
-                self.welcomed = True
-                self.outage.over(channel.address)
+                self.joining.welcomed = True
+                self._outage.over(channel.address)
             elif name == "ended" and not self._closing:
-                self.ended(value)
+                self._ended(value)
+
+    def _ended(self, why: str) -> None:
+        """The state machine of the session has ended it for this reason."""
+        ending, address = self.ending, self.channel.address
+        if why == "forgotten":
+            ending.session_forgotten()
+        elif why == "closed":
+            ending.lose(f"the scheduler at {address} was stopped{self.quote_log()}", "closed")
+        else:
+            ending.fail(ClusterError(f"the session with {address} has ended: {why}"))
 
     def _header(self, kind: int, number: int = 0, records: int = 0) -> bytes:
         session = self.session

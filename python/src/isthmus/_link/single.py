@@ -11,12 +11,14 @@ import time
 from collections.abc import Callable
 from functools import partial
 from struct import Struct
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from .._base import limits
+from .._ledger import Ledger
 from .._protocol import wire
-from .outbox import Frame
-from .state import LinkState
+from .._protocol.session import Session
+from .._transport.channel import Channel
+from .outbox import Frame, Outbox
 
 _monotonic_ns = time.monotonic_ns
 _pack_header = wire.pack_frame_header
@@ -40,7 +42,19 @@ _BODY_WITHOUT_VALUE: Final = _OUTCOME.size - wire.FRAME_HEADER_BYTES - wire.RECO
 _ACCEPTED: Final = Struct("<IIQ")
 
 
-def send(link: LinkState) -> bool:
+class Frames(Protocol):
+    """What the fast path uses of a `Link`."""
+
+    channel: Channel
+    session: Session
+    ledger: Ledger
+    outbox: Outbox
+    kept: dict[int, Frame]
+    absorbed: int
+    pushed_at: float
+
+
+def send(link: Frames) -> bool:
     """Send the task that was just submitted. Returns false, without any effect, if it is not the only one."""
     outbox, session, channel, ledger = link.outbox, link.session, link.channel, link.ledger
     if (
@@ -71,7 +85,7 @@ def send(link: LinkState) -> bool:
     return True
 
 
-def take(link: LinkState, frame: bytes) -> bool:
+def take(link: Frames, frame: bytes) -> bool:
     """Store the value of a single task in its future, if the frame contains nothing else.
 
     Otherwise returns false, without any effect.

@@ -388,7 +388,7 @@ class _Registry:
 
     def close(self, engine: Engine | None) -> None:
         with self.lock:
-            if engine is not None and (successor := engine.link.successor()) and not successor.is_shut:
+            if engine is not None and (successor := engine.link.ending.successor()) and not successor.is_shut:
                 self._hand_over(engine, successor)
             lanes = [lane for key, lane in self.lanes.items() if engine in (None, key[0])]
         for lane in lanes:

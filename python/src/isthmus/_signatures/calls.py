@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from .._base.durations import Duration
     from ..future import Future
     from ..options import SwiftFunction
+    from . import async_calls
     from .argument_types import ArgumentMissing, Held
-    from .async_calls import AsyncCalls
 
     A = TypeVar("A")
     B = TypeVar("B")
@@ -57,8 +57,10 @@ if TYPE_CHECKING:
     def wait(fs: Iterable[F], timeout: Duration | None = None, return_when: str = ...) -> Waited[F]:
         """Wait for futures; see `concurrent.futures.wait`."""
 
-    class Calls(AsyncCalls):
+    class Calls:
         """The signatures of `submit`, `submit_async` and `map`."""
+
+        submit_async = async_calls.submit_async
 
         @overload
         def submit(
