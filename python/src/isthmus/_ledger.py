@@ -23,6 +23,7 @@ from typing import Any, Final, Protocol, TypeAlias, TypeVar
 from ._base import limits
 from ._base.interrupts import TasksByCell
 from ._base.locks import plain_lock, reentrant_lock
+from ._flow import Credit, Uploads
 from ._outcomes import RawOutcome, choices, status
 from ._protocol import wire
 from ._protocol.session import Session
@@ -228,13 +229,11 @@ class Ledger:
 
     # CPython reads the attributes of an object more slowly if it has over 30 of them and no slots.
     __slots__ = (
-        "_released_at", "accepted", "attached", "backends", "bytes_finished", "bytes_submitted", "call_back",
-        "calls", "cells", "credit_bytes", "credit_tasks", "detached", "engines", "failures", "functions_lock",
-        "given_up", "granted_bytes", "granted_tasks", "has_failed", "has_unfetched", "hosts", "inner",
-        "labels_tasks", "lacking_task", "last_call", "lead_lock", "leaves_tasks", "link_lock",
-        "noted_choices", "outbox_lock", "questions", "refusal", "released", "releases_large", "reports",
-        "requests", "returns", "sequence", "services", "session", "ships_code", "table", "upload_bytes",
-        "uploads",
+        "_released_at", "accepted", "attached", "backends", "call_back", "calls", "cells", "credit",
+        "detached", "engines", "failures", "functions_lock", "given_up", "has_failed", "has_unfetched",
+        "hosts", "inner", "labels_tasks", "lacking_task", "last_call", "lead_lock", "leaves_tasks",
+        "link_lock", "noted_choices", "outbox_lock", "questions", "refusal", "released", "releases_large",
+        "reports", "requests", "returns", "sequence", "services", "session", "ships_code", "table", "uploads",
     )  # fmt: skip
 
     def __init__(self, call_back: Callable[[Any, Callbacks], None], session: int = 0) -> None:
@@ -255,11 +254,9 @@ class Ledger:
         self.table: dict[int, Any] = {}
         #: Tasks that were cancelled here but whose outcome has not arrived. They still use credit.
         self.given_up: set[int] = set()
-        #: The sequence number of the last task, and the total size of all submitted tasks. Protected by
-        #: `outbox_lock`.
+        self.credit = Credit(self.table, self.given_up)
+        #: The sequence number of the last task. Protected by `outbox_lock`.
         self.sequence = 0
-        self.bytes_submitted = 0
-        self.bytes_finished = 0
         #: The scheduler has accepted all tasks up to this number.
         self.accepted = 0
         #: The number of outcomes that were not values. A thread that waits for many tasks checks them when it
@@ -305,25 +302,12 @@ class Ledger:
         self.attached: set[int] = set()
         #: Whether tasks go on after the goodbye, so that it must not overtake their cancellations.
         self.leaves_tasks = False
-        #: Larger payloads are uploaded in chunks. Only a scheduler over TCP lowers this, in its welcome.
-        self.upload_bytes = limits.PAYLOAD_BYTES_MAX
-        #: Their parts by sequence number, until the scheduler has read them. `submit` adds them.
-        self.uploads: dict[int, Sequence[wire.Bytes]] = {}
+        self.uploads = Uploads()
         #: Sequence numbers of futures that no longer exist. `Future.__del__` adds them, in any thread.
         self.released: deque[int] = deque()
         #: Whether one of them has a large value.
         self.releases_large = False
         self._released_at = 0.0
-        self.reset()
-
-    def reset(
-        self, tasks: int = limits.CREDIT_TASKS_DEFAULT, size: int = limits.CREDIT_BYTES_DEFAULT
-    ) -> None:
-        """Start again with the credit that a scheduler grants: at each welcome, and in a forked child."""
-        self.credit_tasks = tasks
-        self.credit_bytes = size
-        #: Up to this sequence number and total size, there is credit without a further check.
-        self.granted_tasks = self.granted_bytes = 0
 
     def forked(self) -> None:
         """Reset the state in a forked child, where no other thread exists."""
@@ -338,7 +322,7 @@ class Ledger:
         if self.calls is not None:
             self.calls.forked()
         self.refusal = None
-        self.reset()
+        self.credit.grant()
 
     def is_changing_here(self) -> bool:
         """Whether this thread is in the middle of changing the outbox or a future.
@@ -348,33 +332,16 @@ class Ledger:
         changes: bool = self.outbox_lock._is_owned() or outcome_lock._is_owned()
         return changes
 
-    def has_credit(self, size: int) -> bool:
-        """Whether a task of this size may be submitted now. Can be called from any thread."""
-        tasks = len(self.table) + len(self.given_up)
-        waiting = self.bytes_submitted - self.bytes_finished
-        # Tasks that end from now on can only increase the credit.
-        self.granted_tasks = self.sequence + self.credit_tasks - tasks
-        self.granted_bytes = self.bytes_finished + self.credit_bytes
-        return tasks < self.credit_tasks and (tasks == 0 or waiting + size <= self.credit_bytes)
-
     def has_accepted(self, last: int) -> bool:
         """Whether the scheduler has all tasks up to this one, with their arguments. For any thread."""
-        return self.accepted >= last and min(self.uploads.copy(), default=last + 1) > last
-
-    def has_room(self, tasks: int, size: int, tasks_sent: int, bytes_sent: int) -> bool:
-        """Whether a frame with this many tasks and bytes may be sent, given what has been sent before."""
-        unfinished = len(self.table) + len(self.given_up) - (self.sequence - tasks_sent)
-        if not tasks or unfinished <= 0:
-            return True
-        waiting = bytes_sent - self.bytes_finished
-        return unfinished + tasks <= self.credit_tasks and waiting + size <= self.credit_bytes
+        return self.uploads.complete(self.accepted) >= last
 
     def give_up(self, entry: Entry[Any]) -> Callbacks:
         """Cancel a task in the table. Returns the callbacks to call."""
         callbacks = fail(entry, CancelledError())
         self.table.pop(entry.sequence, None)
         self.given_up.add(entry.sequence)
-        self.bytes_finished += entry._size
+        self.credit.bytes_finished += entry._size
         return callbacks
 
     def started(self, sequence: int) -> None:
@@ -390,7 +357,7 @@ class Ledger:
         `outcome_lock`, so a future without watchers cannot get one in the meantime. Futures with watchers are
         added to `ended`.
         """
-        table, noted = self.table, self.noted_choices
+        table, noted, credit = self.table, self.noted_choices, self.credit
         end = len(frame)
         while records and offset + _PLAIN_BYTES <= end:
             (
@@ -414,7 +381,7 @@ class Ledger:
                 entry._data = frame[start:following]
                 entry._stage = PICKLED
                 entry._state = FINISHED
-                self.bytes_finished += entry._size
+                credit.bytes_finished += entry._size
                 del table[sequence]
             else:
                 head, data = frame[offset + 8 : offset + 64], frame[start:following]
@@ -442,7 +409,7 @@ class Ledger:
             entry._data = data
             entry._stage = PICKLED
             entry._state = FINISHED
-            self.bytes_finished += entry._size
+            self.credit.bytes_finished += entry._size
             del self.table[sequence]
         return True
 
@@ -451,7 +418,7 @@ class Ledger:
     ) -> None:
         """Remove an ended task. `settle` stores its outcome after the whole frame has been read."""
         ended.append((entry, head, data, stage, state))
-        self.bytes_finished += entry._size
+        self.credit.bytes_finished += entry._size
         self.table.pop(entry.sequence, None)
         if stage == UNFETCHED:
             # The least that its value uses in the cluster.

@@ -145,10 +145,11 @@ class Submitter:
                 return self.add(number, options, wire.KIND_PYTHON, payload, dependencies or [])
             size = count + _HEAD + 8 * links
             outbox, ledger = self._outbox, self._ledger
+            credit = ledger.credit
             if (
-                ledger.sequence >= ledger.granted_tasks
-                or ledger.bytes_submitted + size > ledger.granted_bytes
-            ) and not ledger.has_credit(size):
+                ledger.sequence >= credit.granted_tasks
+                or credit.bytes_submitted + size > credit.granted_bytes
+            ) and not credit.allows(size, ledger.sequence):
                 engine.wait_for_credit(size)
             if "ps1" in _system:
                 ledger.cells.note(ledger.sequence)
@@ -181,7 +182,7 @@ class Submitter:
                         outbox.size += size
                         outbox.tasks += 1
                         outbox.task_bytes += size
-                        ledger.bytes_submitted += size
+                        credit.bytes_submitted += size
             if is_first or not 0 < outbox.size < limits.FRAME_BYTES:
                 engine.send_gathered(is_first)
         except (StaleNumber, LimitExceeded) as error:
@@ -264,10 +265,10 @@ class Submitter:
         outbox, ledger = self._outbox, self._ledger
         future: Future[Any] | None = None
         try:
-            if not ledger.has_credit(size):
+            if not ledger.credit.allows(size, ledger.sequence):
                 self._engine.wait_for_credit(size, late)
             data = self._snapshot(arguments.data)
-            upload = (data, *arguments.buffers) if count > ledger.upload_bytes else ()
+            upload = (data, *arguments.buffers) if count > ledger.uploads.above else ()
             attachments: list[wire.Bytes]
             if upload:
                 flags |= wire.IS_UPLOADED
@@ -304,7 +305,7 @@ class Submitter:
                         outbox.size += length
                         outbox.tasks += 1
                         outbox.task_bytes += size
-                        ledger.bytes_submitted += size
+                        ledger.credit.bytes_submitted += size
                 if attachments or outbox.size >= limits.FRAME_BYTES:
                     outbox.close_frame()
             self._engine.send_gathered(is_first)

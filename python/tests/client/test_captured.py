@@ -262,9 +262,9 @@ def test_a_large_global_is_sent_again_only_after_a_change(cluster: Client) -> No
     definitions = cluster._connection.submitter._values.known
 
     def submitted(count: int) -> tuple[set[float], int, set[int]]:
-        before = ledger.bytes_submitted
+        before = ledger.credit.bytes_submitted
         found = {cluster.submit(get, 7).result(60) for _ in range(count)}
-        return found, ledger.bytes_submitted - before, {known.number for known in definitions.values()}
+        return found, ledger.credit.bytes_submitted - before, {known.number for known in definitions.values()}
 
     submitted(4)
     found, sent, numbers = submitted(20)

@@ -33,8 +33,8 @@ ARRAY: Any = np.arange(MEGABYTE // 8, dtype="f8")
 
 def uploaded(client: Client, action: Callable[[], Any]) -> tuple[Any, int]:
     """The result of the action, and the bytes that it has submitted."""
-    before = client._engine.ledger.bytes_submitted
-    return action(), client._engine.ledger.bytes_submitted - before
+    before = client._engine.ledger.credit.bytes_submitted
+    return action(), client._engine.ledger.credit.bytes_submitted - before
 
 
 def test_tasks_fill_a_memmap(cluster: Client, tmp_path: Path) -> None:
@@ -195,7 +195,7 @@ def test_a_repeated_object_of_the_script_sees_the_current_globals() -> None:
             model = Model()
             for factor in (1, 2):
                 print(*dask.compute(*map(dask.delayed(model.predict), range(4)), scheduler=client))
-            print(client._engine.ledger.bytes_submitted >> 20)
+            print(client._engine.ledger.credit.bytes_submitted >> 20)
     """
     assert finished(program(source))[0].split() == [*"2222", *"4444", "2"]
 

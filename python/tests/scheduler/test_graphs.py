@@ -101,9 +101,9 @@ def test_options_apply_to_each_node(cluster: Client, tmp_path: Path) -> None:
 def test_large_data_that_many_nodes_use_is_sent_once(cluster: Client) -> None:
     data = b"x" * 2_000_000
     graph: dict[Any, Any] = {"data": data, **dict.fromkeys(range(1, 51), (len, "data"))}
-    before = cluster._engine.ledger.bytes_submitted
+    before = cluster._engine.ledger.credit.bytes_submitted
     assert cluster.get(graph, list(range(1, 51))) == (len(data),) * 50
-    assert cluster._engine.ledger.bytes_submitted - before < 2 * len(data)
+    assert cluster._engine.ledger.credit.bytes_submitted - before < 2 * len(data)
 
 
 def test_the_current_client_is_the_innermost(client: Client) -> None:

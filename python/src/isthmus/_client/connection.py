@@ -180,7 +180,7 @@ def _take_over(engine: Engine, lost: Engine) -> None:
     engine.link.joining.is_renewal = True
     lost.link.ending.successor = weakref.ref(engine)
     ledger, old = engine.ledger, lost.ledger
-    ledger.reset(old.credit_tasks, old.credit_bytes)
+    ledger.credit.grant(*old.credit.most)
     ledger.services, ledger.labels_tasks = old.services, old.labels_tasks
     ledger.engines = [*old.engines, *old.backends.values()]
     engine.outbox.forgets_options = lost.outbox.forgets_options

@@ -146,7 +146,8 @@ class View(Calls):
             """
             await _turn.pause()
             engine = self._connection.engine
-            if not engine.is_inherited and engine.ledger.has_credit(limits.COUNTED_PAYLOAD_BYTES_MAX):
+            ledger, size = engine.ledger, limits.COUNTED_PAYLOAD_BYTES_MAX
+            if not engine.is_inherited and ledger.credit.allows(size, ledger.sequence):
                 return self.submit(fn, *args, **kwargs)
             return await asyncio.to_thread(self.submit, fn, *args, **kwargs)
 

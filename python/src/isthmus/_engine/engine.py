@@ -136,7 +136,8 @@ class Engine:
         ledger = self.ledger
 
         def is_over() -> bool:
-            return ledger.has_credit(size) or ledger.has_failed or (ledger.refusal is not None and not late)
+            is_refused = ledger.has_failed or (ledger.refusal is not None and not late)
+            return is_refused or ledger.credit.allows(size, ledger.sequence)
 
         self.wait_for(Condition(is_over), None)
 

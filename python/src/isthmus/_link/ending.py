@@ -79,7 +79,7 @@ class Ending:
             if callbacks:
                 ledger.call_back(future, callbacks)
         # A task whose arguments were not read does not count as accepted.
-        ledger.accepted = min([ledger.accepted, *(sequence - 1 for sequence in ledger.uploads.copy())])
+        ledger.accepted = ledger.uploads.complete(ledger.accepted)
         self._transfers.clear()
 
     def session_forgotten(self) -> None:

@@ -123,11 +123,11 @@ class Joining:
     def _welcome(self, welcome: wire.Handshake, session: Session, now: int) -> None:
         fields, ledger = welcome.fields, self._ledger
         self._search.welcomed(fields)
-        ledger.reset(
+        ledger.credit.grant(
             number(fields, "tasks", limits.CREDIT_TASKS_DEFAULT),
             number(fields, "bytes", limits.CREDIT_BYTES_DEFAULT),
         )
-        ledger.upload_bytes = number(fields, "upload_bytes", limits.PAYLOAD_BYTES_MAX)
+        ledger.uploads.above = number(fields, "upload_bytes", limits.PAYLOAD_BYTES_MAX)
         ledger.services = str(fields.get("services", "")).split()
         ledger.hosts = str(fields.get("hosts", "")).split()
         # A scheduler that was restarted does not know its engines until they are back.

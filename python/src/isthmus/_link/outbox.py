@@ -69,7 +69,9 @@ class Outbox:
 
     def has_room_for(self, frame: Frame) -> bool:
         """Whether the scheduler has granted credit for the tasks of a frame."""
-        return self._ledger.has_room(frame.tasks, frame.task_bytes, self.tasks_sent, self.bytes_sent)
+        ledger = self._ledger
+        unfinished = len(ledger.table) + len(ledger.given_up) - (ledger.sequence - self.tasks_sent)
+        return ledger.credit.allows_frame(frame.tasks, frame.task_bytes, unfinished, self.bytes_sent)
 
     def __bool__(self) -> bool:
         return bool(self.records or self._frames)
