@@ -94,8 +94,8 @@ PRIVATE_OF_PACKAGE = {
     root: {name for path in TREES if path.is_relative_to(root) for name in PRIVATE[path]}
     for root in (PACKAGE, BRIDGE)
 }
-#: Attributes of objects of Dask, pandas and asyncio that have the same names as some of the bridge.
-OF_LIBRARIES = {"future._state", "client._run", "template._values", "asyncio.Handle._run"}
+#: Attributes of objects of pandas and asyncio that have the same names as some of the bridge.
+OF_LIBRARIES = {"template._values", "asyncio.Handle._run"}
 
 
 @pytest.fixture(scope="module")

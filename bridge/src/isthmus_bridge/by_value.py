@@ -16,9 +16,8 @@ import weakref
 from collections import OrderedDict
 from typing import TYPE_CHECKING, Any
 
-import cloudpickle.cloudpickle as base
-
 from isthmus_bridge import classes, dependencies, lazy_annotations, namespaces, per_process, reducers
+from isthmus_bridge.adapters import CLOUDPICKLE
 from isthmus_bridge.pickles import caches, identities
 
 # Pickles name the private ones in this module.
@@ -34,6 +33,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 __all__ = ["Pickler", "dumps", "has_usual_state", "is_importable"]
+
+# Found now: in a release without it, nothing would call the method that overrides it.
+_dynamic_function_reduce = CLOUDPICKLE.dynamic_function_reduce
 
 
 class Pickler(reducers.Pickler):
@@ -61,9 +63,9 @@ class Pickler(reducers.Pickler):
 
     def _dynamic_function_reduce(self, function: Any) -> Any:
         if getattr(function, "__annotate__", None) is None:
-            reduced = super()._dynamic_function_reduce(function)
+            reduced = _dynamic_function_reduce(self, function)
         else:
-            reduced = super()._dynamic_function_reduce(lazy_annotations.sendable(function))
+            reduced = _dynamic_function_reduce(self, lazy_annotations.sendable(function))
             slots = reduced[2][1]
             slots["__annotate__"] = lazy_annotations.Annotate(slots["__annotations__"])
         parameters = getattr(function, "__type_params__", None)
@@ -73,7 +75,9 @@ class Pickler(reducers.Pickler):
         if not self.is_owner:
             per_process.replace(brought)
             return reduced
-        absent = tuple(name for name in base._extract_code_globals(function.__code__) if name not in brought)
+        absent = tuple(
+            name for name in CLOUDPICKLE.extract_code_globals(function.__code__) if name not in brought
+        )
         space = identities.space_of(function)
         state = (*reduced[2], absent, identities.numbers_of(space, brought))
         per_process.replace(brought)

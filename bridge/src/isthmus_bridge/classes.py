@@ -21,9 +21,8 @@ from collections import OrderedDict
 from enum import Enum
 from typing import TYPE_CHECKING, Any
 
-import cloudpickle.cloudpickle as base
-
 from isthmus_bridge import lazy_annotations, per_process
+from isthmus_bridge.adapters import CLOUDPICKLE
 from isthmus_bridge.pickles import script_classes
 
 if TYPE_CHECKING:
@@ -40,12 +39,13 @@ _State = tuple[dict[str, Any], dict[str, dict[str, Any]], "tuple[type, ...] | No
 """The attributes of the class, those of the members of an enumeration, and the bases."""
 
 _making = threading.Lock()
+_tracking = CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_LOCK
 
 
 def _forked() -> None:
     """Reset the locks in a forked child, where their owners do not exist; cloudpickle does not do this."""
     _making._at_fork_reinit()  # type: ignore[attr-defined]
-    base._DYNAMIC_CLASS_TRACKER_LOCK._at_fork_reinit()
+    _tracking._at_fork_reinit()
 
 
 os.register_at_fork(after_in_child=_forked)
@@ -60,11 +60,11 @@ _MEMBER_ATTRIBUTES = frozenset({"_value_", "_name_", "__objclass__", "_sort_orde
 
 def identify(kind: type) -> None:
     """Give a class of the script its identity, before cloudpickle gives it one that is only random."""
-    if script_classes.is_of_script(kind) and kind not in base._DYNAMIC_CLASS_TRACKER_BY_CLASS:
+    if script_classes.is_of_script(kind) and kind not in CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_BY_CLASS:
         new = script_classes.new_identity(kind)
-        with base._DYNAMIC_CLASS_TRACKER_LOCK:
-            identity = base._DYNAMIC_CLASS_TRACKER_BY_CLASS.setdefault(kind, new)
-            base._DYNAMIC_CLASS_TRACKER_BY_ID[identity] = kind
+        with _tracking:
+            identity = CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_BY_CLASS.setdefault(kind, new)
+            CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_BY_ID[identity] = kind
 
 
 def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
@@ -72,10 +72,10 @@ def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
     setter = _fill if is_owner else _fill_new
     # The type of a dict marks a class that is not its owner's: older releases take no further argument.
     marked = dict if is_owner else OrderedDict
-    identity = base._get_or_create_tracker_id(kind)
+    identity = CLOUDPICKLE.get_or_create_tracker_id(kind)
     if issubclass(kind, Enum):
         members = kind.__members__
-        state, _ = base._enum_getstate(kind)
+        state, _ = CLOUDPICKLE.enum_getstate(kind)
         for name in members:
             state.pop(name, None)
         lazy_annotations.replace_in_class(kind, state)
@@ -84,7 +84,7 @@ def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
         own = {name: _own_attributes(member) for name, member in members.items()}
         return _make_enum, made, (state, own, None), None, None, setter
     if not _needs_no_metaclass_call(type(kind)):
-        arguments = base._class_getnewargs(kind)
+        arguments = CLOUDPICKLE.class_getnewargs(kind)
         arguments = (*arguments[:3], marked(arguments[3]), *arguments[4:])
         return _make_by_metaclass, arguments, (_attributes(kind), {}, None), None, None, setter
     state = _attributes(kind)
@@ -103,7 +103,7 @@ def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
 
 
 def _attributes(kind: type) -> dict[str, Any]:
-    attributes: dict[str, Any] = base._class_getstate(kind)[0]
+    attributes: dict[str, Any] = CLOUDPICKLE.class_getstate(kind)[0]
     per_process.replace(attributes)
     lazy_annotations.replace_in_class(kind, attributes)
     return attributes
@@ -124,7 +124,7 @@ def _needs_no_metaclass_call(metaclass: type) -> bool:
             return True
         if kind.__name__ == _TYPED_DICT and kind.__module__ in {"typing", "typing_extensions"}:
             return True
-        if kind.__module__ != "typing" and base._should_pickle_by_reference(kind):
+        if kind.__module__ != "typing" and CLOUDPICKLE.should_pickle_by_reference(kind):
             return False
     return False
 
@@ -161,8 +161,8 @@ def _known(identity: str, marked: dict[str, Any]) -> Any:
     own = script_classes.counterpart(identity) if type(marked) is OrderedDict else None
     if own is not None and (not issubclass(own, Enum) or _has_members(own, marked)):
         return own
-    with base._DYNAMIC_CLASS_TRACKER_LOCK:
-        return base._DYNAMIC_CLASS_TRACKER_BY_ID.get(identity)
+    with _tracking:
+        return CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_BY_ID.get(identity)
 
 
 def _has_members(kind: type[Enum], members: dict[str, Any]) -> bool:
@@ -174,7 +174,7 @@ def _has_members(kind: type[Enum], members: dict[str, Any]) -> bool:
 
 
 def _tracked(made: type, identity: str) -> Any:
-    found = base._lookup_class_or_track(identity, made)
+    found = CLOUDPICKLE.lookup_class_or_track(identity, made)
     if found is made:
         _unfilled.add(id(made))
     return found
@@ -213,12 +213,14 @@ def _make_enum(
     found = _known(identity, members)
     if found is not None:
         return found
-    return _tracked(base._make_skeleton_enum(bases, name, qualname, members, module, None, None), identity)
+    return _tracked(
+        CLOUDPICKLE.make_skeleton_enum(bases, name, qualname, members, module, None, None), identity
+    )
 
 
 def _fill(kind: Any, state: _State) -> None:
     """Set the received attributes, and delete those that were received before but not this time."""
-    script_classes.note(kind, base._DYNAMIC_CLASS_TRACKER_BY_CLASS.get(kind, ""))
+    script_classes.note(kind, CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_BY_CLASS.get(kind, ""))
     _set_attributes(kind, state)
 
 

@@ -22,11 +22,11 @@ everything that a client unpickles, have separate namespaces as usual.
 from __future__ import annotations
 
 import functools
-import sys
 import threading
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from isthmus_bridge._limits import SPACES_KEPT_MAX
+from isthmus_bridge.adapters import CLOUDPICKLE
 
 if TYPE_CHECKING:
     import types
@@ -213,12 +213,6 @@ def apply(captures: list[Capture]) -> set[Slot]:
     return replaced
 
 
-def _imported() -> Any:
-    from cloudpickle import cloudpickle
-
-    return cloudpickle
-
-
 def make_function(
     code: types.CodeType, base: dict[str, Any], name: Any, defaults: Any, closure: Any, space: str | int
 ) -> types.FunctionType:
@@ -226,12 +220,11 @@ def make_function(
 
     Called during unpickling.
     """
-    cloudpickle: Any = sys.modules.get("cloudpickle.cloudpickle") or _imported()
     if loading.session is not None and loading.thread == threading.get_ident():
         namespace = _shared(loading.session, space, base)
         base = namespace.values
         loading.bases[id(base)] = namespace
-    made: types.FunctionType = cloudpickle._make_function(code, base, name, defaults, closure)
+    made: types.FunctionType = CLOUDPICKLE.make_function(code, base, name, defaults, closure)
     return made
 
 
@@ -244,7 +237,6 @@ def set_state(
     The state contains cloudpickle's state, the names that do not exist in the client, and the numbers of
     mutable objects.
     """
-    cloudpickle: Any = sys.modules.get("cloudpickle.cloudpickle") or _imported()
     own, slots, absent, tokens = state
     namespace = loading.bases.get(id(function.__globals__)) if loading.bases else None
     if namespace is not None:
@@ -253,7 +245,7 @@ def set_state(
         loading.found.append((namespace, values, functools.partial(_global_mark, tokens)))
         # Code that runs during unpickling, such as a `__setstate__`, may need them immediately.
         slots["__globals__"] = _new(namespace, brought)
-    cloudpickle._function_setstate(function, (own, slots))
+    CLOUDPICKLE.function_setstate(function, (own, slots))
 
 
 def _global_mark(tokens: dict[str, int], name: str, value: Any) -> object:

@@ -10,7 +10,7 @@ from typing import Final
 from isthmus_bridge import cures
 from isthmus_bridge.base_error import IsthmusError
 
-__all__ = ["OLDEST", "TooOld", "numbers", "require"]
+__all__ = ["OLDEST", "TooOld", "numbers", "require", "version_of"]
 
 OLDEST: Final = {
     "celery": "5.2.3",
@@ -56,7 +56,7 @@ def numbers(version: str) -> tuple[int, ...]:
 def require(*libraries: str) -> None:
     """Raise `TooOld` if one of these is. It imports none, and leaves a missing one to its import."""
     for library in libraries:
-        found, oldest = _version(library), OLDEST[library]
+        found, oldest = version_of(library), OLDEST[library]
         # A build from a checkout without tags calls itself `0+unknown`.
         if (0, 0, 0) < numbers(found) < numbers(oldest):
             raise TooOld(
@@ -65,7 +65,8 @@ def require(*libraries: str) -> None:
             )
 
 
-def _version(library: str) -> str:
+def version_of(library: str) -> str:
+    """That of the imported library, or else of the installed one."""
     loaded = getattr(sys.modules.get(_MODULES.get(library, library)), "__version__", None)
     return _installed(library) if loaded is None else str(loaded)
 

@@ -25,9 +25,10 @@ import types
 import weakref
 from typing import TYPE_CHECKING, Any
 
-import cloudpickle.cloudpickle as base
+import cloudpickle
 
 from isthmus_bridge import arrays, lazy_annotations, typing_forms
+from isthmus_bridge.adapters import CLOUDPICKLE
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -44,8 +45,11 @@ _CACHED = type(functools.lru_cache(maxsize=1)(len))
 _FILENAME = 10
 """The index of the file name among the arguments of `types.CodeType`, since Python 3.10."""
 
+# Found now: in a release without it, nothing would call the method that overrides it.
+_function_reduce = CLOUDPICKLE.function_reduce
 
-class Pickler(base.Pickler):  # type: ignore[misc]
+
+class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
     """cloudpickle's pickler with the extensions of this module."""
 
     @functools.cached_property
@@ -87,9 +91,12 @@ class Pickler(base.Pickler):  # type: ignore[misc]
 
     def _function_reduce(self, function: Any) -> Any:
         # cloudpickle 3.0 takes `__mp_main__`, another name of the script, for a module that can be imported.
-        if function.__module__ is None and base._whichmodule(function, function.__name__) == "__mp_main__":
+        if (
+            function.__module__ is None
+            and CLOUDPICKLE.whichmodule(function, function.__name__) == "__mp_main__"
+        ):
             return self._dynamic_function_reduce(function)
-        return super()._function_reduce(function)
+        return _function_reduce(self, function)
 
     def _identify(self, kind: type) -> None:
         """Called before cloudpickle sees a class."""
@@ -106,7 +113,7 @@ class Pickler(base.Pickler):  # type: ignore[misc]
 def is_importable(value: Any) -> bool:
     """Whether another process can find the value by its module and name."""
     module: Any = getattr(value, "__module__", None)
-    if module == "__main__" or module in base._PICKLE_BY_VALUE_MODULES:
+    if module == "__main__" or module in CLOUDPICKLE.PICKLE_BY_VALUE_MODULES:
         return False
     found: Any = sys.modules.get(module)
     name = str(getattr(value, "__qualname__", None) or getattr(value, "__name__", ""))
@@ -137,7 +144,7 @@ def _reduced_partial_method(value: Any) -> Any:
 
 def _reduced_code(value: types.CodeType) -> Any:
     # The newest cloudpickle replaces the file name, so that equal functions of a notebook have equal pickles.
-    make, arguments = base._code_reduce(value)
+    make, arguments = CLOUDPICKLE.code_reduce(value)
     return make, (*arguments[:_FILENAME], value.co_filename, *arguments[_FILENAME + 1 :])
 
 
@@ -206,7 +213,7 @@ _REDUCERS: dict[type, Callable[[Any], Any]] = {
     weakref.WeakValueDictionary: _reduced_weak_mapping,
 }
 
-_CLASS_MAKERS = (base._make_skeleton_class, base._make_skeleton_enum)
+_CLASS_MAKERS = (CLOUDPICKLE.make_skeleton_class, CLOUDPICKLE.make_skeleton_enum)
 
 RESTORERS = (_property, _reference, _set_state)
 """The functions that pickles call. Every release must find them, so pickles name them in `by_value`."""

@@ -15,6 +15,8 @@ import sys
 import threading
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from isthmus_bridge.adapters import DASK, RAY
+
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
@@ -22,6 +24,7 @@ __all__ = [
     "RAY_STUBS",
     "Origin",
     "check_result",
+    "cluster_in_ray",
     "found",
     "given",
     "handle_in_ray",
@@ -56,26 +59,32 @@ def reduced(engine: str, handle: Any) -> tuple[Any, ...]:
 def origin_of(engine: str, handle: Any) -> Origin:
     """Where the value of a future or a reference is."""
     if engine == "dask":
-        return Origin("dask", handle.client._scheduler_identity["id"], repr(handle.key))
+        return Origin("dask", DASK.scheduler_of(handle.client)["id"], repr(handle.key))
     return _origin_in_ray(handle)
+
+
+def cluster_in_ray() -> str:
+    """In a worker of Ray, the identity of its cluster."""
+    return str(RAY.node_of(RAY.worker).cluster_id.hex())
 
 
 def handle_in_ray(origin: Sequence[str]) -> Any:
     """In a worker of Ray, the reference itself."""
     import ray
-    from ray._private import worker
 
-    (key,) = keys({"": origin}, "ray", worker._global_node.cluster_id.hex()).values()
+    (key,) = keys({"": origin}, "ray", cluster_in_ray()).values()
     return ray.cloudpickle.loads(bytes.fromhex(key))
 
 
 def _origin_in_ray(reference: Any) -> Origin:
     import ray
 
+    worker, node = RAY.worker, RAY.place("node_of")[1].lstrip(".")
+    # Raises if this release has no such field.
+    RAY.node_of(worker)
+
     # As a local function, it reaches workers of Ray that lack isthmus.
     def describe(boxed: list[Any]) -> tuple[str, str]:
-        from ray._private import worker
-
         if not worker.global_worker.connected:
             raise TypeError(f"this process is not connected to the Ray that has {boxed[0]!r}")
         # Ray would keep a value for ever if its reference was pickled in the usual way.
@@ -86,7 +95,7 @@ def _origin_in_ray(reference: Any) -> Origin:
         finally:
             context.set_out_of_band_serialization()
             context.get_and_clear_contained_object_refs()
-        return worker._global_node.cluster_id.hex(), data.hex()
+        return getattr(worker, node).cluster_id.hex(), data.hex()
 
     if type(reference).__module__ != RAY_STUBS:
         return Origin("ray", *describe([reference]))

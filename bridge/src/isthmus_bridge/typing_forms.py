@@ -9,7 +9,7 @@ from __future__ import annotations
 import typing
 from typing import Any
 
-import cloudpickle.cloudpickle as base
+from isthmus_bridge.adapters import CLOUDPICKLE
 
 __all__ = ["KINDS", "reduced"]
 
@@ -27,7 +27,7 @@ def _parameter(
     """Create a `TypeVar`, `ParamSpec` or `TypeVarTuple`, or return the existing one with this identity."""
     made = getattr(typing, kind)(name, *constraints, **keywords)
     made.__module__ = module
-    return base._lookup_class_or_track(identity, made)
+    return CLOUDPICKLE.lookup_class_or_track(identity, made)
 
 
 _pending: dict[int, list[Any]] = {}
@@ -78,7 +78,7 @@ def reduced(value: Any) -> Any:
     if getattr(value, "has_default", bool)():
         keywords["default"] = value.__default__
     constraints = getattr(value, "__constraints__", ())
-    identity = base._get_or_create_tracker_id(value)
+    identity = CLOUDPICKLE.get_or_create_tracker_id(value)
     return _parameter, (kind.__name__, value.__name__, module, constraints, keywords, identity)
 
 

@@ -25,6 +25,7 @@ import distributed
 from distributed.diagnostics.plugin import SchedulerPlugin, WorkerPlugin
 
 from isthmus_bridge import references
+from isthmus_bridge.adapters import DASK
 from isthmus_bridge.backends import base, dask_local, dask_port, dask_tls, demands
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.carrying import boot_text, carried
@@ -269,7 +270,7 @@ class DaskBackend(GroupingBackend):
 
     def slots(self) -> int:
         """See `Backend`."""
-        info = self._client._scheduler_identity
+        info = DASK.scheduler_of(self._client)
         return int(info.get("total_threads") or self._threads)
 
     def machines(self) -> list[dict[str, float]]:
@@ -327,7 +328,9 @@ class DaskBackend(GroupingBackend):
         try:
             given = await self._given(client, group)
             if given is not None:
-                buffers = await client._scatter(views, hash=False) if is_large else list(map(bytes, views))
+                buffers = (
+                    await DASK.scatter(client, views, hash=False) if is_large else list(map(bytes, views))
+                )
                 self._submit(group, buffers, given)
         except Exception as error:
             words = f"its arguments did not arrive: {type(error).__name__}: {error}"
@@ -336,7 +339,7 @@ class DaskBackend(GroupingBackend):
     async def _given(self, client: Any, group: Group) -> dict[str, Any] | None:
         """Futures for the references of a group, which Dask replaces by their values. None if one is lost."""
         try:
-            keys = references.keys(group.references, "dask", client._scheduler_identity["id"])
+            keys = references.keys(group.references, "dask", DASK.scheduler_of(client)["id"])
         except LookupError as error:
             self.lacks_argument(group.name, error)
             return None
@@ -407,7 +410,7 @@ class DaskBackend(GroupingBackend):
         """Report why a task has no value."""
         group = self._groups.get(name)
         if future.status == "cancelled":
-            reason = getattr(getattr(future._state, "exception", None), "reason", "")
+            reason = getattr(getattr(DASK.state_of(future), "exception", None), "reason", "")
             if reason == "lost dependencies" and group is not None and group.replies:
                 self.lost_reply(name)
                 return
@@ -452,9 +455,9 @@ class DaskBackend(GroupingBackend):
                 if len(places[name]) == len(group.calls) and group.handle is not None:
                     unwanted.append(group.handle)
             if unwanted:
-                await client._cancel(unwanted)
+                await DASK.cancel(client, unwanted)
             if claimed:
-                await client._run(_ORDER, {name: orders[name] for name in claimed}, on_error="return")
+                await DASK.run(client, _ORDER, {name: orders[name] for name in claimed}, on_error="return")
 
     def kill(self, group: Group) -> None:
         # Dask cannot end a thread, but nobody has to wait for it.

@@ -26,6 +26,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from isthmus_bridge.adapters import RAY
 from isthmus_bridge.backends import base, demands, ray_environments, ray_local, ray_probe
 from isthmus_bridge.backends.base import BackendError, Options
 from isthmus_bridge.backends.carrying import boot_text, carried
@@ -61,14 +62,13 @@ def _imported() -> Any:
     """Import Ray, and undo its changes to this process."""
     hook = sys.excepthook
     import ray
-    from ray._private import auto_init_hook, ray_constants, worker
 
     # Otherwise any call of Ray between two connections starts a cluster, open to the network.
-    auto_init_hook.enable_auto_connect = False
+    RAY.auto_init_hook.enable_auto_connect = False
     if UV_RUN not in os.environ:
-        setattr(ray_constants, UV_RUN, False)
+        setattr(RAY.constants, UV_RUN, False)
     sys.excepthook = hook
-    atexit.unregister(worker.shutdown)
+    atexit.unregister(RAY.worker.shutdown)
     logging.getLogger("ray").setLevel(logging.ERROR)
     return ray
 
@@ -83,12 +83,11 @@ def _summary(error: BaseException) -> str:
 _WORKER_TEXT = """
 def provided(package, origins):
     import ray
-    from ray._private import worker
 
     if install(*package):
         return None
     references = importlib.import_module("isthmus_bridge.references")
-    keys = references.keys(origins, "ray", worker._global_node.cluster_id.hex())
+    keys = references.keys(origins, "ray", references.cluster_in_ray())
     found = [ray.cloudpickle.loads(bytes.fromhex(key)) for key in keys.values()]
     return dict(zip(keys, ray.get(found)))
 
@@ -97,11 +96,10 @@ def run_group(package, signals, begun_seconds, name, prefix, data, origins, repl
     import threading
     import ray
     from ray.exceptions import RayError, RayTaskError
-    from ray.experimental import internal_kv
 
     def ask(name):
         from isthmus_bridge.backends.remote import Order
-        told = internal_kv._internal_kv_get(f"{prefix}order:{name}".encode())
+        told = kv_get(f"{prefix}order:{name}".encode())
         return Order(*map(frozenset, pickle.loads(told))) if told else Order()
 
     try:
@@ -109,7 +107,7 @@ def run_group(package, signals, begun_seconds, name, prefix, data, origins, repl
     except RayError:
         return None
     begun = ("isthmus-begun:" + name).encode()
-    timer = threading.Timer(begun_seconds, internal_kv._internal_kv_put, (begun, b""))
+    timer = threading.Timer(begun_seconds, kv_put, (begun, b""))
     timer.daemon = True
     if begun_seconds:
         timer.start()
@@ -117,7 +115,7 @@ def run_group(package, signals, begun_seconds, name, prefix, data, origins, repl
         timer.run()
     try:
         given = provided(package, origins) if origins else None
-        internal_kv._internal_kv_put(f"{prefix}claim:{name}".encode(), b"")
+        kv_put(f"{prefix}claim:{name}".encode(), b"")
         reply = run(*package, name, (data, list(buffers)), signals, ask, given=given, replies=replies)
     except (LookupError, RayTaskError) as error:
         # An argument is a value of another cluster, or of a task that has failed.
@@ -125,7 +123,7 @@ def run_group(package, signals, begun_seconds, name, prefix, data, origins, repl
         reply = remote.failure(getattr(error, "cause", error))
     finally:
         if timer.finished.is_set():
-            internal_kv._internal_kv_del(begun)
+            kv_del(begun)
         timer.cancel()
     # Return bytes: Ray's client server reads the reply, and could not serialise the buffers of its store
     # again.
@@ -136,6 +134,8 @@ def run_group(package, signals, begun_seconds, name, prefix, data, origins, repl
 def _function() -> Callable[..., Any]:
     # Create it in a module that workers cannot import, so that it is pickled by value.
     space: dict[str, Any] = {"__name__": "__main__"}
+    # It uses these before it has installed this package.
+    space |= {"kv_get": RAY.kv_get, "kv_put": RAY.kv_put, "kv_del": RAY.kv_del}
     exec(boot_text() + _WORKER_TEXT, space)
     return space["run_group"]  # type: ignore[no-any-return]
 
@@ -345,8 +345,6 @@ class RayBackend(GroupingBackend):
             self._control.submit(self._look)
 
     def _look(self) -> None:
-        from ray.experimental.internal_kv import _internal_kv_del, _internal_kv_list
-
         try:
             if time.monotonic() >= self._counted + LOOK_SECONDS:
                 self._counted = time.monotonic()
@@ -357,19 +355,17 @@ class RayBackend(GroupingBackend):
                 self._pin_at = time.monotonic() + ray_environments.PIN_SECONDS / 3
                 ray_environments.pin(self._how["runtime_env"])
             if self.doubtful():
-                for key in _internal_kv_list(f"isthmus-begun:{self._prefix}".encode()):
+                for key in RAY.kv_list(f"isthmus-begun:{self._prefix}".encode()):
                     self.begun(key.decode().partition(":")[2])
-                    _internal_kv_del(key)
+                    RAY.kv_del(key)
         except Exception as error:
             self.disconnected(_summary(error))
         finally:
             self._is_looking = False
 
     def _delete_unused(self, prefixes: list[str]) -> None:
-        from ray.experimental.internal_kv import _internal_kv_del
-
         for prefix in set(prefixes) - set(map(_key_prefix, list(self._groups))):
-            _internal_kv_del(prefix.encode(), del_by_prefix=True)
+            RAY.kv_del(prefix.encode(), del_by_prefix=True)
             self._key_prefixes.pop(prefix, None)
 
     def send(self, group: Group) -> None:
@@ -421,15 +417,13 @@ class RayBackend(GroupingBackend):
         self._control.submit(self._stop_there, group, waiting, running)
 
     def _stop_there(self, group: Group, waiting: list[int], running: list[int]) -> None:
-        from ray.experimental.internal_kv import _internal_kv_exists, _internal_kv_put
-
         if group.name not in self._groups:
             return
         claim, order = (f"{_key_prefix(group.name)}{key}:{group.name}".encode() for key in ("claim", "order"))
         # The worker reads the order when it starts a group and when it is interrupted.
         with contextlib.suppress(Exception):
-            _internal_kv_put(order, pickle.dumps((waiting, running)))
-            if (running or len(waiting) == len(group.calls)) and not _internal_kv_exists(claim):
+            RAY.kv_put(order, pickle.dumps((waiting, running)))
+            if (running or len(waiting) == len(group.calls)) and not RAY.kv_exists(claim):
                 group.is_withdrawn = True
             if running or group.is_withdrawn:
                 self._ray.cancel(group.handle, force=False, recursive=False)

@@ -12,6 +12,7 @@ import uuid
 from pathlib import Path
 from typing import Any
 
+from isthmus_bridge.adapters import RAY
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS
 
@@ -66,8 +67,6 @@ def local_paths(environment: dict[str, Any]) -> list[str]:
 
 def uploaded(environment: dict[str, Any]) -> dict[str, Any]:
     """Upload its local files, as `ray.init` does for a job. Returns the environment with their URIs."""
-    from ray._private.runtime_env.py_modules import upload_py_modules_if_needed
-    from ray._private.runtime_env.working_dir import upload_working_dir_if_needed
     from ray.util.client import ray as client
 
     if not local_paths(environment):
@@ -75,7 +74,7 @@ def uploaded(environment: dict[str, Any]) -> dict[str, Any]:
     client.worker.pin_runtime_env_uri = _pin_uri
     environment = copy.deepcopy(environment)
     with tempfile.TemporaryDirectory() as scratch:
-        for upload in (upload_py_modules_if_needed, upload_working_dir_if_needed):
+        for upload in (RAY.upload_py_modules, RAY.upload_working_dir):
             how: dict[str, Any] = {"scratch_dir": scratch, "logger": logging.getLogger("ray")}
             # Earlier releases always respect the file.
             if "include_gitignore" in inspect.signature(upload).parameters:

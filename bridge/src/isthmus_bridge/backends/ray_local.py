@@ -63,8 +63,8 @@ def confine() -> None:
 def _disable(owner: object, name: str) -> None:
     if not hasattr(owner, name):
         raise RuntimeError(
-            f"this release of Ray has no {name}, so Isthmus cannot keep it on this machine: "
-            "install an earlier one, or start Ray yourself and use ray://HOST:PORT"
+            f"this release of Ray has no {name}, so Isthmus cannot keep it on this machine: install one "
+            f"before {sys.modules['ray'].__version__}, or start Ray yourself and use ray://HOST:PORT"
         )
     setattr(owner, name, lambda *_, **__: None)
 

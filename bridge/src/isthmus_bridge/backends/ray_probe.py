@@ -7,6 +7,7 @@ import os
 from pathlib import Path
 from typing import NamedTuple
 
+from isthmus_bridge.adapters import RAY
 from isthmus_bridge.backends import ray_local
 from isthmus_bridge.backends.base import BackendError
 
@@ -22,15 +23,9 @@ def check_server(address: str) -> None:
     import grpc
     from ray.core.generated import ray_client_pb2, ray_client_pb2_grpc
 
-    try:
-        from ray._private.grpc_utils import init_grpc_channel
-    except ImportError:
-        # Where earlier releases have it.
-        from ray._private.utils import init_grpc_channel
-
     request = ray_client_pb2.ClusterInfoRequest(type=ray_client_pb2.ClusterInfoType.PING)
     try:
-        with init_grpc_channel(address, options=[("grpc.enable_http_proxy", 0)]) as channel:
+        with RAY.init_grpc_channel(address, options=[("grpc.enable_http_proxy", 0)]) as channel:
             ray_client_pb2_grpc.RayletDriverStub(channel).ClusterInfo(request, timeout=PING_SECONDS)
     except grpc.RpcError as error:
         if error.code() == grpc.StatusCode.UNAUTHENTICATED:

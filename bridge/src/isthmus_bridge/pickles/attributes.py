@@ -12,8 +12,7 @@ import types
 import weakref
 from typing import Any, Final
 
-import cloudpickle.cloudpickle as base
-
+from isthmus_bridge.adapters import CLOUDPICKLE
 from isthmus_bridge.namespaces import ABSENT, loading
 from isthmus_bridge.pickles.marks import Same, data_mark, leaf_mark, mark
 
@@ -71,7 +70,7 @@ def _set(owner: Any, values: dict[str, Any]) -> None:
             attributes[name] = value
         elif owner.__bases__ != value:
             type.__setattr__(owner, "__bases__", value)
-    base._class_setstate(owner, (attributes, {}))
+    CLOUDPICKLE.class_setstate(owner, (attributes, {}))
 
 
 def _delete(owner: Any, name: str) -> None:

@@ -18,9 +18,8 @@ from multiprocessing import connection, context, process
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, Final
 
-import cloudpickle.cloudpickle as base
-
 from isthmus_bridge import by_value, sources
+from isthmus_bridge.adapters import CLOUDPICKLE
 from isthmus_bridge.pickles.later import Later
 
 if TYPE_CHECKING:
@@ -95,7 +94,7 @@ def before_fork(functions: Iterable[FunctionType]) -> None:
     for function in functions:
         _entry(function)
         _known[_space_token(function.__globals__).encode()] = function
-    for reference in base._DYNAMIC_CLASS_TRACKER_BY_ID.valuerefs():
+    for reference in CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_BY_ID.valuerefs():
         _entry(reference())
 
 
@@ -197,7 +196,7 @@ def _space(token: str, head: dict[str, Any]) -> dict[str, Any]:
 def _set_state(function: FunctionType, state: tuple[dict[str, Any], dict[str, Any]]) -> None:
     own, slots = state
     new = {name: value for name, value in slots["__globals__"].items() if name not in function.__globals__}
-    base._function_setstate(function, (own, slots | {"__globals__": new}))
+    CLOUDPICKLE.function_setstate(function, (own, slots | {"__globals__": new}))
 
 
 def _find(token: bytes | None, name: str, definition: bytes | None) -> Any:

@@ -11,9 +11,8 @@ import pickle
 import types
 from typing import Any
 
-import cloudpickle.cloudpickle as base
-
 from isthmus_bridge import lazy_annotations, per_process, reducers
+from isthmus_bridge.adapters import CLOUDPICKLE
 
 __all__ = ["Same", "data_mark", "leaf_mark", "mark"]
 
@@ -174,6 +173,6 @@ class _DataMarker(_Marker):
 
     def persistent_id(self, value: Any) -> Any:
         kind = type(value)
-        if kind.__module__ != "builtins" and not base._should_pickle_by_reference(kind):
+        if kind.__module__ != "builtins" and not CLOUDPICKLE.should_pickle_by_reference(kind):
             raise pickle.PicklingError(f"{value!r} may not be complete")
         return super().persistent_id(value)

@@ -13,6 +13,7 @@ from types import FunctionType
 from typing import Any, Final
 
 from isthmus_bridge import sources
+from isthmus_bridge.adapters import CLOUDPICKLE
 from isthmus_bridge.runtime.after_import import after_import
 
 __all__ = ["adapt"]
@@ -41,13 +42,13 @@ A fork server has the variables of the task that first used it. And this package
 @functools.cache
 def adapt() -> None:
     """Call this before the process loads its first function."""
-    after_import("cloudpickle.cloudpickle", _note_functions)
+    after_import(CLOUDPICKLE.place("make_function")[0], _note_functions)
     after_import("multiprocessing.reduction", _extend_pickler)
     after_import("multiprocessing.spawn", _extend_preparation)
 
 
-def _note_functions(cloudpickle: Any) -> None:
-    plain, forget = cloudpickle._make_function, _received.discard
+def _note_functions(_module: Any) -> None:
+    plain, forget = CLOUDPICKLE.make_function, _received.discard
 
     @functools.wraps(plain)
     def make(*args: Any) -> Any:
@@ -55,7 +56,7 @@ def _note_functions(cloudpickle: Any) -> None:
         _received.add(weakref.ref(function, forget))
         return function
 
-    cloudpickle._make_function = make
+    CLOUDPICKLE.replace("make_function", make)
 
 
 def _extend_pickler(reduction: Any) -> None:

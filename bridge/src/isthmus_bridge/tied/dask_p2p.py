@@ -13,6 +13,7 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import shuffle
+from isthmus_bridge.adapters import DASK
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -29,7 +30,7 @@ class _Plugin:
         spec = self._specs[id]
         if hasattr(spec, "column"):
             return shuffle.split(data, spec.column, spec.output_partitions)
-        axes = import_module("distributed.shuffle._rechunk").split_axes(spec.old, spec.new)
+        axes = DASK.split_axes(spec.old, spec.new)
         pieces: dict[Any, list[Any]] = {}
         for splits in itertools.product(*(axis[at] for axis, at in zip(axes, partition_id, strict=True))):
             output, place, slices = zip(*splits, strict=True)
@@ -52,9 +53,8 @@ class _Plugin:
 @contextlib.contextmanager
 def _as_worker(worker: Any) -> Iterator[None]:
     """Let `distributed.get_worker` return this, in this thread."""
-    module = vars(import_module("distributed.worker"))
     with contextlib.ExitStack() as stack:
-        if variable := module.get("_worker_cvar"):
+        if variable := DASK.worker_variable_of(import_module("distributed.worker"), None):
             stack.callback(variable.reset, variable.set(worker))
         else:
             set_state = import_module("distributed.utils").set_thread_state

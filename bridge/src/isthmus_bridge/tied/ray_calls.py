@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import os
-import sys
 from functools import partial
 from typing import Any
+
+from isthmus_bridge.adapters import RAY
 
 __all__ = ["Body", "call_method"]
 
@@ -18,7 +19,7 @@ class Body(partial):  # type: ignore[type-arg]
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         """Call it. Outside of Ray, its first use of Ray would start a cluster that is open to the network."""
-        hook: Any = sys.modules.get("ray._private.auto_init_hook")
+        hook = RAY.if_imported("auto_init_hook")
         if hook is None:
             os.environ["RAY_ENABLE_AUTO_CONNECT"] = "0"
         else:

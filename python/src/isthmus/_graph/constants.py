@@ -7,13 +7,13 @@ is put, and its future takes its place in the calls. Unpickling a call undoes th
 from __future__ import annotations
 
 import copy
-import sys
 import types
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from operator import is_
 from typing import Any, Final
 
+from isthmus_bridge.adapters import DASK
 from isthmus_bridge.graphs import Call
 from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.pickles.pickling import MAIN
@@ -39,7 +39,7 @@ class Constants:
     ) -> None:
         """`nodes` has each key with its content, in the order in which they will be submitted."""
         self._client, self._put = client, put
-        self._dask: Any = sys.modules.get("dask._task_spec")
+        self._dask: Any = DASK.if_imported("task_spec")
         self._references: tuple[type, ...] = (Dependency, PickledByName)
         if self._dask is not None:
             self._references += (self._dask.TaskRef, self._dask.Alias)

@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from functools import cached_property
 from typing import Any, Final
 
+from isthmus_bridge.adapters import DASK
+
 from .._base import limits
 from ..options import TaskOptions
 
@@ -82,6 +84,6 @@ def _layers(graph: Any) -> list[Any]:
         return list(graph.layers.values())
     if "HLGExpr" in kinds:
         return _layers(graph.hlg)
-    if "_HLGExprSequence" in kinds:
+    if DASK.place("HLGExprSequence")[1] in kinds:
         return [layer for one in graph.operands for layer in _layers(one)]
     return _layers(graph.dask) if kinds & {"Array", "Bag", "Delayed", "Item"} else []

@@ -10,9 +10,9 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Mapping
-from types import ModuleType
 from typing import Any, Final, NamedTuple
 
+from isthmus_bridge.adapters import DASK
 from isthmus_bridge.graphs import Call, container, identity, run_node
 
 #: Types of keys in the older notation.
@@ -33,7 +33,7 @@ class Graph:
 
     def __init__(self, nodes: Mapping[Any, Any]) -> None:
         self._nodes = nodes
-        self._dask: Any = _task_spec()
+        self._dask: Any = DASK.if_imported("task_spec")
 
     def __contains__(self, key: object) -> bool:
         return key in self._nodes
@@ -148,11 +148,6 @@ class Graph:
         if isinstance(value, self._dask.TaskRef):
             return values[value.key]
         return value
-
-
-def _task_spec() -> ModuleType | None:
-    """Dask's module of graph nodes, if it has been imported."""
-    return sys.modules.get("dask._task_spec")
 
 
 def _same(one: object, other: object) -> bool:

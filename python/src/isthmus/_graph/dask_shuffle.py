@@ -13,12 +13,12 @@ from __future__ import annotations
 
 import math
 import secrets
-import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
 from isthmus_bridge import shuffle
+from isthmus_bridge.adapters import DASK
 
 from .._base import limits
 from .._task import TaskFunction
@@ -27,21 +27,21 @@ from .._task import TaskFunction
 _FRAME_STORE: Final = "zpartd-"
 _STORES: Final = (_FRAME_STORE, "partd-")
 #: Its arguments are a data frame, the column with the output partitions, the wanted ones, and the store.
-_FRAME_WRITER: Final = ("dask.dataframe.dask_expr._shuffle", "DiskShuffle._shuffle_group")
+_FRAME_WRITER: Final = DASK.place("shuffle_group")
 _WRITERS: Final = {("dask.bag.core", "partition"), _FRAME_WRITER}
 #: In both functions, the second argument is the output partition and the last one is the barrier.
 _READERS: Final = {("dask.bag.core", "collect"), ("dask.dataframe.shuffle", "collect")}
 #: The readers of the peer-to-peer shuffle, each with the place of the output partition among its arguments.
 _PEER_READERS: Final = {
-    ("distributed.shuffle._shuffle", "shuffle_unpack"): 1,
-    ("distributed.shuffle._rechunk", "rechunk_unpack"): 1,
-    ("distributed.shuffle._merge", "merge_unpack"): 2,
+    DASK.place("shuffle_unpack"): 1,
+    DASK.place("rechunk_unpack"): 1,
+    DASK.place("merge_unpack"): 2,
 }
 
 
 def barriers(nodes: Mapping[Any, Any]) -> dict[Any, Any]:
     """Those of the peer-to-peer shuffle, which Dask chooses while a `distributed.Client` is open."""
-    kind = getattr(sys.modules.get("distributed.shuffle._core"), "P2PBarrierTask", None)
+    kind = DASK.if_imported("P2PBarrierTask")
     return {} if kind is None else {key: node for key, node in nodes.items() if type(node) is kind}
 
 
@@ -49,7 +49,7 @@ def without_peers(nodes: Mapping[Any, Any], wanted: list[Any]) -> Mapping[Any, A
     """A graph with the same values for `wanted` whose shuffles do not need the workers of Dask."""
     if not barriers(nodes):
         return nodes
-    dask: Any = sys.modules["dask._task_spec"]
+    dask: Any = DASK.task_spec
     graph = _needed(dask, dask.convert_legacy_graph(nodes), wanted)
     _Rewriter(dask, graph).replace_peers()
     return _needed(dask, graph, wanted)
@@ -60,7 +60,7 @@ def without_files(nodes: Mapping[Any, Any], wanted: list[Any], fuses: bool = Tru
 
     Raises `ValueError` if it has such a shuffle in an unknown form.
     """
-    dask: Any = sys.modules.get("dask._task_spec")
+    dask: Any = DASK.if_imported("task_spec")
     stores = {key for key in nodes if type(key) is tuple and len(key) == 1 and _is_store(key[0])}
     if dask is None or not stores:
         return nodes
@@ -250,7 +250,7 @@ class _Rewriter:
         """The node and its arguments at any depth, also those of the nodes that Dask has fused into it."""
         yield node
         if isinstance(node, self._dask.Task):
-            fused = node.args[0].values() if node.func is self._dask._execute_subgraph else ()
+            fused = node.args[0].values() if node.func is DASK.execute_subgraph else ()
             for part in (*fused, *node.args, *node.kwargs.values()):
                 yield from self._parts(part)
 

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from isthmus_bridge import oldest
+from isthmus_bridge.adapters import DASK
 from isthmus_bridge.graphs import identity, value_of
 
 from .._engine.engine import Engine
@@ -31,11 +32,12 @@ class Source:
     """A graph, a collection or an expression. `keywords` are those of Dask's `compute`."""
 
     def __init__(self, graph: Any, wanted: list[Any], keywords: Mapping[str, Any]) -> None:
-        if hasattr(graph, "__dask_graph__") or type(graph).__module__.startswith("dask"):
+        is_of_dask = hasattr(graph, "__dask_graph__") or type(graph).__module__.startswith("dask")
+        if is_of_dask:
             oldest.require("dask")
         self.annotations = Annotations(graph, keywords)
         self._is_collection = hasattr(graph, "__dask_graph__")
-        self._dask: Any = sys.modules.get("dask._task_spec")
+        self._dask: Any = DASK.task_spec if is_of_dask else DASK.if_imported("task_spec")
         self._wanted = wanted
         #: The futures of Dask that the graph uses, by their keys.
         self._held: dict[Any, Any] = {}
@@ -43,8 +45,7 @@ class Source:
 
     def _with_futures(self, nodes: Mapping[Any, Any]) -> Mapping[Any, Any]:
         """Add a node for each future. Of many, Dask's optimizers have left only the key."""
-        kind = getattr(sys.modules.get("distributed.client"), "Client", None)
-        clients = [one for one in list(vars(kind)["_instances"]) if one.futures] if kind else []
+        clients = [one for one in list(DASK.if_imported("clients") or ()) if one.futures]
         if not clients:
             return nodes
         dask, make = self._dask, sys.modules["distributed.client"].Future

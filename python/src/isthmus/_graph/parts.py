@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from importlib import import_module
 from typing import Any, Final, Literal
 
+from isthmus_bridge.adapters import DASK
 from isthmus_bridge.graphs import KeptPart, identity, value_of
 
 from .._base import limits
@@ -55,7 +56,7 @@ class Part(KeptPart):
 
     def node(self, key: Any) -> Any:
         """The node that stands for it in a graph."""
-        return import_module("dask._task_spec").Task(key, value_of, self)
+        return DASK.task_spec.Task(key, value_of, self)
 
     def future_in(self, engine: Engine) -> Future[Any] | None:
         """Its future, if it belongs to this session."""

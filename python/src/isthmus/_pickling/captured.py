@@ -24,9 +24,8 @@ from enum import Enum
 from operator import attrgetter, is_
 from typing import Any, Final
 
-import cloudpickle.cloudpickle as base
-
 from isthmus_bridge import lazy_annotations as lazy
+from isthmus_bridge.adapters import CLOUDPICKLE
 from isthmus_bridge.by_value import has_usual_state, is_importable
 
 from .._base import limits
@@ -245,7 +244,7 @@ class _Walk:
 
     def _function(self, function: types.FunctionType) -> None:
         watch = self.watch
-        if base._should_pickle_by_reference(function) and function is not watch.function:
+        if CLOUDPICKLE.should_pickle_by_reference(function) and function is not watch.function:
             return
         if lazy.is_annotate(function):
             self._annotate(function)
@@ -275,7 +274,7 @@ class _Walk:
             self._all(contents, is_kept=is_library)
         space = function.__globals__
         _, names = self.names.setdefault(id(space), (space, {}))
-        for name in (*_HEAD, *base._extract_code_globals(function.__code__)):
+        for name in (*_HEAD, *CLOUDPICKLE.extract_code_globals(function.__code__)):
             if name not in names:
                 names[name] = space.get(name, MISSING)
                 if names[name] is not MISSING:
@@ -304,7 +303,7 @@ class _Walk:
         self._all(lazy.evaluated(annotate).values(), is_kept=True)
 
     def _class(self, kind: Any) -> None:
-        if kind in base._BUILTIN_TYPE_NAMES or base._should_pickle_by_reference(kind):
+        if kind in CLOUDPICKLE.BUILTIN_TYPE_NAMES or CLOUDPICKLE.should_pickle_by_reference(kind):
             return
         own = kind.__dict__
         if own.get(lazy.OF_CLASSES) is not None:
@@ -351,7 +350,7 @@ class _Walk:
 
     def _is_module_or_method(self, value: Any) -> bool:
         if isinstance(value, types.ModuleType):
-            if not base._should_pickle_by_reference(value):
+            if not CLOUDPICKLE.should_pickle_by_reference(value):
                 self.watch.is_blind = True
             if hasattr(value, "__path__"):
                 # Submodules that the code names are imported in the executor if they are imported here.

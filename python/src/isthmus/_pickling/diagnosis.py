@@ -8,8 +8,7 @@ import types
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-import cloudpickle.cloudpickle as base
-
+from isthmus_bridge.adapters import CLOUDPICKLE
 from isthmus_bridge.chunks import run_chunk
 from isthmus_bridge.graphs import Listing
 
@@ -142,7 +141,7 @@ def _of_function(function: Any) -> Iterator[Part]:
             yield f"the variable {name!r} that {called} uses", value
     for value in (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()):
         yield f"a default of {called}", value
-    for name in base._extract_code_globals(function.__code__):
+    for name in CLOUDPICKLE.extract_code_globals(function.__code__):
         value = function.__globals__.get(name)
         if value is not function:
             yield f"the global {name!r} that {called} uses", value

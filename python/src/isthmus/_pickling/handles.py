@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any, Final
 
 from isthmus_bridge import arrays
+from isthmus_bridge.adapters import RAY
 
 from ..errors import IsthmusError
 from .packing import PROTOCOL, is_packing
@@ -33,7 +34,7 @@ _CLASSES: Final = (
     ("ray.util.client.common", "ClientActorHandle", "ray", False),
     ("ray.util.client.common", "ClientRemoteMethod", "ray", False),
     # Each remote class has a type of its own, but all contain this.
-    ("ray.actor", "_ActorClassMetadata", "ray", False),
+    (*RAY.place("ActorClassMetadata"), "ray", False),
     ("ray.remote_function", "RemoteFunction", "ray", False),
 )
 

@@ -15,9 +15,8 @@ import types
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple, Protocol
 
-import cloudpickle
-
 from isthmus_bridge import arrays, by_value, mapped, sources
+from isthmus_bridge.adapters import CLOUDPICKLE
 from isthmus_bridge.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.graphs import Listing
 from isthmus_bridge.pickles.bundles import bundled
@@ -103,7 +102,7 @@ class _Pickling(threading.local):
 
 
 #: Modules whose functions the user wants to send by value (`cloudpickle.register_pickle_by_value`).
-registered: Final[set[str]] = cloudpickle.cloudpickle._PICKLE_BY_VALUE_MODULES
+registered: Final[set[str]] = CLOUDPICKLE.PICKLE_BY_VALUE_MODULES
 
 #: Proxies of this module need the authentication key of this process in the executor.
 _MANAGERS: Final = "multiprocessing.managers"

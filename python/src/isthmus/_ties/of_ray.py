@@ -8,6 +8,7 @@ import math
 from dataclasses import replace
 from typing import Any, Final
 
+from isthmus_bridge.adapters import RAY
 from isthmus_bridge.tied.ray_calls import Body, call_method
 
 from .._base.function_names import function_name
@@ -31,7 +32,7 @@ def task(
 ) -> tuple[Any, TaskOptions]:
     """See `functions.resolved`. Where it cannot go to Ray, its options hold on the workers of Isthmus."""
     remote, given = _opened(remote, "func_cls")
-    body = Body(vars(remote)["_function"], *args, **kwargs)
+    body = Body(RAY.function_of(remote), *args, **kwargs)
     if given.get("num_gpus") and given.get("max_calls") == 1:
         # Ray has added it.
         del given["max_calls"]
@@ -90,12 +91,12 @@ def actor(
 
 def _opened(remote: Any, variable: str) -> tuple[Any, dict[str, Any]]:
     """The remote function or class, and the options that it was given."""
-    given = vars(remote).get("_default_options")
+    given = RAY.options_of(remote, None)
     if given is None:
         # The result of `.options(...)` has both only in its closure.
         inside = inspect.getclosurevars(remote.remote).nonlocals
         remote = inside[variable]
-        given = vars(remote)["_default_options"] | inside["updated_options"]
+        given = RAY.options_of(remote) | inside["updated_options"]
     return remote, {
         name: one for name, one in given.items() if one is not None and one != _DEFAULTS.get(name)
     }

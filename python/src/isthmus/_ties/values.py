@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
+from isthmus_bridge.adapters import RAY
 from isthmus_bridge.graphs import identity
 
 from .._base import limits
@@ -82,7 +83,7 @@ class Tie:
             return self._value(name, handle)
         kind = type(handle).__name__
         if kind == "ClientRemoteMethod":
-            return getattr, (vars(handle)["_actor_handle"], vars(handle)["_method_name"])
+            return getattr, (RAY.actor_of(handle), RAY.method_name_of(handle))
         if kind == "ClientActorHandle":
             return self._in_ray(handle, "the call contains {!r}", "call the actor from this program")
         if why := self._tie(name):
