@@ -2,28 +2,25 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import Any, TypeVar
 
 from .._base import limits
 from .call import Items
 from .deliveries import Deliveries, Holder
 from .message import Message
 from .prefetch import RoundTrip, fitting, growth
-from .steps import Steps, catch_up, deadline_of, finish, is_cancellation, left_until, run, run_async
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
+from .reading import Reading
+from .steps import Steps, catch_up, deadline_of, finish, is_cancellation, left_until
 
 T = TypeVar("T")
 
 
-class Consumer(Generic[T]):
+class Consumer(Reading[Message[T]]):
     """The messages of a queue, for `for` and `async for`; see `Queue.consume`."""
 
-    _stream: Deliveries | None = None
+    _stream: Deliveries | None
 
     def __init__(
         self, prepare: Callable[[int], tuple[Deliveries, Holder]], prefetch: int | None, timeout: float | None
@@ -33,72 +30,15 @@ class Consumer(Generic[T]):
         self._is_adaptive = prefetch is None
         self._prefetch = prefetch or 1
         self._timeout = timeout
-        self._is_closed = False
         self._holder: Any = None
-        #: How many messages may be taken before the credit needs another look.
-        self._easy = 0
         #: The messages taken since the pace was last measured, and when that was, without the waits.
         self._taken = 0
         self._since = 0.0
         self._round_trip = RoundTrip()
 
-    def __iter__(self) -> Self:
-        return self
-
-    def __next__(self) -> Message[T]:
-        message = self._at_hand() or run(self._next())
-        if message is None:
-            raise StopIteration
-        return message
-
-    def __aiter__(self) -> Self:
-        return self
-
-    async def __anext__(self) -> Message[T]:
-        message = self._at_hand()
-        if message is None:
-            # Messages may always be there, and other coroutines must run too.
-            await asyncio.sleep(0)
-            message = await run_async(self._next())
-        if message is None:
-            raise StopAsyncIteration
-        return message
-
-    def close(self) -> None:
-        """End the iteration, and give back the messages that it has not shown. Any thread may call this."""
-        run(self._close())
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
-
-    async def aclose(self) -> None:
-        """Like `close`, without blocking the event loop."""
-        await self.__aexit__()
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        await run_async(self._close())
-
-    def __del__(self) -> None:
-        if self._stream is not None:
-            self._stream.calls.give_up(self._stream)
-
-    def _close(self) -> Steps[None]:
-        self._is_closed, self._easy, stream = True, 0, self._stream
-        if stream is not None:
-            stream.calls.give_up(stream)
-            yield from catch_up(stream.calls)
-
     def _at_hand(self) -> Message[T] | None:
         stream = self._stream
-        if self._easy <= 0 or stream is None or stream.is_unwanted or stream.calls.error is not None:
-            return None
-        if not stream.items:
+        if stream is None or stream.is_unwanted or stream.calls.error is not None or not stream.items:
             return None
         self._easy -= 1
         self._taken += 1

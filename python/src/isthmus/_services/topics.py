@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Iterable
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
+from typing import Any, Final, Generic, Literal, TypeVar
 
 from .._base import limits
 from .._base.interrupts import raise_if_from_handler
@@ -19,11 +18,9 @@ from .calls import Calls
 from .codec import Codec, decode
 from .confirmation import Confirmation
 from .handle import packed
+from .reading import Reading
 from .sending import Sender, confirmed
-from .steps import Steps, catch_up, checked_timeout, deadline_of, left_until, run, run_async
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
+from .steps import Steps, checked_timeout, deadline_of, left_until
 
 T = TypeVar("T")
 
@@ -50,8 +47,11 @@ class _Published(Stream):
             self.calls.demand(self, self.limit)
 
 
-class Subscription(Generic[T]):
+class Subscription(Reading[T]):
     """The values that are published to a topic, for `for` and `async for`; see `Topic.subscribe`."""
+
+    _none = _NONE
+    _stream: _Published
 
     def __init__(self, client: Owner, name: str, stream: _Published, timeout: float | None) -> None:
         self._stream = stream
@@ -59,63 +59,8 @@ class Subscription(Generic[T]):
         self._client = client
         self._name = name
         self._timeout = timeout
-        self._is_closed = False
-        #: How many values may be taken before the credit needs another look.
-        self._easy = 0
         #: The messages up to the last value that were dropped because it was slow, or could not be decoded.
         self.missed: int = 0
-
-    def __iter__(self) -> Self:
-        return self
-
-    def __next__(self) -> T:
-        value = self._at_hand() if self._easy > 0 else _NONE
-        if value is _NONE and (value := run(self._next())) is _NONE:
-            raise StopIteration
-        return value
-
-    def __aiter__(self) -> Self:
-        return self
-
-    async def __anext__(self) -> T:
-        value = self._at_hand() if self._easy > 0 else _NONE
-        if value is _NONE:
-            # Values may always be there, and other coroutines must run too.
-            await asyncio.sleep(0)
-            value = await run_async(self._next())
-        if value is _NONE:
-            raise StopAsyncIteration
-        return value
-
-    def close(self) -> None:
-        """End the subscription. Any thread may call this."""
-        run(self._close())
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
-
-    async def aclose(self) -> None:
-        """Like `close`, without blocking the event loop."""
-        await self.__aexit__()
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        await run_async(self._close())
-
-    def __del__(self) -> None:
-        stream = getattr(self, "_stream", None)
-        if stream is not None:
-            stream.calls.give_up(stream)
-
-    def _close(self) -> Steps[None]:
-        self._is_closed, self._easy = True, 0
-        self._stream.calls.give_up(self._stream)
-        yield from catch_up(self._stream.calls)
 
     def _at_hand(self) -> T:
         items = self._stream.items
