@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import neutral_arrays
 from isthmus_bridge._limits import INLINE_BYTES_MAX, NEUTRAL_DEPTH_MAX
+from isthmus_bridge.base_error import type_name
 from isthmus_bridge.neutral_arrays import VIEW_BYTES_MIN, NeutralArray
 from isthmus_bridge.values import neutral_runs, neutral_scalars, neutral_tags
 from isthmus_bridge.values.neutral_reader import (
@@ -315,7 +316,7 @@ class _Packer:
         if plain is neutral_tags.UNKNOWN:
             from isthmus_bridge.values.neutral_advice import advice
 
-            raise self.error(f"{_name(value)} has no neutral form: {advice(value)}")
+            raise self.error(f"{type_name(value)} has no neutral form: {advice(value)}")
         if type(plain) is not neutral_tags.Labelled:
             self.write(plain, depth)
         elif self.labels and neutral_tags.are_labels_on():
@@ -351,8 +352,3 @@ class _Packer:
         self.out.append(kind)
         self.out += head
         self.buffer(data)
-
-
-def _name(value: object) -> str:
-    kind = type(value)
-    return kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"

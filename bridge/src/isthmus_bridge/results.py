@@ -6,6 +6,7 @@ from types import AsyncGeneratorType, GeneratorType
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import neutral
+from isthmus_bridge.base_error import type_name
 from isthmus_bridge.calls import NEUTRAL, PICKLE, RAW, FromSwift
 from isthmus_bridge.chunks import FailedChunk
 from isthmus_bridge.errors import Failure, describe
@@ -92,7 +93,7 @@ def value_parts(value: Any, codec: int, function: Any, *, in_pieces: bool = Fals
     except Exception as error:
         wanted = {NEUTRAL: "be written as a neutral value", RAW: "be taken as bytes"}.get(codec, "be pickled")
         raise NotSerializableError(
-            f"{_name(function)} returned {_type_name(value)}, which cannot {wanted}: "
+            f"{_name(function)} returned {type_name(value)}, which cannot {wanted}: "
             f"{type(error).__name__}: {error}{_STREAM_ADVICE if type(value) in _GENERATORS else ''}"
         ) from error
     _check(memoryview(data).nbytes + sum(memoryview(buffer).nbytes for buffer in buffers), function)
@@ -141,8 +142,3 @@ def _name(function: Any) -> str:
     if isinstance(function, FromSwift):
         function = function.func
     return str(getattr(function, "__qualname__", None) or getattr(function, "__name__", None) or function)
-
-
-def _type_name(value: Any) -> str:
-    kind = type(value)
-    return kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"

@@ -41,7 +41,6 @@ from .options import TaskOptions
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
-    from ._link.outage import Timeout
     from .options import Options
 
 P = ParamSpec("P")
@@ -163,8 +162,7 @@ class Client(View, Executor):  # type: ignore[misc]
         _arguments.check_arguments(address, slots, python, swift, backends, initializer, keys, dashboard)
         _arguments.check_autoscale(autoscale, address, max_workers)
         check_host(on, address, python, max_workers)
-        timeout, lease = cast("Timeout", in_seconds(reconnect_timeout)), in_seconds(lease)
-        _arguments.check_times(timeout, lease)
+        timeout, lease = _arguments.checked_times(reconnect_timeout, lease)
         _arguments.check_durability(durability, address)
         _arguments.check_renewal(renew_session, address)
         check_text("the name of a client", str(name))

@@ -11,7 +11,7 @@ from typing import Any, Final, Literal, NamedTuple, TypedDict, get_args
 
 from . import _requirements as requirements
 from ._base import limits
-from ._base.durations import Duration, in_seconds
+from ._base.durations import Duration, checked_seconds, in_seconds
 from ._protocol.wire import FieldValue
 from ._protocol.wire_fields import check_text
 from .errors import LimitExceeded
@@ -303,19 +303,13 @@ def _checked_cache(cache: object, backend: str | None) -> bool | str:
 
 
 def _checked_ttl(value: float | None) -> float | None:
-    if isinstance(value, bool) or not isinstance(value, (int, float, type(None))):
-        raise TypeError(f"cache_ttl is a number of seconds or a timedelta, not {value!r}")
-    if value is not None and not value > 0:
+    if value is not None and not checked_seconds("cache_ttl", value) > 0:
         raise ValueError(f"cache_ttl is above 0, not {value!r}; cache_refresh=True always computes again")
     return value
 
 
 def _check_seconds(name: str, value: float | None) -> None:
-    if value is None:
-        return
-    if isinstance(value, bool) or not isinstance(value, (int, float)):
-        raise TypeError(f"{name} is a number of seconds or a timedelta, not {value!r}")
-    if not 0 <= value * 1000 <= _MILLISECONDS_MAX:
+    if value is not None and not 0 <= checked_seconds(name, value) * 1000 <= _MILLISECONDS_MAX:
         raise ValueError(f"{name} is between 0 and {_MILLISECONDS_MAX // 1000} seconds, not {value!r}")
 
 

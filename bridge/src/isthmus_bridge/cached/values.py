@@ -22,7 +22,7 @@ from isthmus_bridge import arrays, per_process
 from isthmus_bridge._limits import KEY_PARTS_DEPTH_MAX, SORTING_STEPS_MAX
 from isthmus_bridge.cached import tables
 
-from ..base_error import IsthmusError
+from ..base_error import IsthmusError, type_name
 
 __all__ = ["LEAVES", "Hasher", "Parts", "UnhashableError", "encoded", "unnamed"]
 
@@ -192,9 +192,7 @@ def _check_depth(depth: int) -> None:
 
 
 def _refusal(labels: list[str], value: Any, error: Exception) -> UnhashableError:
-    kind = type(value)
-    name = kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"
-    what = "a part of the code" if value is None else f"a value of the type {name}"
+    what = "a part of the code" if value is None else f"a value of the type {type_name(value)}"
     named = [label for label in labels if label]
     place = " in ".join(reversed(named[:2] + named[2:][-3:])) or "the function"
     return UnhashableError(

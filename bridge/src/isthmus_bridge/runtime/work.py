@@ -25,5 +25,4 @@ SHUTDOWN = -1
 # Modes of a call.
 ASYNCIO = 2
 THREAD_HOST = 3
-ASYNCIO_HOST = 4
 ACTOR_HOST = 5

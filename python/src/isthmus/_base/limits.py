@@ -37,7 +37,6 @@ FIELDS_MAX: Final = 256
 FIELD_NAME_BYTES_MAX: Final = 64
 FIELD_VALUE_BYTES_MAX: Final = 64 << 10
 MESSAGE_PARTS_MAX: Final = 1 << 20
-FUNCTIONS_PER_SESSION_MAX: Final = 16_384
 OPTION_SETS_PER_SESSION_MAX: Final = 4_096
 
 #: The highest priority. Priorities are strict, so a few levels are enough.

@@ -14,6 +14,7 @@ import cloudpickle
 from isthmus_bridge import oldest
 
 from .._base import limits
+from .._base.durations import checked_seconds
 from .._engine.subtasks import current_attempt
 from .._link.outage import Timeout
 from .._transport.addresses import split
@@ -96,18 +97,17 @@ def _check_dashboard(is_wanted: object, address: str | None) -> None:
         raise TypeError(f"dashboard is for an embedded cluster: give the scheduler at {address} --dashboard")
 
 
-def check_times(timeout: Timeout, lease: float | None) -> None:
-    """Raise `TypeError` or `ValueError` unless both are possible."""
-    reconnect_timeout: Any = None if timeout == "auto" else timeout
-    for name, value in (("reconnect_timeout", reconnect_timeout), ("lease", lease)):
-        if value is not None and (isinstance(value, bool) or not isinstance(value, (int, float))):
-            raise TypeError(f"{name} is a number of seconds or a timedelta, not {value!r}")
-    if reconnect_timeout is not None and not reconnect_timeout > 0:
+def checked_times(timeout: object, lease: object) -> tuple[Timeout, float | None]:
+    """`reconnect_timeout` and `lease` in seconds. Raises `TypeError` or `ValueError`."""
+    seconds = None if timeout in (None, "auto") else checked_seconds("reconnect_timeout", timeout)
+    lease = None if lease is None else checked_seconds("lease", lease)
+    if seconds is not None and not seconds > 0:
         raise ValueError("reconnect_timeout must be greater than 0, or None to wait for ever")
     if lease is not None and not limits.LEASE_SECONDS_MIN <= lease <= limits.LEASE_SECONDS_MAX:
         raise ValueError(
             f"lease must be between {limits.LEASE_SECONDS_MIN:g} and {limits.LEASE_SECONDS_MAX:.0f} seconds"
         )
+    return "auto" if timeout == "auto" else seconds, lease
 
 
 def check_renewal(renew_session: object, address: str | None) -> None:

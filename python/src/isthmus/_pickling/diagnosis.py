@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 from isthmus_bridge.adapters import CLOUDPICKLE
+from isthmus_bridge.base_error import type_name
 from isthmus_bridge.chunks import run_chunk
 from isthmus_bridge.graphs import Listing
 
@@ -52,7 +53,7 @@ def _blamed(client: PickleOwner, error: BaseException, parts: Iterator[Part]) ->
             break
         found = deeper
         parts = _of_function(found[1])
-    where = f" [{found[0]}: {_type_name(found[1])}]" if found is not None else ""
+    where = f" [{found[0]}: {type_name(found[1])}]" if found is not None else ""
     return wrapped(error, f"{error}{where}")
 
 
@@ -96,7 +97,7 @@ def too_large_part(
         largest = max(sizes)
         found = parts[sizes.index(largest)]
         parts = list(_of_function(found[1]))
-    return f" Most of it is {found[0]}: {_type_name(found[1])}, {largest} bytes." if found is not None else ""
+    return f" Most of it is {found[0]}: {type_name(found[1])}, {largest} bytes." if found is not None else ""
 
 
 def too_large_calls(
@@ -149,8 +150,3 @@ def _of_function(function: Any) -> Iterator[Part]:
 
 def _called(function: Any) -> str:
     return getattr(function, "__qualname__", None) or repr(function)
-
-
-def _type_name(value: Any) -> str:
-    kind = type(value)
-    return kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"

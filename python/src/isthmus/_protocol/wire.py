@@ -99,7 +99,6 @@ _U64_PAIR = Struct("<QQ")
 FRAME_HEADER_BYTES: Final = _FRAME.size
 RECORD_HEADER_BYTES: Final = _RECORD.size
 PART_HAS_CPU: Final = 0x100
-OUTCOME_HEAD_BYTES: Final = _OUTCOME_HEAD.size
 
 #: An outcome with one inline part and no detail, from the header of its record to the length of its payload:
 #: type, attachments, body length, sequence, status and reason, choice, parts, detail length, kind of the

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import timedelta
 from functools import lru_cache
 from typing import Any, ClassVar, Final, TypeVar
 
@@ -11,6 +10,7 @@ from isthmus_bridge import neutral
 
 from .. import _current
 from .._base import limits
+from .._base.durations import checked_seconds
 from .._engine.engine import Engine
 from .._owner import Owner, engine_of
 from .._protocol import service_records as records
@@ -83,12 +83,9 @@ def check_many(values: object) -> None:
         )
 
 
-def microseconds(name: str, seconds: object) -> int:
+def microseconds(name: str, duration: object) -> int:
     """A duration for the protocol. Raises `TypeError` and `ValueError`."""
-    if isinstance(seconds, timedelta):
-        seconds = seconds.total_seconds()
-    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
-        raise TypeError(f"{name} is a number of seconds or a timedelta, not {seconds!r}")
+    seconds = checked_seconds(name, duration)
     if not 0 <= seconds <= limits.DELAY_SECONDS_MAX:
         raise ValueError(f"{name} is between 0 and {limits.DELAY_SECONDS_MAX} seconds, not {seconds!r}")
     return round(seconds * 1e6)

@@ -10,10 +10,10 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Generator
-from datetime import timedelta
 from typing import Any, TypeAlias, TypeVar
 
 from .._base import limits
+from .._base.durations import in_seconds
 from ..errors import ServiceError
 from .call import Call, Reply, wait_async
 from .calls import Calls
@@ -60,8 +60,7 @@ def checked_timeout(timeout: object) -> float | None:
     """A timeout in seconds, or None. Raises `TypeError` and `ValueError`."""
     if timeout is None:
         return None
-    if isinstance(timeout, timedelta):
-        timeout = timeout.total_seconds()
+    timeout = in_seconds(timeout)
     if isinstance(timeout, bool) or not isinstance(timeout, (int, float)):
         raise TypeError(f"timeout is a number of seconds, a timedelta or None, not {timeout!r}")
     if not timeout >= 0:
