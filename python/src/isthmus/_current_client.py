@@ -1,4 +1,4 @@
-"""The public functions for the current client, including the client of a running task."""
+"""Finds the client where none is named: for programs, for a running task, and for `graph` and `viz`."""
 
 from __future__ import annotations
 
@@ -18,6 +18,9 @@ _ADDRESS: Final = "ISTHMUS_SCHEDULER"
 _task_clients: Final[list[Client]] = _current.task_clients
 #: Tasks in threads of one executor have to share one client.
 _connecting: Final = threading.RLock()
+#: The client of the cluster that `resolve` has started for a program without one. It ends with the program.
+_for_libraries: Final[list[Client]] = []
+_starting: Final = threading.Lock()
 
 
 def get_client() -> Client:
@@ -45,6 +48,31 @@ def dask_get(dsk: Any, keys: Any, **kwargs: Any) -> Any:
     See `Client.get`. Raises `ClusterError` if no client is current; see `get_client`.
     """
     return get_client().get(dsk, keys, **kwargs)
+
+
+def has_client(client: Client | None) -> bool:
+    """Whether the program has given `graph` or `viz` a client, or has one open."""
+    return client is not None or bool(_current.open_clients())
+
+
+def resolve(client: Client | None) -> Client:
+    """`client`, or else the current client, or else that of one embedded cluster for the whole program."""
+    if client is not None:
+        if not isinstance(client, Client):
+            raise TypeError(f"client is an isthmus.Client or None, not {client!r}")
+        return client
+    try:
+        return get_client()
+    except ClusterError:
+        # Another cluster would hide that the choice is ambiguous, or that a task cannot reach its own.
+        if _current.open_clients() or get_task() is not None:
+            raise
+    with _starting:
+        if not _for_libraries or not _for_libraries[0].is_open:
+            _for_libraries[:] = [Client()]
+            # A client that the program opens later must be the only open one.
+            _current.withdraw(_for_libraries[0])
+        return _for_libraries[0]
 
 
 def _client_of_task() -> Client | None:

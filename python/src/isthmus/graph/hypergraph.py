@@ -15,10 +15,10 @@ from numpy.typing import NDArray
 
 from isthmus_bridge.files.names import shown, text_of
 
+from .._current_client import resolve
 from .._places.finding import locate, write
 from ..client import Client
 from . import _checks as checks
-from ._clients import resolve
 from ._files.assembly import check_repeats
 from ._files.layout import Options
 from ._files.loading import stopping

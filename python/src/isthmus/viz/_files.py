@@ -7,9 +7,8 @@ from typing import TYPE_CHECKING
 
 from isthmus_bridge.files.listing import files_of
 
-from .. import _current
+from .._current_client import has_client, resolve
 from .._places.finding import Source, locate
-from ..graph._clients import resolve
 from ._counting import stopping, view_of
 from ._parquet import pieces_of
 from ._pieces import Columns, Piece
@@ -20,7 +19,7 @@ if TYPE_CHECKING:
 
 def sources_of(names: Sequence[str], client: Client | None) -> dict[str, Source]:
     """Without a client, the files can only be here."""
-    if client is None and not _current.open_clients():
+    if not has_client(client):
         return {name: Source(name, files_of(name)) for name in names}
     return locate(resolve(client), "viz.read", names)
 

@@ -14,9 +14,8 @@ from numpy.typing import NDArray
 
 from isthmus_bridge.files.names import text_of
 
-from .. import _current
+from .._current_client import has_client, resolve
 from ..future import Future
-from ..graph._clients import resolve
 from ..graph._kernels import library
 from . import _limits as limits
 from . import _tables as tables
@@ -109,10 +108,9 @@ def _needs_cluster(pieces: Sequence[Piece], client: Client | None) -> bool:
     if any(isinstance(piece.source, Future) for piece in pieces):
         return True
     in_files: int = sum(piece.source.size for piece in pieces if piece.is_file)
-    has_client = client is not None or bool(_current.open_clients())
     if not library.is_installed():
-        return has_client
-    return in_files > (0 if has_client else limits.LOCAL_FILE_ROWS_MAX)
+        return has_client(client)
+    return in_files > (0 if has_client(client) else limits.LOCAL_FILE_ROWS_MAX)
 
 
 def _surveyed(pieces: list[Piece], client: Client) -> list[Survey]:

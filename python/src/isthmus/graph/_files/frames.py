@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ..._current_client import resolve
 from .._attributes import attach
-from .._clients import resolve
 from .._notes import Note, announced
 from .._tasks.stored import view_for
 from ..graph import Graph

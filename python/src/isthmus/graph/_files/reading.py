@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
+from ..._current_client import resolve
 from .._attributes import attach
-from .._clients import resolve
 from .._data import GraphData
 from .._kernels.library import RepeatedEdge
 from .._notes import announced

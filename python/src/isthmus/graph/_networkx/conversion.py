@@ -12,9 +12,9 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
+from ..._current_client import resolve
 from ...client import Client
 from .. import _checks
-from .._clients import resolve
 from .._data import Floats
 from .._ids import column
 from .._kernels.building import Repeats

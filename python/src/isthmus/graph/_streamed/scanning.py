@@ -8,7 +8,7 @@ import itertools
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
-from .._clients import resolve
+from ..._current_client import resolve
 from .._data import Span
 from .._files.assembly import repeat_notes, stored_ids, with_ids
 from .._files.columns import Wanted, listed
