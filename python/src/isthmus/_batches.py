@@ -10,7 +10,6 @@ from functools import partial
 from typing import Any, TypeVar
 
 from ._base import limits
-from ._engine.engine import Engine
 from ._link.option_sets import DEFAULTS
 from ._protocol import wire
 from ._protocol.wire_fields import check_text
@@ -52,10 +51,10 @@ def check_name(name: object) -> None:
     check_text("the name of a batch", name)
 
 
-def listed(engine: Engine, submitter: Submitter) -> list[Batch]:
+def listed(submitter: Submitter) -> list[Batch]:
     """See `Client.batches`."""
     by_name: dict[str, list[dict[str, Any]]] = {}
-    for session in _ask(engine, submitter, wire.LIST_BATCHES, "")["sessions"]:
+    for session in _ask(submitter, wire.LIST_BATCHES, "")["sessions"]:
         by_name.setdefault(session["name"], []).append(session)
     return [_summed(sessions) for sessions in by_name.values()]
 
@@ -76,10 +75,10 @@ def _summed(sessions: list[dict[str, Any]]) -> Batch:
     )
 
 
-def attach(engine: Engine, submitter: Submitter, name: str) -> list[Future[Any]]:
+def attach(submitter: Submitter, name: str) -> list[Future[Any]]:
     """See `Client.attach`."""
-    ledger, futures = engine.ledger, []
-    sessions = _describe(engine, submitter, name)
+    ledger, futures = submitter.engine.ledger, []
+    sessions = _describe(submitter, name)
     ledger.leaves_tasks = True
     for session in sessions:
         for first, count in session["tasks"]:
@@ -91,39 +90,37 @@ def attach(engine: Engine, submitter: Submitter, name: str) -> list[Future[Any]]
     return futures
 
 
-def forget(engine: Engine, submitter: Submitter, name: str) -> None:
+def forget(submitter: Submitter, name: str) -> None:
     """See `Client.forget`."""
     # The answer to the request itself may be empty because it was repeated after a restart.
-    _describe(engine, submitter, name)
-    _ask(engine, submitter, wire.FORGET_BATCH, name)
+    _describe(submitter, name)
+    _ask(submitter, wire.FORGET_BATCH, name)
 
 
-def _describe(engine: Engine, submitter: Submitter, name: str) -> list[dict[str, Any]]:
+def _describe(submitter: Submitter, name: str) -> list[dict[str, Any]]:
     check_name(name)
-    answer = _ask(engine, submitter, wire.DESCRIBE_BATCH, name)
+    answer = _ask(submitter, wire.DESCRIBE_BATCH, name)
     sessions: list[dict[str, Any]] = answer["sessions"]
     if sessions:
         return sessions
     raise UnknownBatch(
         f"the scheduler keeps no batch {name!r}. It may have been forgotten, or dropped after "
-        f"--results-retention or --results-expiry. Known batches: {_known(engine, submitter, answer)}"
+        f"--results-retention or --results-expiry. Known batches: {_known(submitter, answer)}"
     )
 
 
-def _known(engine: Engine, submitter: Submitter, answer: dict[str, Any]) -> str:
+def _known(submitter: Submitter, answer: dict[str, Any]) -> str:
     if answer.get("batches", 0) > limits.BATCHES_SEARCHED_MAX:
         return f"{answer['batches']} (`client.batches()`)"
-    names = [repr(batch.name) for batch in reversed(listed(engine, submitter))]
+    names = [repr(batch.name) for batch in reversed(listed(submitter))]
     known = ", ".join(names[: limits.BATCH_NAMES_SHOWN_MAX]) or "none"
     if len(names) > limits.BATCH_NAMES_SHOWN_MAX:
         known += f" and {len(names) - limits.BATCH_NAMES_SHOWN_MAX} more (`client.batches()`)"
     return known
 
 
-def _ask(engine: Engine, submitter: Submitter, verb: int, name: str) -> dict[str, Any]:
-    answer: dict[str, Any] = questions.ask(
-        engine, submitter, partial(wire.batches, verb=verb, name=name), None
-    )
+def _ask(submitter: Submitter, verb: int, name: str) -> dict[str, Any]:
+    answer: dict[str, Any] = questions.ask(submitter, partial(wire.batches, verb=verb, name=name), None)
     if answer.get("error"):
         raise ClusterError(answer["error"])
     return answer

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields
 
-from ._engine.engine import Engine
 from ._protocol import wire
 from ._requests import questions
 from ._submitter import Submitter
@@ -60,9 +59,9 @@ def _size(count: int) -> str:
     return f"{count} B"
 
 
-def ask(engine: Engine, submitter: Submitter, timeout: float | None = None) -> list[StoreMemory]:
+def ask(submitter: Submitter, timeout: float | None = None) -> list[StoreMemory]:
     """See `Client.memory`. Raises `ClusterError` if there is no answer within `timeout` seconds."""
-    report = questions.ask(engine, submitter, wire.memory, timeout)
+    report = questions.ask(submitter, wire.memory, timeout)
     try:
         # Keys that a later scheduler has added are ignored.
         names = [field.name for field in fields(StoreMemory)]

@@ -12,7 +12,7 @@ from .options import TaskOptions
 class Connected(Protocol):
     """See `Connection`."""
 
-    def session(self) -> tuple[Engine, Submitter]:
+    def session(self) -> Submitter:
         """The session of this process."""
 
 
@@ -32,14 +32,14 @@ class AnyView(Owner, Protocol):
     def _root(self) -> Any: ...
 
 
-def session_of(owner: Owner) -> tuple[Engine, Submitter]:
+def session_of(owner: Owner) -> Submitter:
     """The session of a client in this process."""
     return owner._connection.session()
 
 
 def engine_of(owner: Owner) -> Engine:
     """The engine of that session."""
-    return owner._connection.session()[0]
+    return owner._connection.session().engine
 
 
 def client_and_options(view: AnyView) -> tuple[Any, TaskOptions]:

@@ -55,7 +55,7 @@ _system: Final = vars(sys)
 #: The size of a submit record without its inline arguments.
 _HEAD: Final = wire.RECORD_HEADER_BYTES + BODY_BYTES
 #: Makes the `CachedCalls` of a submitter. A higher layer adds it, because they use services.
-makes_cached_calls: Final[list[Callable[[Engine, Submitter], Any]]] = []
+makes_cached_calls: Final[list[Callable[[Submitter], Any]]] = []
 
 
 class StaleNumber(Exception):
@@ -63,15 +63,15 @@ class StaleNumber(Exception):
 
 
 class Submitter:
-    """Converts calls to tasks of one session."""
+    """Converts calls to tasks of one session. Whatever has it reaches the rest through `engine`."""
 
     __slots__ = (
-        "_by_name", "_cached", "_engine", "_known", "_ledger", "_listings", "_merged", "_outbox",
-        "_outbox_lock", "_registered", "_running", "_snapshot", "_table", "_values", "initializer",
+        "_by_name", "_cached", "_known", "_ledger", "_listings", "_merged", "_outbox", "_outbox_lock",
+        "_registered", "_running", "_snapshot", "_table", "_values", "engine", "initializer",
     )  # fmt: skip
 
     def __init__(self, engine: Engine) -> None:
-        self._engine = engine
+        self.engine = engine
         self._ledger = engine.ledger
         self._outbox = engine.outbox
         self._outbox_lock = engine.ledger.outbox_lock
@@ -95,7 +95,7 @@ class Submitter:
     def cached(self) -> Any:
         """The object that submits calls with the option `cache`; see `_cached_tasks.calls`."""
         if self._cached is None:
-            self._cached = makes_cached_calls[0](self._engine, self)
+            self._cached = makes_cached_calls[0](self)
         return self._cached
 
     def submit(  # noqa: PLR0912, PLR0915 - what runs for each task, in one piece
@@ -116,7 +116,7 @@ class Submitter:
                 return self.submit_swift(function, args, kwargs, options)
             else:
                 number, options = self._number(function, options)
-        engine = self._engine
+        engine = self.engine
         future: Future[T] | None = None
         try:
             try:
@@ -204,13 +204,13 @@ class Submitter:
         raise_if_from_handler(error)
         # After a stale number, another thread has found that the function changed, so the call contains it.
         if isinstance(error, (StaleNumber, HandleError)):
-            return submit_tied(self._engine, self, (function, args, kwargs), options)
+            return submit_tied(self, (function, args, kwargs), options)
         if isinstance(error, LimitExceeded):
-            most = too_large_part(self._engine, function, args, kwargs) if error.size else ""
+            most = too_large_part(self.engine, function, args, kwargs) if error.size else ""
             raise LimitExceeded(f"{error}{most}", error.size) from None
         if is_out_of_stack(error):
             raise RecursionError("maximum recursion depth exceeded while a call was submitted") from error
-        return self.failed(not_serializable(self._engine, error, function, args, kwargs))
+        return self.failed(not_serializable(self.engine, error, function, args, kwargs))
 
     def _number(self, function: Callable[..., Any], options: OptionSet) -> tuple[int, OptionSet]:
         """The number of a function and its options, with a name for listings. 0: the call must contain it."""
@@ -266,7 +266,7 @@ class Submitter:
         future: Future[Any] | None = None
         try:
             if not ledger.credit.allows(size, ledger.sequence):
-                self._engine.wait_for_credit(size, late)
+                self.engine.wait_for_credit(size, late)
             data = self._snapshot(arguments.data)
             upload = (data, *arguments.buffers) if count > ledger.uploads.above else ()
             attachments: list[wire.Bytes]
@@ -279,7 +279,7 @@ class Submitter:
                 ledger.cells.note(ledger.sequence)
             with self._outbox_lock:
                 self._check(number, late)
-                future = Future(self._engine, size)
+                future = Future(self.engine, size)
                 parent = self._parent()
                 while not future.sequence:
                     sequence = ledger.sequence + 1
@@ -308,15 +308,15 @@ class Submitter:
                         ledger.credit.bytes_submitted += size
                 if attachments or outbox.size >= limits.FRAME_BYTES:
                     outbox.close_frame()
-            self._engine.send_gathered(is_first)
+            self.engine.send_gathered(is_first)
         except BaseException as error:
-            self._engine.cancelling.submit_interrupted(future, error)
+            self.engine.cancelling.submit_interrupted(future, error)
             raise
         return future
 
     def _parent(self) -> tuple[int, int] | None:
         """Session and sequence number of the running task, if this code runs in one."""
-        blocked = self._engine.blocked
+        blocked = self.engine.blocked
         return None if blocked is None else blocked.subtasks.parent()
 
     def importable_number(self, function: Callable[..., Any]) -> int:
@@ -359,7 +359,7 @@ class Submitter:
             args = (tuple(map(columns.packed, args)),)
         try:
             join = b"".join if self._snapshot is bytes else joined
-            packed = neutral_arguments(self._engine, args, kwargs, join)
+            packed = neutral_arguments(self.engine, args, kwargs, join)
         except neutral.NeutralError as error:
             message = f"{error} [in the arguments of {function!r}]"
             return self.failed(wrapped(error, message), late)
@@ -369,14 +369,14 @@ class Submitter:
     def define_value(self, value: Any) -> int:
         """Define a callable with the values that it captures at this moment, and return its number."""
         try:
-            packed = pack(self._engine, value)
+            packed = pack(self.engine, value)
             if packed.size > limits.PAYLOAD_BYTES_MAX:
                 raise LimitExceeded(too_large(packed.size), packed.size)
         except LimitExceeded as error:
-            raise LimitExceeded(f"{error}{too_large_part(self._engine, value, (), {})}", error.size) from None
+            raise LimitExceeded(f"{error}{too_large_part(self.engine, value, (), {})}", error.size) from None
         except Exception as error:
             raise_if_from_handler(error)
-            raise not_serializable(self._engine, error, value, (), {}) from pickling_error(error)
+            raise not_serializable(self.engine, error, value, (), {}) from pickling_error(error)
         if packed.dependencies:
             raise TypeError("a mapped function cannot contain a future: pass the future as an argument")
         return self._define_packed(packed)
@@ -461,13 +461,13 @@ class Submitter:
             if isinstance(initializer, _command.Command):
                 raise TypeError("a command is no initializer: submit it, or call it from a function")
             number = swift_number(self._outbox, initializer)
-            given = neutral_arguments(self._engine, initargs, {})
+            given = neutral_arguments(self.engine, initargs, {})
             if given.dependencies:
                 raise TypeError("an initializer runs before all tasks, so a future cannot be its argument")
             payload, attachments = wire.payload(wire.NEUTRAL, given.data, ())
         else:
             number, self.initializer = self.define_value(initializer), (initializer, initargs)
-            packed = pack(self._engine, (initargs, {}))
+            packed = pack(self.engine, (initargs, {}))
             payload, attachments = wire.payload(wire.PICKLE, packed.data, packed.buffers)
         with self._outbox_lock:
             self._outbox.add(wire.setup(number, payload, len(attachments)), attachments)
@@ -476,7 +476,7 @@ class Submitter:
         """A failed future, for a call that could not be submitted."""
         if self._ledger.refusal is not None and not late:
             raise self.refusal()
-        return failed(self._engine, error)
+        return failed(self.engine, error)
 
     def refusal(self) -> BaseException:
         """The reason why nothing can be submitted.

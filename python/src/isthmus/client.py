@@ -278,7 +278,7 @@ class Client(View, Executor):  # type: ignore[misc]
         Waits for the scheduler's answer. Raises `RuntimeError` after `shutdown`, and the reason if the
         session is lost.
         """
-        return _memory.ask(*self._connection.session())
+        return _memory.ask(self._connection.session())
 
     @property
     def durability(self) -> Durability:
@@ -292,7 +292,7 @@ class Client(View, Executor):  # type: ignore[misc]
         future; a detached client also raises `TaskRefused` here. A `map` submits its calls bit by bit. Raises
         `TimeoutError` after `timeout` seconds, and the reason if the session is lost.
         """
-        _questions.flush(*self._connection.session(), in_seconds(timeout))
+        _questions.flush(self._connection.session(), in_seconds(timeout))
 
     def detached(self, name: str | None = None, *, discard_results: bool = False) -> Client:
         """A new client of the same cluster, whose tasks outlive it. `attach(name)` finds them later.
@@ -319,18 +319,18 @@ class Client(View, Executor):  # type: ignore[misc]
         They can be arguments of other tasks. `cancel` reaches the task in the batch, but Ctrl-C does not.
         Raises `UnknownBatch`.
         """
-        return _batches.attach(*self._connection.session(), name)
+        return _batches.attach(self._connection.session(), name)
 
     def batches(self) -> list[_batches.Batch]:
         """The batches that the scheduler keeps, oldest first."""
-        return _batches.listed(*self._connection.session())
+        return _batches.listed(self._connection.session())
 
     def forget(self, name: str) -> None:
         """Drop a batch with its results and its unfinished tasks.
 
         Raises `UnknownBatch`, and `ClusterError` while a client with this name is connected.
         """
-        _batches.forget(*self._connection.session(), name)
+        _batches.forget(self._connection.session(), name)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Accept no more tasks, and end the session (and an embedded cluster) when all tasks have ended.

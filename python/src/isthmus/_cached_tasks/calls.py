@@ -23,7 +23,6 @@ from .. import _current
 from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._command import Command
-from .._engine.engine import Engine
 from .._link.option_sets import DEFAULTS, OptionSet
 from .._methods import services
 from .._outcomes import OnHit
@@ -42,16 +41,16 @@ from .groups import group_of
 class _Session:
     """Reaches the services of one session without keeping its client alive."""
 
-    def __init__(self, engine: Engine, submitter: Submitter) -> None:
-        self._parts = engine, submitter
+    def __init__(self, submitter: Submitter) -> None:
+        self._submitter = submitter
 
     @property
     def _connection(self) -> _Session:
         return self
 
-    def session(self) -> tuple[Engine, Submitter]:
+    def session(self) -> Submitter:
         """A forked child gets another submitter, and with it another object of this class."""
-        return self._parts
+        return self._submitter
 
 
 class _Known:
@@ -76,8 +75,8 @@ class _Known:
 class CachedCalls:
     """The cached calls of one session."""
 
-    def __init__(self, engine: Engine, submitter: Submitter) -> None:
-        self._engine = engine
+    def __init__(self, submitter: Submitter) -> None:
+        self._engine = submitter.engine
         self._submitter = submitter
         self._known: dict[tuple[int, OptionSet], _Known] = {}
         self._registered = frozenset(registered)
@@ -199,7 +198,7 @@ class CachedCalls:
 
     def _client(self) -> Owner:
         own = (client for client in _current.task_clients if engine_of(client) is self._engine)
-        return next(own, None) or _Session(self._engine, self._submitter)
+        return next(own, None) or _Session(self._submitter)
 
     def _open(self) -> bytes:
         client = self._client()

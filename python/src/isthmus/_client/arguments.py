@@ -49,7 +49,10 @@ def check_arguments(
 ) -> None:
     """Raise `TypeError` or `ValueError` unless these fit together."""
     oldest.require("cloudpickle")
-    _check_dashboard(dashboard, address)
+    if not isinstance(dashboard, bool):
+        raise TypeError(f"dashboard is True or False, not {dashboard!r}")
+    if dashboard and address is not None:
+        raise TypeError(f"dashboard is for an embedded cluster: give the scheduler at {address} --dashboard")
     if slots is not None and (isinstance(slots, bool) or not isinstance(slots, int)):
         raise TypeError(f"slots is a whole number, not {slots!r}")
     if slots is not None and slots < 0:
@@ -87,14 +90,6 @@ def check_autoscale(size: object, address: str | None, max_workers: int | None) 
         raise TypeError(
             f"autoscale is for an embedded cluster: at {address} it is an option of `isthmus scheduler`"
         )
-
-
-def _check_dashboard(is_wanted: object, address: str | None) -> None:
-    """Raise `TypeError` unless it is False, or True for an embedded cluster."""
-    if not isinstance(is_wanted, bool):
-        raise TypeError(f"dashboard is True or False, not {is_wanted!r}")
-    if is_wanted and address is not None:
-        raise TypeError(f"dashboard is for an embedded cluster: give the scheduler at {address} --dashboard")
 
 
 def checked_times(timeout: object, lease: object) -> tuple[Timeout, float | None]:

@@ -49,8 +49,8 @@ class Settings(NamedTuple):
 class Connection:
     """Owns the session and an embedded cluster. Both end when no reference to this is left.
 
-    `engine` and `submitter` may be those of the parent process, or of a lost session. That is enough to look
-    at tasks and to end them. New work asks `session`.
+    `submitter` may be that of the parent process, or of a lost session. That is enough to look at tasks and
+    to end them. New work asks `session`.
     """
 
     def __init__(
@@ -60,30 +60,31 @@ class Connection:
         self.settings, self.cluster, self._folder = settings, cluster, folder
         _send_main_by_value()
         try:
-            engine, submitter = self._new_session(shipment)
+            submitter = self._new_session(shipment)
         except BaseException:
             if cluster is not None:
                 cluster.stop()
             raise
         if cluster is not None:
+            engine = submitter.engine
             engine.watch_process(cluster.descriptor, cluster.say_why_it_ended)
             engine.link.quote_log = cluster.quoted_log
             engine.when_closed(cluster.stop)
             engine.shares_files = cluster.shares_files
-        self._start(engine, submitter, shipment)
+        self._start(submitter, shipment)
 
-    def session(self) -> tuple[Engine, Submitter]:
+    def session(self) -> Submitter:
         """The session for new work. One that is lost, or is the parent's, is replaced if that is possible."""
-        if self.engine.needs_successor:
+        if self.submitter.engine.needs_successor:
             with process_events.leaving:
-                if self.engine.needs_successor and self.is_open:
-                    self._renew(self.engine)
-        return self.engine, self.submitter
+                if self.submitter.engine.needs_successor and self.is_open:
+                    self._renew(self.submitter.engine)
+        return self.submitter
 
     @property
     def is_open(self) -> bool:
         """Whether it accepts tasks."""
-        engine = self.engine
+        engine = self.submitter.engine
         if engine.needs_successor:
             # An embedded cluster would end under a forked child whenever its parent is done.
             return not engine.is_shut and self.cluster is None
@@ -96,7 +97,8 @@ class Connection:
 
     def restart_executors(self) -> None:
         """See `Client.restart_executors`."""
-        engine, submitter = self.session()
+        submitter = self.session()
+        engine = submitter.engine
         if engine.ledger.refusal is not None:
             raise submitter.refusal()
         self.shipment.restart(engine)
@@ -105,13 +107,13 @@ class Connection:
 
     def cancel_all(self, *, running: bool) -> None:
         """Cancel all tasks and stop reading the iterables of maps. Actors go on."""
-        engine = self.engine
+        engine = self.submitter.engine
         for feed in list(engine.feeds):
             feed.give_up()
         engine.cancelling.cancel_all(engine.hosts.without(list(engine.table)), running)
 
-    def _new_session(self, shipment: Shipment) -> tuple[Engine, Submitter]:
-        """The parts of a session that is not connected yet."""
+    def _new_session(self, shipment: Shipment) -> Submitter:
+        """A session that is not connected yet."""
         given = self.settings
         address, keys = given.address, given.keys
         hello: dict[str, Any] = {}
@@ -145,19 +147,19 @@ class Connection:
 
             _with_packages.add(engine)
             submitter.initializer += (digest(shipment.packages),)
-        return engine, submitter
+        return submitter
 
     def _renew(self, old: Engine) -> None:
         shipment = self.shipment.for_new_session()
-        engine, submitter = self._new_session(shipment)
+        submitter = self._new_session(shipment)
         self._folder = None
         if not old.is_inherited:
-            _take_over(engine, old)
+            _take_over(submitter.engine, old)
             self._abandon()
-        self._start(engine, submitter, shipment)
+        self._start(submitter, shipment)
 
-    def _start(self, engine: Engine, submitter: Submitter, shipment: Shipment) -> None:
-        self.shipment = shipment
+    def _start(self, submitter: Submitter, shipment: Shipment) -> None:
+        self.shipment, engine = shipment, submitter.engine
         # These warn if tasks would not see what the program sees.
         if self._folder is not None and not shipment.has_working_dir:
             engine.outbox.folder = FolderWatch(self._folder, engine.later)
@@ -171,8 +173,8 @@ class Connection:
             from .._services import packages
 
             packages.follow(engine)
-        # The engine comes last, because other threads look at it without the lock.
-        self.submitter, self.engine = submitter, engine
+        # This comes last, because other threads look at it without the lock.
+        self.submitter = submitter
 
 
 def _take_over(engine: Engine, lost: Engine) -> None:
@@ -202,10 +204,10 @@ def _survey(engine: Engine, worker: int) -> Any:
     return found | {"packages": {}} if found and engine in _with_packages else found
 
 
-def _cached_calls(engine: Engine, submitter: Submitter) -> Any:
+def _cached_calls(submitter: Submitter) -> Any:
     from .._cached_tasks.calls import CachedCalls
 
-    return CachedCalls(engine, submitter)
+    return CachedCalls(submitter)
 
 
 surveyors.append(_survey)

@@ -80,7 +80,7 @@ class View(Calls):
 
     @property
     def _engine(self) -> Engine:
-        return self._connection.engine
+        return self._connection.submitter.engine
 
     @property
     def _slots(self) -> int | None:
@@ -109,21 +109,18 @@ class View(Calls):
             exceed a limit, `RuntimeError` after `shutdown`, and the reason if the cluster has ended. If
             `submit` is interrupted, the task is cancelled, because the caller did not receive its future.
             """
-            connection, options = self._connection, self._option_set
+            submitter, options = self._connection.submitter, self._option_set
             if self._is_plain and type(fn) in ORDINARY:
-                submitter = connection.submitter
                 # Unlike a check, this costs the other calls nothing.
                 try:
                     return submitter.submit(fn, args, kwargs, options)
                 except ClusterError:
-                    # Another thread may have replaced the session already.
-                    if not connection.engine.needs_successor and connection.submitter is submitter:
+                    if not submitter.engine.needs_successor:
                         raise
-            if connection.engine.ledger.has_failed:
-                connection.session()
-            submitter = connection.submitter
+            if submitter.engine.ledger.has_failed:
+                submitter = self._connection.session()
             if type(fn) not in ORDINARY and find(fn):
-                fn, given = resolved(connection.engine, fn, self._task_options)
+                fn, given = resolved(submitter.engine, fn, self._task_options)
                 options = option_set(given)
             if type(fn) is TaskFunction or type(fn) is TaskMethod:
                 return submitter.submit_task(fn, args, kwargs, options)
@@ -145,7 +142,7 @@ class View(Calls):
             x)`, then `await future`.
             """
             await _turn.pause()
-            engine = self._connection.engine
+            engine = self._connection.submitter.engine
             ledger, size = engine.ledger, limits.COUNTED_PAYLOAD_BYTES_MAX
             if not engine.is_inherited and ledger.credit.allows(size, ledger.sequence):
                 return self.submit(fn, *args, **kwargs)
@@ -179,18 +176,16 @@ class View(Calls):
 
             A detached client submits all calls at once, each as a task of its own, and cancels none.
             """
-            engine, submitter = self._connection.session()
+            submitter = self._connection.session()
             timeout = in_seconds(timeout)
             if chunksize is None and self._connection.shipment.max_tasks:
                 # Executors count tasks, so each call is one, as in a process pool.
                 chunksize = 1
-            if engine.ledger.detached:
+            if submitter.engine.ledger.detached:
                 results = map_calls(partial(self.submit, fn), iterables, timeout, buffersize)
             else:
-                results = map_chunks(
-                    self, engine, submitter, self._task_options, self._slots,
-                    fn, iterables, timeout, chunksize, buffersize,
-                )  # fmt: skip
+                how = timeout, chunksize, buffersize
+                results = map_chunks(self, submitter, self._task_options, self._slots, fn, iterables, *how)
             return shown(results, iterables, progress, fn) if progress else results
 
     def map_async(
@@ -207,7 +202,7 @@ class View(Calls):
         futures or the option `result` asks for another codec: then a task makes it. The option `replicas`
         says how many copies of a large value are kept. Blocks and fails like `submit`.
         """
-        return put(*self._connection.session(), value, self._option_set)
+        return put(self._connection.session(), value, self._option_set)
 
     def put_argument(self, value: object, /) -> Any:
         """Like `put`, for a function or an object that uses classes of a script or notebook.
@@ -215,7 +210,7 @@ class View(Calls):
         A value of `put` does not change a class that an executor knows. This one brings its classes, and the
         globals of their methods, as they are now. The result is only good as an argument of Python tasks.
         """
-        return put_argument(self._connection.session()[0], self.put, value)
+        return put_argument(self._connection.session().engine, self.put, value)
 
     def get(self, graph: Mapping[Any, Any] | Any, keys: Any, *, callbacks: Any = None, **how: Any) -> Any:
         """Compute a graph on the cluster, with each node as a task, and return the values of `keys`.
@@ -233,7 +228,7 @@ class View(Calls):
         as `dask_get`. It calls Dask's callbacks, either the given ones or the active ones. Of the arguments
         that Dask passes on from `compute`, those that are annotations, such as `retries`, apply to each node.
         """
-        return compute(*self._connection.session(), self._task_options, graph, keys, callbacks, how)
+        return compute(self._connection.session(), self._task_options, graph, keys, callbacks, how)
 
     @overload
     def compute(self, nodes: Node[T], **options: Unpack[Options]) -> Future[T]: ...
@@ -254,7 +249,7 @@ class View(Calls):
         example `backend="dask"`. They apply to each task and have precedence over those of its function.
         """
         asked = self._task_options.changed(options, "compute")
-        return start(*self._connection.session(), asked, nodes)
+        return start(self._connection.session(), asked, nodes)
 
     @overload
     def stream(self, fn: SwiftFunction, /, *args: Any, **kwargs: Any) -> Stream[Any]: ...
@@ -287,7 +282,7 @@ class View(Calls):
         """
         asked = self._task_options
         options = fn.merged_options(asked) if isinstance(fn, TaskFunction) else asked
-        count: int = self._connection.session()[1].cached().clear(fn, options)
+        count: int = self._connection.session().cached().clear(fn, options)
         return count
 
     actor = _actors.actor

@@ -11,7 +11,6 @@ from isthmus_bridge import oldest
 from isthmus_bridge.adapters import DASK
 from isthmus_bridge.graphs import identity, value_of
 
-from .._engine.engine import Engine
 from .._pickling import handles
 from .._pickling.packing import PROTOCOL
 from .._submitter import Submitter
@@ -69,15 +68,13 @@ class Source:
         self.annotations.keys = nodes.keys()
         return nodes
 
-    def submit_whole(
-        self, engine: Engine, submitter: Submitter, options: TaskOptions, form: str
-    ) -> Future[Any] | None:
+    def submit_whole(self, submitter: Submitter, options: TaskOptions, form: str) -> Future[Any] | None:
         """If the graph can go to Dask whole, and asks for it, the future of `dask_graphs.compute`."""
         is_tied = self._held or self.annotations.of_cluster
         if not self._is_collection or not (is_tied or options.backend == "dask") or submitter.initializer:
             return None
         given = {name for name, value in vars(options).items() if value is not None}
-        if given - _OF_WHOLE or obstacle(engine, "dask", options):
+        if given - _OF_WHOLE or obstacle(submitter.engine, "dask", options):
             return None
         dask = self._dask
         nodes = dask.cull(dask.convert_legacy_graph(self._nodes), set(self._wanted))

@@ -46,13 +46,13 @@ def as_futures() -> Iterator[None]:
 class Part(KeptPart):
     """A value in the cluster. The future of a quiet task never gets its value, so another task reads it."""
 
-    __slots__ = ("_engine", "_future", "_is_quiet", "_submitter")
+    __slots__ = ("_future", "_is_quiet", "_submitter")
 
-    def __init__(self, engine: Engine, submitter: Submitter, future: Future[Any], *, is_quiet: bool) -> None:
-        self._engine, self._submitter, self._future, self._is_quiet = engine, submitter, future, is_quiet
+    def __init__(self, submitter: Submitter, future: Future[Any], *, is_quiet: bool) -> None:
+        self._submitter, self._future, self._is_quiet = submitter, future, is_quiet
         if is_quiet and future.sequence:
             # It counts as passed on, so the end of the client does not fetch it.
-            future.sequence_in(engine)
+            future.sequence_in(submitter.engine)
 
     def node(self, key: Any) -> Any:
         """The node that stands for it in a graph."""
@@ -60,11 +60,11 @@ class Part(KeptPart):
 
     def future_in(self, engine: Engine) -> Future[Any] | None:
         """Its future, if it belongs to this session."""
-        return self._future if engine is self._engine else None
+        return self._future if engine is self._submitter.engine else None
 
     def fetch(self) -> Any:
         """See `KeptPart`."""
-        if self._is_quiet and self._engine.is_shut:
+        if self._is_quiet and self._submitter.engine.is_shut:
             raise ClusterError(
                 "the parts of this collection were freed when the client that persisted it was shut down: "
                 "compute what you need before that"
@@ -75,7 +75,7 @@ class Part(KeptPart):
 
     def __reduce__(self) -> tuple[Any, ...]:
         # Not every pickle may contain futures, and a result of Dask's own `persist` has to work in all.
-        is_future = is_packing_for(self._engine) and (self._is_quiet or _thread.submits_graph)
+        is_future = is_packing_for(self._submitter.engine) and (self._is_quiet or _thread.submits_graph)
         return identity, (self._future if is_future else self.fetch(),)
 
     def __deepcopy__(self, _: object) -> Part:

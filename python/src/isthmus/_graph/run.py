@@ -21,7 +21,6 @@ from isthmus_bridge.graphs import Call, container, evaluate, identity, taken, va
 
 from .._base import limits
 from .._base.function_names import node_name
-from .._engine.engine import Engine
 from .._engine.waiting import Condition
 from .._ledger import is_unfetched
 from .._link.option_sets import OptionSet, with_name
@@ -98,10 +97,8 @@ class Plan:
 class Run:
     """One computation of a graph."""
 
-    def __init__(
-        self, engine: Engine, submitter: Submitter, options: TaskOptions, raises: bool = True
-    ) -> None:
-        self._engine = engine
+    def __init__(self, submitter: Submitter, options: TaskOptions, raises: bool = True) -> None:
+        self._engine = engine = submitter.engine
         #: Whether a failed node ends the run with an exception; otherwise only its future has the error.
         self._raises = raises
         self._ledger = engine.ledger
@@ -122,7 +119,7 @@ class Run:
 
     def submit_whole(self, source: Source, form: str) -> Future[Any] | None:
         """See `Source.submit_whole`."""
-        future = source.submit_whole(self._engine, self._submitter, self._options, form)
+        future = source.submit_whole(self._submitter, self._options, form)
         if future is not None:
             self._tasks.append(future.sequence)
         return future
@@ -171,7 +168,7 @@ class Run:
     def put(self, value: Any, *, is_quiet: bool = True) -> Future[Any]:
         """Send a value for other tasks."""
         options = TaskOptions(quiet=is_quiet or None, replicas=self._options.replicas)
-        return put(self._engine, self._submitter, value, self._submitter.options(options))
+        return put(self._submitter, value, self._submitter.options(options))
 
     def parts(self, values: Mapping[Any, Any], *, is_quiet: bool) -> dict[Any, Future[Any]]:
         """The result of `submit_all` with a future in the place of each plain value."""
@@ -298,7 +295,6 @@ class Run:
 
 
 def compute(
-    engine: Engine,
     submitter: Submitter,
     options: TaskOptions,
     graph: Mapping[Any, Any] | Any,
@@ -312,7 +308,7 @@ def compute(
     """
     wanted = list(_flat(keys))
     persists = persist_caller()
-    source, run = Source(graph, wanted, keywords), Run(engine, submitter, options)
+    source, run = Source(graph, wanted, keywords), Run(submitter, options)
     with run.cancelling():
         if not persists and not are_active(callbacks) and (whole := run.submit_whole(source, "values")):
             return _nested(keys, dict(zip(wanted, whole.result(), strict=True)))
@@ -323,29 +319,27 @@ def compute(
             observer.wait()
         run.wait(values.values())
         if persists == "direct":
-            return _nested(keys, _lasting(engine, submitter, run, values))
+            return _nested(keys, _lasting(submitter, run, values))
         results = _nested(keys, values)
         if persists:
             warn_if_large(results)
         return results
 
 
-def _lasting(engine: Engine, submitter: Submitter, run: Run, values: Mapping[Any, Any]) -> dict[Any, Any]:
+def _lasting(submitter: Submitter, run: Run, values: Mapping[Any, Any]) -> dict[Any, Any]:
     """Nodes for these values. As with other schedulers, they can still be used when the client is gone."""
     computed = [value for value in values.values() if isinstance(value, Future)]
     warn_if_large(future.result() for future in computed if not is_unfetched(future))
     futures = run.parts(values, is_quiet=False)
     run.wait(futures.values())
-    engine.link.unfetched.lasting.update(future.sequence for future in futures.values())
-    return {key: Part(engine, submitter, one, is_quiet=False).node(key) for key, one in futures.items()}
+    submitter.engine.link.unfetched.lasting.update(future.sequence for future in futures.values())
+    return {key: Part(submitter, one, is_quiet=False).node(key) for key, one in futures.items()}
 
 
-def persist(
-    engine: Engine, submitter: Submitter, options: TaskOptions, graph: Any, keys: Any, **_: Any
-) -> Any:
+def persist(submitter: Submitter, options: TaskOptions, graph: Any, keys: Any, **_: Any) -> Any:
     """A scheduler for `dask.persist` that does not wait. It returns nodes that stand for the values."""
     wanted = list(_flat(keys))
-    run = Run(engine, submitter, options, raises=False)
+    run = Run(submitter, options, raises=False)
     try:
         plan = Plan(Graph(run.nodes_of(Source(graph, wanted, {}))), wanted)
         plan.gathered.clear()
@@ -353,11 +347,11 @@ def persist(
     except BaseException:
         run.cancel()
         raise
-    nodes = {key: Part(engine, submitter, one, is_quiet=True).node(key) for key, one in futures.items()}
+    nodes = {key: Part(submitter, one, is_quiet=True).node(key) for key, one in futures.items()}
     return _nested(keys, nodes)
 
 
-def start(engine: Engine, submitter: Submitter, options: TaskOptions, wanted: Any) -> Any:
+def start(submitter: Submitter, options: TaskOptions, wanted: Any) -> Any:
     """The future of a node or Dask collection, or a list of futures for a list of them."""
     asked = list(wanted) if isinstance(wanted, (list, tuple)) else [wanted]
     are_nodes = all(isinstance(one, Node) for one in asked)
@@ -367,7 +361,7 @@ def start(engine: Engine, submitter: Submitter, options: TaskOptions, wanted: An
                 "compute() takes a node made by `delayed`, a Dask collection, or a list of nodes or of "
                 f"collections, not {one!r}"
             )
-    run = Run(engine, submitter, options, raises=False)
+    run = Run(submitter, options, raises=False)
     try:
         futures = _nodes(run, asked) if are_nodes else _collections(run, asked)
     except BaseException:

@@ -24,7 +24,6 @@ from isthmus_bridge.values.columns import unpacked
 from .._base import limits
 from .._base.interrupts import is_interactive
 from .._base.locks import reentrant_lock
-from .._engine.engine import Engine
 from .._engine.subtasks import current_attempt
 from .._submitter import Submitter
 from .._task import TaskFunction
@@ -51,7 +50,6 @@ class Feed:
 
     def __init__(
         self,
-        engine: Engine,
         submitter: Submitter,
         function: Callable[..., Any] | SwiftFunction,
         iterables: tuple[Iterable[Any], ...],
@@ -61,13 +59,13 @@ class Feed:
         buffersize: int | None,
         chunked: bool,
     ) -> None:
-        self._engine = engine
+        self._engine = submitter.engine
         self.parent = current_attempt()
         self._chunked = chunked
         self._deadline = deadline
         self._buffersize = buffersize
         self._pace = pace
-        self._room = Room(engine, submitter)
+        self._room = Room(submitter)
         self._is_finite = pace.remaining is not None
         #: Held while a chunk is created or taken, but never during a wait.
         self._lock = reentrant_lock()
@@ -84,8 +82,8 @@ class Feed:
         self._source: Source | None = Source(
             iter(iterables[0]) if len(iterables) == 1 else iter(zip(*iterables, strict=False))
         )
-        self._sender = Sender(engine, submitter, function, options, pace, chunked)
-        engine.feeds.add(self)
+        self._sender = Sender(submitter, function, options, pace, chunked)
+        submitter.engine.feeds.add(self)
         try:
             self._fill()
         except BaseException as error:
@@ -367,7 +365,6 @@ class _FutureOrMessage:
 
 def map_chunks(
     view: object,
-    engine: Engine,
     submitter: Submitter,
     options: TaskOptions,
     slots: int | None,
@@ -380,7 +377,7 @@ def map_chunks(
     """See `Client.map`. The iterator keeps a reference to `view`, so that the client stays open."""
     deadline = None if timeout is None else time.monotonic() + timeout
     is_foreign = find(function) is not None
-    function, options = resolved(engine, function, options)
+    function, options = resolved(submitter.engine, function, options)
     if isinstance(function, TaskFunction):
         options = function.merged_options(options)
         function = function.importable()
@@ -399,7 +396,7 @@ def map_chunks(
     known = None if remaining == _UNKNOWN else remaining
     pace = Pace(1 if single else chunksize, known, slots, options.concurrency or 1)
     feed = Feed(
-        engine, submitter, function, iterables, deadline, pace, options, buffersize,
+        submitter, function, iterables, deadline, pace, options, buffersize,
         chunked=not single,
     )  # fmt: skip
     return _elements(_IteratorGuard(feed, view))

@@ -11,7 +11,6 @@ from collections import deque
 
 from .. import _memory as memory
 from .._base import limits
-from .._engine.engine import Engine
 from .._ledger import is_unfetched
 from .._submitter import Submitter
 from ..errors import ClusterError
@@ -22,8 +21,7 @@ from .pace import Chunk
 class Room:
     """Watches the waits of one `map` in a session that has large values."""
 
-    def __init__(self, engine: Engine, submitter: Submitter) -> None:
-        self._engine = engine
+    def __init__(self, submitter: Submitter) -> None:
         self._submitter = submitter
         self._awaited = 0
         self._check_at = 0.0
@@ -49,17 +47,17 @@ class Room:
             return
         for chunk in ended:
             if is_unfetched(chunk.future):
-                self._engine.fetch(chunk.future)
+                self._submitter.engine.fetch(chunk.future)
             else:
                 chunk.is_released = True
                 release(chunk.future)
 
     def _lacks_room(self, seconds: float) -> bool:
         # The shutdown fetches all results anyway, and takes no more questions.
-        if self._is_short or self._engine.is_shut:
+        if self._is_short or self._submitter.engine.is_shut:
             return True
         try:
-            stores = memory.ask(self._engine, self._submitter, min(seconds, limits.ROOM_ANSWER_SECONDS))
+            stores = memory.ask(self._submitter, min(seconds, limits.ROOM_ANSWER_SECONDS))
         except (ClusterError, RuntimeError):
             # If the session has ended, the futures say so.
             return False

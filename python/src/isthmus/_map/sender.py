@@ -18,7 +18,6 @@ from isthmus_bridge.runtime.client_features import hooks
 from .._base import limits
 from .._base.function_names import function_name
 from .._base.interrupts import raise_if_from_handler
-from .._engine.engine import Engine
 from .._link.option_sets import with_name
 from .._pickling.diagnosis import too_large_calls, wrapped
 from .._pickling.handles import HandleError
@@ -37,14 +36,13 @@ class Sender:
 
     def __init__(
         self,
-        engine: Engine,
         submitter: Submitter,
         function: Callable[..., Any] | SwiftFunction,
         options: TaskOptions,
         pace: Pace,
         chunked: bool,
     ) -> None:
-        self._engine = engine
+        self._engine = submitter.engine
         self._submitter = submitter
         self._function = function
         self._pace = pace
@@ -67,7 +65,7 @@ class Sender:
             try:
                 self._number = submitter.define_value(self._called)
             except NotSerializable:
-                if not has_handle(engine, function):
+                if not has_handle(submitter.engine, function):
                     raise
                 self._has_handle = True
 
@@ -105,7 +103,7 @@ class Sender:
             pace.is_single = True
             if not pace.fixed and len(columns[0]) > 1:
                 return None
-            return submit_tied(self._engine, submitter, call, self._options, late=True)
+            return submit_tied(submitter, call, self._options, late=True)
         except LimitExceeded:
             raise
         except Exception as error:
@@ -117,7 +115,7 @@ class Sender:
         if pace.is_single and not pace.fixed and len(columns[0]) > 1:
             return None
         if self._has_handle:
-            return submit_tied(self._engine, submitter, call, self._options, late=True)
+            return submit_tied(submitter, call, self._options, late=True)
         payload = wire.Payload(wire.PICKLE, data, list(map(submitter.keep, views)))
         return submitter.add(self._number, self._options, wire.KIND_PYTHON, payload, futures, late=True)
 

@@ -72,7 +72,7 @@ def persist(
         scheduler, given = partial(self.get), {**options}  # type: ignore[attr-defined]
     else:
         changed = client_and_options(self)[1].changed({**options}, "persist")
-        scheduler = partial(run.persist, *session_of(self), changed)
+        scheduler = partial(run.persist, session_of(self), changed)
     made = import_module("dask").persist(
         *asked, traverse=False, optimize_graph=optimize_graph, scheduler=scheduler, **given
     )

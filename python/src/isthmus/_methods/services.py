@@ -181,31 +181,27 @@ def unschedule(self: Owner, name: str) -> bool:
 
 def nodes(self: Owner) -> list[NodeInfo]:
     """The workers that are in the cluster now. Raises `ServiceError` if the scheduler is too old."""
-    from .._services import steps
-    from .._services.nodes import listing
+    from .._services import nodes, steps
 
-    return steps.run(listing(self)).nodes
+    return steps.run(nodes.listing(self)).nodes
 
 
 async def nodes_async(self: Owner) -> list[NodeInfo]:
     """Like `nodes`, without blocking the event loop."""
-    from .._services import steps
-    from .._services.nodes import listing
+    from .._services import nodes, steps
 
-    return (await steps.run_async(listing(self))).nodes
+    return (await steps.run_async(nodes.listing(self))).nodes
 
 
 def expects_nodes(self: Owner) -> bool:
     """Whether the scheduler has an autoscaler that may add workers, or was started with `--expect`."""
-    from .._services import steps
-    from .._services.nodes import listing
+    from .._services import nodes, steps
 
-    return steps.run(listing(self)).expects_more
+    return steps.run(nodes.listing(self)).expects_more
 
 
 async def expects_nodes_async(self: Owner) -> bool:
     """Like `expects_nodes`, without blocking the event loop."""
-    from .._services import steps
-    from .._services.nodes import listing
+    from .._services import nodes, steps
 
-    return (await steps.run_async(listing(self))).expects_more
+    return (await steps.run_async(nodes.listing(self))).expects_more

@@ -27,8 +27,9 @@ T = TypeVar("T")
 _CLASS_BY_VALUE: Final = b"isthmus_bridge.classes"
 
 
-def put(engine: Engine, submitter: Submitter, value: T, options: OptionSet) -> Future[T]:
+def put(submitter: Submitter, value: T, options: OptionSet) -> Future[T]:
     """See `View.put`."""
+    engine = submitter.engine
     try:
         packed = pack(engine, value, submitter.keep, is_call=False)
     except LimitExceeded as error:

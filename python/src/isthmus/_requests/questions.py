@@ -15,14 +15,14 @@ from .._submitter import Submitter
 from ..errors import ClusterError, TaskRefused
 
 
-def ask(engine: Engine, submitter: Submitter, encode: Callable[[int], bytes], timeout: float | None) -> Any:
+def ask(submitter: Submitter, encode: Callable[[int], bytes], timeout: float | None) -> Any:
     """Send the record that `encode` makes for the number of a request, and return the neutral answer.
 
     Raises `ClusterError` if there is none within `timeout` seconds.
     """
     from isthmus_bridge import neutral
 
-    ledger = engine.ledger
+    engine, ledger = submitter.engine, submitter.engine.ledger
     reports, number = ledger.reports, next(ledger.requests)
     try:
         reports[number] = None
@@ -40,13 +40,13 @@ def ask(engine: Engine, submitter: Submitter, encode: Callable[[int], bytes], ti
         ledger.questions.pop(number, None)
         reports.pop(number, None)
     if report is None:
-        raise _why_ended(engine, submitter)
+        raise _why_ended(submitter)
     return neutral.unpack(report)
 
 
-def flush(engine: Engine, submitter: Submitter, timeout: float | None) -> None:
+def flush(submitter: Submitter, timeout: float | None) -> None:
     """See `Client.flush`."""
-    ledger = engine.ledger
+    engine, ledger = submitter.engine, submitter.engine.ledger
     last = ledger.sequence
     if not ledger.has_failed:
         engine.push()
@@ -55,7 +55,7 @@ def flush(engine: Engine, submitter: Submitter, timeout: float | None) -> None:
             f"the scheduler has accepted {min(ledger.accepted, last)} of {last} tasks after {timeout} seconds"
         )
     if not ledger.has_accepted(last):
-        raise _why_ended(engine, submitter)
+        raise _why_ended(submitter)
     raise_if_batch_lacks_task(engine)
 
 
@@ -66,5 +66,6 @@ def raise_if_batch_lacks_task(engine: Engine) -> None:
         raise TaskRefused(words)
 
 
-def _why_ended(engine: Engine, submitter: Submitter) -> BaseException:
-    return ClusterError("the client was shut down") if engine.ledger.refusal is None else submitter.refusal()
+def _why_ended(submitter: Submitter) -> BaseException:
+    is_refused = submitter.engine.ledger.refusal is not None
+    return submitter.refusal() if is_refused else ClusterError("the client was shut down")

@@ -71,13 +71,13 @@ class Shelf:
 
     def __init__(self, client: TaskClient) -> None:
         self._client = client.detached(discard_results=True)
-        self._engine, self._submitter = session_of(self._client)
+        self._submitter = session_of(self._client)
         #: Each with the write that ends when the reader has taken it.
         self.kept: deque[tuple[Future[Any], Call[Any]]] = deque()
 
     def put(self, item: wire.Payload) -> tuple[Future[Any], bytes]:
         """Block until the cluster has an item. Returns its future, and the payload that stands for it."""
-        engine, submitter = self._engine, self._submitter
+        engine, submitter = self._submitter.engine, self._submitter
         payload = wire.Payload(item.codec, item.data, [submitter.keep(buffer) for buffer in item.buffers])
         number = submitter.importable_number(calls.put)
         future = submitter.add(number, DEFAULTS, wire.KIND_PYTHON, payload, [], flags=wire.IS_VALUE)
@@ -90,8 +90,8 @@ class Shelf:
         """Free the items that the reader has."""
         while self.kept and self.kept[0][1].done():
             self.kept.popleft()
-            self._engine.release_now()
-            self._engine.push()
+            self._submitter.engine.release_now()
+            self._submitter.engine.push()
 
     def close(self) -> None:
         """Free all items."""

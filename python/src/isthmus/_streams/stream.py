@@ -205,7 +205,7 @@ def start(
     if not callable(function) and not find(function):
         raise TypeError(f"stream takes a generator function and its arguments, not {function!r}")
     calls = calls_of(view, SERVICE)
-    submitter, options = session_of(view)[1], client_and_options(view)[1]
+    submitter, options = session_of(view), client_and_options(view)[1]
     if isinstance(function, TaskFunction):
         options, function = function.merged_options(options), function.importable()
     options = on_hosted_workers(calls.engine, options)

@@ -161,9 +161,10 @@ def has_handle(engine: Engine, value: Any) -> bool:
 
 
 def submit_tied(
-    engine: Engine, submitter: Any, call: tuple[Any, Any, Any], options: OptionSet, *, late: bool = False
+    submitter: Any, call: tuple[Any, Any, Any], options: OptionSet, *, late: bool = False
 ) -> Future[Any]:
     """Submit a function with its arguments and keywords, all in one pickle."""
+    engine = submitter.engine
     tie = Tie(engine, options.given, "the call outlives it" if engine.ledger.detached else "")
     future: Future[Any]
     with tie.pickling():
