@@ -29,7 +29,6 @@ from ._code.shipment import shipment_of
 from ._completion import gather
 from ._completion_async import gather_async
 from ._current import enter, leave, offer
-from ._methods import jobs as _jobs
 from ._methods import services as _services
 from ._protocol.wire_fields import check_text
 from ._requests import questions as _questions
@@ -483,8 +482,8 @@ class Client(View, Executor):  # type: ignore[misc]
     schedules_async = awaitable(schedules)
     unschedule_async = awaitable(unschedule)
 
-    enqueue = _jobs.enqueue
-    enqueue_async = _jobs.enqueue_async
-    job = _jobs.job
-    jobs = _jobs.jobs
-    jobs_async = _jobs.jobs_async
+    enqueue = _services.enqueue
+    enqueue_async = _services.enqueue_async
+    job = _services.job
+    jobs = _services.jobs
+    jobs_async = _services.jobs_async

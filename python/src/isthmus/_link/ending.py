@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Final
 
 from .._ledger import Ledger, fail
 from .._transport.search import Search
-from ..errors import ClusterError, SessionRefused
+from ..errors import ClusterError, SessionLost, SessionRefused
 from ..future import Future
-from .losses import losses
 from .outbox import Outbox
 from .transfers import Transfers
 from .unfetched import UnfetchedValues
+
+#: What is known about a task, and whether it may have run.
+_NOT_SENT: Final = ("it was not sent, so it has not run", False)
+_SENT: Final = ("it was sent, and may have reached the scheduler and run", True)
+_ACCEPTED: Final = ("the scheduler had accepted it, and it may have run", True)
+_STARTED: Final = ("a worker had started it, and it may have finished", True)
 
 
 class Ending:
@@ -92,6 +97,25 @@ class Ending:
 
     def lose(self, what: str, code: str) -> None:
         """End every task with an error that says what is known about it."""
-        ledger = self._ledger
-        sent = self._outbox.tasks_sent
-        self.fail(*losses(what, code, len(ledger.table), sent, ledger.accepted, self.renews))
+        unfinished, sent, accepted = len(self._ledger.table), self._outbox.tasks_sent, self._ledger.accepted
+        advice = "Make a new Client."
+        if self.renews:
+            advice = "The client goes on with a new session: submit again what is still needed."
+        elif unfinished == 1:
+            advice = "1 unfinished task is lost. Make a new Client and submit it again."
+        elif unfinished:
+            advice = f"{unfinished} unfinished tasks are lost. Make a new Client and submit them again."
+
+        def of(future: Future[Any]) -> SessionLost:
+            known, may_have_run = _NOT_SENT
+            if future.running():
+                known, may_have_run = _STARTED
+            elif future.sequence <= accepted:
+                known, may_have_run = _ACCEPTED
+            elif future.sequence <= sent:
+                known, may_have_run = _SENT
+            return SessionLost(
+                f"{what}. What is known about this task: {known}. {advice}", code, "", may_have_run
+            )
+
+        self.fail(SessionLost(f"{what}. {advice}", code), of)
