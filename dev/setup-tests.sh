@@ -24,6 +24,7 @@ has openssl || want openssl
 has redis-server || has redis-check-rdb || want redis-tools
 has shellcheck || want shellcheck
 has systemd-analyze || want systemd
+has wrk || want wrk
 [ -e .venv/pythons/system ] || runs_tasks /usr/bin/python3 2>/dev/null || want python3-dev
 # Slurm is linked with these.
 has_library libhwloc.so.15 || want libhwloc15
@@ -90,6 +91,16 @@ for release in 3.0.0 3.1.3; do
     [ -d ".venv/cloudpickle/$release/cloudpickle" ] ||
         pip_install --no-deps --target ".venv/cloudpickle/$release" "cloudpickle==$release"
 done
+
+# What a Swift program with IsthmusEmbedded fetches for a bare Python. Only Python 3.10 needs tomli.
+essentials=$(.venv/bin/python -c 'from isthmus_bridge.packages.essentials import PINS
+print(*(f"{name}=={version}" for name, version in PINS.items()))')
+if [ "$(cat .venv/essentials/.complete 2>/dev/null)" != "$essentials" ]; then
+    # shellcheck disable=SC2086  # It is a list.
+    .venv/bin/python -m pip download --quiet --no-deps --only-binary :all: --python-version 3.10 \
+        --dest .venv/essentials $essentials
+    echo "$essentials" >.venv/essentials/.complete
+fi
 
 # Other Pythons
 
