@@ -23,9 +23,9 @@ from typing import Any, Final, Protocol, TypeAlias, TypeVar
 from ._base import limits
 from ._base.interrupts import TasksByCell
 from ._base.locks import plain_lock, reentrant_lock
-from ._flow import Credit, Uploads
 from ._outcomes import RawOutcome, choices, status
 from ._protocol import wire
+from ._protocol.flow import Credit, Uploads
 from ._protocol.session import Session
 from .options import TaskOptions
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence, Sized
 
-from ._base import limits
-from ._protocol import wire
+from .._base import limits
+from . import wire
 
 
 class Credit:
