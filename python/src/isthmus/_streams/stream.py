@@ -18,7 +18,6 @@ from .._link.option_sets import DEFAULTS
 from .._owner import AnyView, client_and_options, session_of
 from .._protocol import wire
 from .._services.handle import calls_of
-from .._submitter import Submitter
 from .._task import TaskFunction
 from .._ties.functions import find, resolved
 from .._ties.hosts import on_hosted_workers
@@ -45,11 +44,11 @@ class Stream(Generic[T_co]):
     Like a generator, it is read once, by one thread or coroutine at a time.
     """
 
-    def __init__(self, view: AnyView, submitter: Submitter, reader: Reader) -> None:
+    def __init__(self, view: AnyView, reader: Reader) -> None:
         self._reader = reader
         # Keep a reference to the client, since it is in use.
         self._view = view
-        self._submitter = submitter
+        self._submitter = session_of(view)
         #: The rest of the write that is being taken, the next item last.
         self._batch: list[tuple[int, bytes]] = []
         self._taken = 0
@@ -239,7 +238,7 @@ def start(
         raise
     set_limits(task, options.time_limits)
     reader.follow(task)
-    return Stream(view, submitter, reader)
+    return Stream(view, reader)
 
 
 def _check(options: TaskOptions, engine: Engine) -> None:
