@@ -20,7 +20,7 @@ LAYERS = {
     "values": "_pickling _command_outcomes _outcomes _requirements options _command",
     "connection": "_transport _ledger _awaiting future _link _engine",
     "tasks": "_running_task _completion _signatures _progress _task _ties _submitter _requests _memory "
-    "_batches",
+    "_batches _owner",
     "many calls": "_completion_async _map _graph",
     "features": "_code _services metrics _streams _actors _cache _redis_broker _netcdf _places",
     "client": "_methods _cached_tasks _client client _current_client swift_bindings",
@@ -94,8 +94,8 @@ PRIVATE_OF_PACKAGE = {
     root: {name for path in TREES if path.is_relative_to(root) for name in PRIVATE[path]}
     for root in (PACKAGE, BRIDGE)
 }
-#: Attributes of objects of Dask, pandas and asyncio that have the same names as some of the bridge.
-OF_LIBRARIES = {"future._state", "client._run", "template._values", "asyncio.Handle._run"}
+#: Attributes of objects of pandas and asyncio that have the same names as some of the bridge.
+OF_LIBRARIES = {"template._values", "asyncio.Handle._run"}
 
 
 @pytest.fixture(scope="module")

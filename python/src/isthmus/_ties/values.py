@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
+from isthmus_bridge.adapters import RAY
 from isthmus_bridge.graphs import identity
 
 from .._base import limits
@@ -82,7 +83,7 @@ class Tie:
             return self._value(name, handle)
         kind = type(handle).__name__
         if kind == "ClientRemoteMethod":
-            return getattr, (vars(handle)["_actor_handle"], vars(handle)["_method_name"])
+            return getattr, (RAY.actor_of(handle), RAY.method_name_of(handle))
         if kind == "ClientActorHandle":
             return self._in_ray(handle, "the call contains {!r}", "call the actor from this program")
         if why := self._tie(name):
@@ -160,9 +161,10 @@ def has_handle(engine: Engine, value: Any) -> bool:
 
 
 def submit_tied(
-    engine: Engine, submitter: Any, call: tuple[Any, Any, Any], options: OptionSet, *, late: bool = False
+    submitter: Any, call: tuple[Any, Any, Any], options: OptionSet, *, late: bool = False
 ) -> Future[Any]:
     """Submit a function with its arguments and keywords, all in one pickle."""
+    engine = submitter.engine
     tie = Tie(engine, options.given, "the call outlives it" if engine.ledger.detached else "")
     future: Future[Any]
     with tie.pickling():
