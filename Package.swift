@@ -110,6 +110,13 @@ let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let coreMetrics = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
 let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
 let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
+let signals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
+let metrics = Target.Dependency.product(name: "Metrics", package: "swift-metrics")
+let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
+let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
+let nioSSL = Target.Dependency.product(name: "NIOSSL", package: "swift-nio-ssl")
+let grpcCore = Target.Dependency.product(name: "GRPCCore", package: "grpc-swift-2")
+let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-protobuf")
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 
 // MARK: The product. A folder imports only itself and those before it.
@@ -147,12 +154,7 @@ folder(
         ours("StateStore", ["Wire", "TaskModel", "Posix"]),
         ours(
             "RedisStore",
-            [
-                "StateStore", "TaskModel", "Posix", logging,
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
-            ]),
+            ["StateStore", "TaskModel", "Posix", logging, nioCore, nioPosix, nioSSL]),
     ])
 
 folder(
@@ -164,8 +166,7 @@ folder(
             "SchedulerServer",
             [
                 "SchedulerCore", "ObjectCore", "StateStore", "ObjectStore", "SessionTransport", "Wire",
-                "Services", "TaskModel", "ZeroMQ", "Posix", logging, lifecycle,
-                .product(name: "Metrics", package: "swift-metrics"),
+                "Services", "TaskModel", "ZeroMQ", "Posix", logging, lifecycle, metrics,
             ]),
     ])
 
@@ -177,8 +178,7 @@ folder(
             "WorkerServer",
             [
                 "WorkerCore", "ObjectCore", "ObjectStore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ",
-                "Posix", logging, lifecycle,
-                .product(name: "Metrics", package: "swift-metrics"),
+                "Posix", logging, lifecycle, metrics,
             ]),
         ours("ExecutorRuntime", ["Wire", "TaskModel", "Posix"]),
         .target(name: "CPython"),
@@ -210,9 +210,7 @@ folder(
             ]),
         ours(
             "UserMetrics",
-            [
-                "MetricReports", "MetricStore", "Services", "Wire", "TaskModel", "Posix", logging,
-            ]),
+            ["MetricReports", "MetricStore", "Services", "Wire", "TaskModel", "Posix", logging]),
     ])
 
 folder(
@@ -223,8 +221,7 @@ folder(
             name: "ControlAPI",
             dependencies: [
                 .product(name: "GRPCCore", package: "grpc-swift-2"),
-                .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"),
-                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
+                .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"), protobuf,
             ],
             exclude: ["Protos", "Generated/protos.sha256"],
             swiftSettings: generatedSettings),
@@ -232,16 +229,12 @@ folder(
             "ControlServer",
             [
                 "ControlAPI", "SchedulerServer", "WorkerServer", "Wire", "TaskModel", "Posix", "MetricStore",
-                "Inspection", logging, coreMetrics, lifecycle,
-                .product(name: "GRPCCore", package: "grpc-swift-2"),
+                "Inspection", logging, coreMetrics, lifecycle, grpcCore,
                 .product(name: "GRPCNIOTransportHTTP2", package: "grpc-swift-nio-transport"),
-                .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"),
-                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"), nioCore,
                 .product(name: "NIOTLS", package: "swift-nio"),
                 .product(name: "NIOHPACK", package: "swift-nio-http2"),
-                .product(name: "NIOHTTP2", package: "swift-nio-http2"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
-                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
+                .product(name: "NIOHTTP2", package: "swift-nio-http2"), nioSSL, protobuf,
             ]),
         ours("MonitorState", ["MetricStore", "SettingsFile", "TaskModel"]),
         ours(
@@ -249,19 +242,14 @@ folder(
             [
                 "MonitorState", "MetricStore", "Inspection", "SettingsFile", "SchedulerServer",
                 "SchedulerCore", "StateStore", "Wire", "TaskModel", "Posix", logging, coreMetrics, lifecycle,
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
+                nioCore,
+                .product(name: "NIOHTTP1", package: "swift-nio"), nioPosix, nioSSL,
             ]),
         .target(name: "CDashboardPage"),
         .target(
             name: "Dashboard",
             dependencies: [
-                "CDashboardPage", "Inspection", "TaskModel", logging, lifecycle,
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
+                "CDashboardPage", "Inspection", "TaskModel", logging, lifecycle, nioCore, nioPosix, nioSSL,
                 .product(name: "HummingbirdCore", package: "hummingbird"),
                 .product(name: "HummingbirdTLS", package: "hummingbird"),
                 .product(name: "HTTPTypes", package: "swift-http-types"),
@@ -304,8 +292,7 @@ folder(
             [
                 "SchedulerServer", "WorkerServer", "Broker", "CacheService", "CacheServer", "UserMetrics",
                 "MetricStore", "ObjectStore", "SessionTransport", "TaskModel", "ZeroMQ", "Posix",
-                argumentParser, logging, coreMetrics, lifecycle,
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+                argumentParser, logging, coreMetrics, lifecycle, signals,
             ]),
         ours("IsthmusLifecycle", ["Isthmus", logging, lifecycle]),
         .target(
@@ -329,9 +316,7 @@ folder(
                 "SessionTransport", "ObjectStore", "StateStore", "RedisStore", "TaskModel", "ZeroMQ", "Posix",
                 "Isthmus", "Wire", "GossipCore", "Membership", "Autoscaler", "ScalingCore",
                 "SettingsFile", "MetricStore", "Inspection", "MonitorState", "Monitor", "Dashboard",
-                "ChunkCipher", argumentParser, logging, coreMetrics, lifecycle,
-                .product(name: "GRPCCore", package: "grpc-swift-2"),
-                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
+                "ChunkCipher", argumentParser, logging, coreMetrics, lifecycle, grpcCore, protobuf,
             ]),
         standalone("LocalCommand", ["LocalCluster", argumentParser]),
         standalone("ExecutorCommand", ["ExecutorProgram"]),
@@ -344,9 +329,7 @@ folder(
             ]),
         standalone(
             "SimulatorCommand",
-            [
-                "Simulation", "TaskModel", "Posix", argumentParser,
-            ]),
+            ["Simulation", "TaskModel", "Posix", argumentParser]),
         .executableTarget(name: "DemoFunctions", dependencies: ["Isthmus"], swiftSettings: settings),
     ])
 
@@ -377,8 +360,7 @@ folder(
         .executableTarget(
             name: "EmbeddedService",
             dependencies: [
-                "IsthmusEmbedded", logging, lifecycle,
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+                "IsthmusEmbedded", logging, lifecycle, signals,
             ], swiftSettings: settings, linkerSettings: staticRuntimes),
         .executableTarget(
             name: "RedisPeer", dependencies: ["Isthmus", "IsthmusRedis"],
@@ -387,8 +369,7 @@ folder(
             name: "NextRelease",
             dependencies: [
                 "SchedulerServer", "WorkerServer", "StateStore", "Wire", "TaskModel", "ZeroMQ", "Posix",
-                logging, lifecycle,
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+                logging, lifecycle, signals,
             ], swiftSettings: settings),
     ])
 
@@ -420,9 +401,7 @@ folder(
         tests("ObjectStoreTests", ["ObjectCore", "ObjectStore", "TaskModel"]),
         tests(
             "StateStoreTests",
-            [
-                "StateStore", "RedisStore", "TaskModel", "Posix", "TestSupport", logging,
-            ]),
+            ["StateStore", "RedisStore", "TaskModel", "Posix", "TestSupport", logging]),
     ])
 
 folder(
@@ -467,9 +446,7 @@ folder(
             "ControlServerTests",
             [
                 "ControlServer", "ControlAPI", "SchedulerServer", "MetricStore", "TaskModel", logging,
-                coreMetrics, lifecycle,
-                .product(name: "GRPCCore", package: "grpc-swift-2"),
-                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
+                coreMetrics, lifecycle, grpcCore, protobuf,
             ],
             exclude: ["Certificates"]),
         tests("MonitorStateTests", ["MonitorState", "MetricStore", "SettingsFile", "TaskModel"]),
@@ -482,9 +459,7 @@ folder(
     [
         tests(
             "IsthmusTests",
-            [
-                "Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport", argumentParser, logging,
-            ])
+            ["Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport", argumentParser, logging])
     ])
 
 folder(

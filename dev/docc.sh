@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the reference of the Swift API with DocC, after `dev/build-products.sh EmbeddedService`. This needs no
-# plugin, which each package that depends on Isthmus would have to fetch.
+# Builds the reference of the Swift API with DocC, after `dev/build-products.sh EmbeddedService`. This needs
+# no plugin, which each package that depends on Isthmus would have to fetch.
 #
 #   dev/docc.sh [ARCHIVE]   default: .build/Isthmus.doccarchive
 set -euo pipefail

@@ -25,9 +25,9 @@ static int first_main(int count, char **arguments, char **environment) {
 }
 
 __attribute__((visibility("hidden"))) int __libc_start_main(
-    main_function *main, int count, char **arguments, void *init, void *fini, void *loader_fini, void *stack) {
+    main_function *main, int count, char **arguments, void *init, void *fini, void *rtld_fini, void *stack) {
     start_function *start = (start_function *)dlsym(RTLD_NEXT, "__libc_start_main");
     if (start == NULL) abort();
     program_main = main;
-    return start(first_main, count, arguments, init, fini, loader_fini, stack);
+    return start(first_main, count, arguments, init, fini, rtld_fini, stack);
 }

@@ -17,8 +17,8 @@ enum OwnCluster {
     static func command(for needs: ClusterCommand.Needs) async throws -> ClusterCommand {
         guard needs.operations.isEmpty else {
             throw IsthmusError.invalidOptions(
-                "the cluster of IsthmusEmbedded has no \(needs.operations.joined(separator: " or ")): install "
-                    + "Isthmus, and give the path of `isthmus` as binary: or in ISTHMUS_BINARY")
+                "the cluster of IsthmusEmbedded has no \(needs.operations.joined(separator: " or ")): "
+                    + "install Isthmus, and give the path of `isthmus` as binary: or in ISTHMUS_BINARY")
         }
         let program: String
         let python: String?

@@ -44,8 +44,8 @@ enum Installation {
         throw .connection(
             "the isthmus executable is not found beside this one, in a .build/release above it, \(asked)"
                 + "in the active virtual environment, or on the PATH: install Isthmus there, or build it "
-                + "(make build) and set ISTHMUS_BINARY to it. For Client.makeEmbedded, it is enough to depend "
-                + "on the product IsthmusEmbedded")
+                + "(make build) and set ISTHMUS_BINARY to it. For Client.makeEmbedded, it is enough to "
+                + "depend on the product IsthmusEmbedded")
     }
 
     /// A folder is executable too, and the Python package has the same name.
