@@ -14,8 +14,11 @@ internal import Synchronization
 /// It outlives restarts of the cluster: what was pending fails with `IsthmusError.sessionLost`, and later
 /// calls work. A graceful shutdown waits for the unfinished tasks, and a cancellation drops them.
 public final class IsthmusService: Service {
+    /// A group starts all its services at once, so after this time one that has not run is in none.
+    private static let unstartedWarningDelay = Duration.seconds(2)
+
     private let source: Source
-    private let logger: Logger
+    let logger: Logger
     private let hasRun = Atomic(false)
     private let opened = Promise<Client>()
 
@@ -33,7 +36,16 @@ public final class IsthmusService: Service {
     ///
     /// - Throws: the error with which the start has failed, or `CancellationError`.
     public var client: Client {
-        get async throws { try await opened.value }
+        get async throws {
+            if !hasRun.load(ordering: .relaxed) {
+                await opened.wait(within: Self.unstartedWarningDelay)
+                if !hasRun.load(ordering: .relaxed), !Task.isCancelled {
+                    logger.warning(
+                        "a caller waits for an IsthmusService that does not run: list it in services")
+                }
+            }
+            return try await opened.value
+        }
     }
 
     /// Makes the client, and keeps it until a graceful shutdown or a cancellation.
@@ -59,44 +71,11 @@ public final class IsthmusService: Service {
     }
 
     /// A value that is made on first use, and again after each restart of the cluster. It is for what ends
-    /// with a session: actors, pools, Python objects and the results of `put`.
+    /// with a session: actors, pools and the results of `put`.
     public func perSession<Value: Sendable>(
         _ make: @escaping @Sendable (Client) async throws -> Value
     ) -> SessionValue<Value> {
         SessionValue(of: self, make)
-    }
-
-    /// A service that runs `body`, such as a loop over a queue. If that throws because the cluster has
-    /// restarted, it runs again. A graceful shutdown cancels it. List it after this service.
-    public func background(_ body: @escaping @Sendable (Client) async throws -> Void) -> some Service {
-        Background(service: self, body: body)
-    }
-}
-
-private struct Background: Service {
-    let service: IsthmusService
-    let body: @Sendable (Client) async throws -> Void
-
-    func run() async throws {
-        try await cancelWhenGracefulShutdown {
-            do {
-                try await runInEachSession(of: service.client)
-            } catch {
-                if !Task.isCancelled { throw error }
-            }
-        }
-    }
-
-    private func runInEachSession(of client: Client) async throws {
-        while true {
-            let session = client.sessionNumber
-            do {
-                return try await body(client)
-            } catch {
-                // Errors are wrapped in many ways, but the number has changed before any of them is thrown.
-                if client.sessionNumber == session || Task.isCancelled { throw error }
-            }
-        }
     }
 }
 

@@ -23,6 +23,10 @@ public final class SessionValue<Value: Sendable>: Sendable {
         }
     }
 
+    /// Forgets the value, so that the next caller makes another. It is for what has ended before its session,
+    /// such as a `PythonObject` whose interpreter was killed. The old value is not closed.
+    public func reset() { _ = current.withLock { $0.take() } }
+
     private func promise(for client: Client) -> Promise<Value> {
         // It is released outside of the lock, because a value may run any code then.
         let (promise, _) = current.withLock { current -> (Promise<Value>, Promise<Value>?) in

@@ -27,7 +27,8 @@ extension IsthmusService {
                     environment: environment, packages: packages, project: project, logger: logger,
                     renewSession: true)
                 do {
-                    if slots != 0 { _ = try await client.submit(.python("builtins:int"), as: Int.self).value }
+                    let first = client.options(TaskOptions(name: "the start of IsthmusService"))
+                    if slots != 0 { _ = try await first.submit(.python("builtins:int"), as: Int.self).value }
                 } catch {
                     await client.close()
                     throw error

@@ -25,11 +25,11 @@ def server(program, tmp_path):
         yield made
 
 
-def hold(server, folder):
+def hold(server, folder, verb="python"):
     """Starts a request whose task runs until the gate exists that this returns."""
     began, gate = folder / "began", folder / "gate"
     code = f"import os, time\nopen('{began}', 'w')\nwhile not os.path.exists('{gate}'): time.sleep(0.01)"
-    server.send(f"python exec({code!r})")
+    server.send(f"{verb} exec({code!r})")
     eventually(began.exists, "the task runs")
     return gate
 
@@ -49,6 +49,46 @@ def test_a_graceful_shutdown_waits_for_tasks_but_not_for_actors_and_consumers(se
     assert server.line() == "ok None"
     assert server.status() == 0
     assert not any(map(is_alive, processes))
+
+
+def test_a_consumer_finishes_its_message_and_counts_the_rest(server, tmp_path):
+    gate = hold(server, tmp_path, "later")
+    assert [server.line(), server.ask("later 2")] == ["ok put", "ok put"]
+    server.process.send_signal(signal.SIGTERM)
+    eventually(lambda: "graceful" in server.log.lower(), "the shutdown has begun")
+    assert server.ask("python 1") == "ok 1"
+    gate.touch()
+    assert [server.line(), server.line()] == ["handled None", "the server has ended"]
+    assert server.status() == 0
+    assert "messages=1" in server.log
+
+
+def test_a_consumer_repeats_a_message_that_has_failed(server, tmp_path):
+    assert server.ask("later open('word').read()") == "ok put"
+    eventually(lambda: "FileNotFoundError" in server.log, "the error is logged")
+    (tmp_path / "new").write_text("tea")
+    (tmp_path / "new").rename(tmp_path / "word")
+    assert server.line() == "handled tea"
+
+
+def test_a_value_is_made_again_after_a_reset(server):
+    assert [server.ask(one) for one in ("count", "count", "reset", "count")] == [
+        "ok 0", "ok 1", "ok reset", "ok 0",
+    ]  # fmt: skip
+
+
+def test_a_wrong_order_of_services_is_named(program, tmp_path):
+    with Server(program, tmp_path, machine(tmp_path, sys.executable) | {"ORDER": "wrong"}) as server:
+        assert is_noted(server, "first")
+        server.process.send_signal(signal.SIGTERM)
+        # If the consumer is told to stop before it notices, no harm is done.
+        said = server.line()
+        assert "list it first" in said or (said, server.status()) == ("the server has ended", 0)
+
+
+def test_a_service_that_does_not_run_is_named(program, tmp_path):
+    with Server(program, tmp_path, {"ORDER": "missing"}) as server:
+        eventually(lambda: "list it in services" in server.log, "it warns")
 
 
 def test_a_cancellation_drops_tasks(server, tmp_path):

@@ -40,6 +40,14 @@ let consumer = python.background { client in
     }
 }
 
+let evaluator = python.consumer(of: "code", as: String.self) { code in
+    try await withGracefulShutdownHandler {
+        say("handled " + (try await python.client.submit(.python("builtins:eval"), "str(\(code))").value))
+    } onGracefulShutdown: {
+        logger.info("a graceful shutdown waits for a message")
+    }
+}
+
 @MainActor func answer(_ verb: Substring, _ text: String) async throws -> String {
     let client = try await python.client
     switch verb {
@@ -51,6 +59,12 @@ let consumer = python.background { client in
     case "note":
         _ = try await client.queue("notes", of: String.self).put(text).value
         return "put"
+    case "later":
+        _ = try await client.queue("code", of: String.self).put(text).value
+        return "put"
+    case "reset":
+        counter.reset()
+        return "reset"
     case "stream":
         let items = try await client.stream(
             .python(source: "def f(t): yield from t", name: "f"), text, as: String.self)
@@ -74,9 +88,15 @@ DispatchQueue.global().async { @Sendable in
         }
     }
 }
+let services: [any Service] =
+    switch settings["ORDER"] {
+    case "wrong": [consumer, python]
+    case "missing": [consumer]
+    default: [python, consumer, evaluator]
+    }
 do {
     try await ServiceGroup(
-        services: [python, consumer], gracefulShutdownSignals: [.sigterm], cancellationSignals: [.sigint],
+        services: services, gracefulShutdownSignals: [.sigterm], cancellationSignals: [.sigint],
         logger: logger
     ).run()
 } catch is CancellationError {
