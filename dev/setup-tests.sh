@@ -93,14 +93,14 @@ for release in 3.0.0 3.1.3; do
 done
 
 # What a Swift program with IsthmusEmbedded fetches for a bare Python. Only Python 3.10 needs tomli.
-essentials=$(.venv/bin/python -c 'from isthmus_bridge.packages.essentials import PINS
-print(*(f"{name}=={version}" for name, version in PINS.items()))')
-if [ "$(cat .venv/essentials/.complete 2>/dev/null)" != "$essentials" ]; then
+download_essentials() {
     # shellcheck disable=SC2086  # It is a list.
     .venv/bin/python -m pip download --quiet --no-deps --only-binary :all: --python-version 3.10 \
-        --dest .venv/essentials $essentials
-    echo "$essentials" >.venv/essentials/.complete
-fi
+        --dest .venv/essentials $essentials && mkdir -p .venv/essentials &&
+        echo "$essentials" >.venv/essentials/.complete
+}
+essentials="$(grep -E '^(cloudpickle|uv)==' dev/requirements.txt | xargs) tomli==2.5.0"
+[ "$(cat .venv/essentials/.complete 2>/dev/null)" = "$essentials" ] || optional essentials download_essentials
 
 # Other Pythons
 

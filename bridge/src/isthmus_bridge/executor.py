@@ -128,9 +128,7 @@ class Executor:
             if work is None:
                 return
             kind, session, function, payload, rest = work
-            # A pickle without a context begins with PROTO. Looking at that spares most tasks the pattern.
-            is_usual = kind == PLAIN_CALL and not broken and not keeper.sessions
-            if not is_usual or (payload and payload[0] != 0x80 and has_context(payload)):
+            if kind != PLAIN_CALL or broken or keeper.sessions or has_context(payload):
                 self.handle(kind, session, function, payload, rest)
                 # An actor brings a keeper of its own.
                 keeper, has_changed = self._state, self._state.has_changed
