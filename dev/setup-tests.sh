@@ -100,7 +100,7 @@ download_essentials() {
         echo "$essentials" >.venv/essentials/.complete
 }
 essentials="$(grep -E '^(cloudpickle|uv)==' dev/requirements.txt | xargs) tomli==2.5.0"
-[ "$(cat .venv/essentials/.complete 2>/dev/null)" = "$essentials" ] || optional essentials download_essentials
+grep -qsxF "$essentials" .venv/essentials/.complete || optional essentials download_essentials
 
 # Other Pythons
 
