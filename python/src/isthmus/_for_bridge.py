@@ -27,7 +27,9 @@ class _Features(ClientFeatures):
         return store.CheckpointStore()
 
     def lock(self, name: str) -> AbstractContextManager[object]:
-        return current().lock(name)
+        from ._services.locks import RarelyHeldLock
+
+        return RarelyHeldLock(current(), name)
 
 
 FEATURES: Final = _Features()

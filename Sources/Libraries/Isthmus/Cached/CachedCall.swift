@@ -62,7 +62,10 @@ final class CachedCall: Sendable {
         let key = try key(of: arguments)
         if let value = await stored(key, in: store) { return (value, true) }
         // On a worker whose tasks have no client, equal calls only do the same work.
-        let turn = try? await TaskContext.current?.client.lock("\(ClusterResults.name)/\(key)").acquire()
+        let lock = try? await TaskContext.current?.client.lock("\(ClusterResults.name)/\(key)")
+        // A try keeps the slot however slowly the scheduler answers. A lent slot gets another process.
+        var turn = try? await lock?.acquire(timeout: .zero)
+        if turn == nil { turn = try? await lock?.acquire() }
         defer { turn?.release() }
         if let value = await stored(key, in: store) { return (value, true) }
         let value = try await function.body.call(arguments)

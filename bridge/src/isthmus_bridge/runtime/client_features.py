@@ -50,7 +50,7 @@ class ClientFeatures(Protocol):
         """The store for the actor of this process."""
 
     def lock(self, name: str) -> AbstractContextManager[object]:
-        """The lock with this name in the cluster of the running task."""
+        """The lock with this name in the cluster of the running task, which keeps its slot if it is free."""
 
 
 def load() -> ClientFeatures:

@@ -158,3 +158,17 @@ class Lock(Handle):
         call = held._let_go()
         if call.done() and call.exception() is not None and not has_failed:
             call.result()
+
+
+class RarelyHeldLock(Lock):
+    """A task lends its slot only if somebody holds this lock, however slowly the scheduler answers.
+
+    A lent slot stays with another process, so later tasks would not find what this executor has loaded.
+    """
+
+    def _acquire(self, timeout: float | timedelta | None, block: object) -> Steps[Held]:
+        try:
+            return (yield from super()._acquire(0, block))
+        except TimeoutError:
+            pass
+        return (yield from super()._acquire(timeout, block))
