@@ -197,7 +197,8 @@ def test_a_double_click_zooms_also_on_a_label_and_on_the_row_that_it_has_opened(
         page.evaluate("atlas.Marks.doubleClick.longest = 1e6")
         page.locator(".label").click()
         row = page.locator(".row").bounding_box()
-        page.mouse.move(row["x"] + 9, row["y"] + 9)
+        # The row may still be sliding into view, with its corner under the search field.
+        page.mouse.move(row["x"] + row["width"] / 2, row["y"] + row["height"] / 2)
         page.mouse.down(click_count=2)
         page.mouse.up(click_count=2)
         expect(page).to_have_url(re.compile("#5/"))
