@@ -40,7 +40,8 @@ final class Engine {
     private var offeredAt = Instant.origin
     private var hasWorked = false
     private var hasStopped = false
-    private var timers: [Scheduled<Void>?] = [nil, nil]
+    private var timers: [(number: Int, task: Scheduled<Void>)?] = [nil, nil]
+    private var lastTimerNumber = 0
     private var flushTimer: Scheduled<Void>?
     private var troubles: [String?] = [nil, nil]
 
@@ -161,12 +162,18 @@ final class Engine {
 
     /// Replaces the timer of a line.
     func after(_ delay: Interval, on line: Line, _ work: @escaping () -> Void) {
-        timers[line.rawValue]?.cancel()
-        timers[line.rawValue] = loop.assumeIsolated().scheduleTask(in: TimeAmount(delay), work)
+        timers[line.rawValue]?.task.cancel()
+        lastTimerNumber += 1
+        let number = lastTimerNumber
+        let task = loop.assumeIsolated().scheduleTask(in: TimeAmount(delay)) {
+            // NIO runs a cancelled task if it has already taken it for the present turn of the loop.
+            if self.timers[line.rawValue]?.number == number { work() }
+        }
+        timers[line.rawValue] = (number, task)
     }
 
     private func cancelTimers() {
-        for timer in timers { timer?.cancel() }
+        for timer in timers { timer?.task.cancel() }
         timers = [nil, nil]
     }
 

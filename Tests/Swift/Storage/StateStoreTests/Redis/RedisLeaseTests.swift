@@ -1,6 +1,8 @@
+import Dispatch
 import Posix
 import RedisStore
 import StateStore
+import Synchronization
 import TaskModel
 import TestSupport
 import Testing
@@ -155,6 +157,36 @@ import Testing
         try slow.wait("the commits") { $0.state.count == 3 }
         #expect(next.epoch == Epoch(2))
         #expect(slow.epoch == nil)
+    }
+
+    @Test func aStandbyThatStopsWhileItsTimerIsDueNeverLeads() throws {
+        let redis = try RedisServer()
+        let leader = try Follower.leader(redis)
+        try leader.write(commits(0..<1))
+        var standby: Follower? = try Follower(redis)
+        try standby?.wait("the commit") { $0.state.count == 1 }
+        let (held, goesOn) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
+        redis.warnings.onNext.withLock {
+            $0 = {
+                held.signal()
+                _ = goesOn.wait(timeout: .now() + 30)
+            }
+        }
+        // Each new store warns that this Redis has no persistence.
+        let holder = try Follower(redis)
+        try #require(held.wait(timeout: .now() + 30) == .success)
+        let due = MonotonicClock.now + .milliseconds(100)
+        try eventually(blocking: "the standby's next read is due") { MonotonicClock.now > due }
+        standby = nil
+        goesOn.signal()
+
+        let later = try Follower(redis)
+        try later.wait("the commit") { $0.state.count == 1 }
+        for follower in [later, holder, leader] { follower.store.close() }
+        try eventually(blocking: "no store is connected") {
+            try redis.ask("CLIENT", "LIST").text?.contains("addr=127.0.0.1") == false
+        }
+        #expect(try redis.meta("epoch") == "1")
     }
 
     @Test func theUnfinishedCommitOfADeadLeaderIsDropped() throws {

@@ -133,6 +133,8 @@ final class RedisServer: StoreFixture {
 /// Collects what stores log.
 final class Warnings: Sendable {
     private let lines = Mutex<[String]>([])
+    /// Runs at the next warning, on the thread that all stores share.
+    let onNext = Mutex<(@Sendable () -> Void)?>(nil)
 
     var all: [String] { lines.withLock { $0 } }
     var handler: some LogHandler { Handler(warnings: self) }
@@ -147,6 +149,9 @@ final class Warnings: Sendable {
             set { metadata[key] = newValue }
         }
 
-        func log(event: LogEvent) { warnings.lines.withLock { $0.append("\(event.message)") } }
+        func log(event: LogEvent) {
+            warnings.lines.withLock { $0.append("\(event.message)") }
+            warnings.onNext.withLock { $0.take() }?()
+        }
     }
 }
