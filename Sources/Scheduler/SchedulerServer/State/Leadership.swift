@@ -121,6 +121,8 @@ extension SchedulerLoop {
         }
         if hosting.isInUse { leadServices() }
         if returning.awaitedWorkers.isEmpty { dismissClientsOfLostAttempts() }
+        // A hello of this very turn may need the room of a session that is done.
+        if batches.isInUse { tendLeftSessions() }
         let status = core.status()
         logger.notice(
             "scheduler leads",

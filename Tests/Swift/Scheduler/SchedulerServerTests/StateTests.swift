@@ -132,6 +132,33 @@ import Wire
         #expect(kept == [[true, true], [true, true], [true, false], [false, false]])
     }
 
+    @Test func restoredSessionsThatAreDoneGiveWayInTheFirstTurnOfALeader() async throws {
+        let state = try TestState()
+        let first = try await TestCluster(state: state)
+        let done = try TestClient(first, batch: "old").connected()
+        done.submit(1)
+        done.cancel(1)
+        _ = try done.outcome()
+        try done.peer.close()
+        try await eventually("the client has left") { try await first.control.status().clients == 0 }
+        try await first.stop()
+
+        var configuration = SchedulerConfiguration(name: "test", addresses: [])
+        configuration.askedLeftSessionsMax = 1
+        let acceptor = try Acceptor(
+            AcceptorConfiguration(addresses: [first.address], epoch: Epoch(0)), context: first.context)
+        var loop = try SchedulerLoop(
+            configuration, acceptor: acceptor, store: TestStore(state), now: MonotonicClock.now)
+        let client = try TestClient(first, batch: "new")
+        // The first turn only reads the state, so the hello waits for the one that begins to lead.
+        try client.peer.turn("an answer") { peer in
+            loop.turn(at: MonotonicClock.now)
+            return peer.welcome != nil || peer.refusal != nil
+        }
+        #expect(client.peer.refusal?.message == nil)
+        #expect(loop.core.session(done.session) != nil)
+    }
+
     @Test func aReleaseInABatchSkipsTheNumbersWithoutTasks() async throws {
         let cluster = try await TestCluster(state: try TestState()) { $0.unservableGrace = nil }
         let first = try TestClient(cluster, batch: "night").connected()
