@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import os
 import time
@@ -21,6 +20,7 @@ class Distant(Proxy):
     def pump(self, source, sink):
         with contextlib.suppress(OSError), source, sink:
             while data := source.recv(65_536):
+                # The latency of the link, not a wait: a longer one would change no result.
                 time.sleep(0.005)
                 sink.sendall(data)
 
@@ -31,7 +31,7 @@ def test_a_distant_scheduler_costs_no_further_process(cluster, kind):
         return os.getpid()
 
     async def awaited(_):
-        return await asyncio.sleep(0, os.getpid())
+        return os.getpid()
 
     function = {"python": plain, "asyncio": awaited, "swift": isthmus.swift("draw")}[kind]
     keys, port = cluster.make_keys(), free_port()

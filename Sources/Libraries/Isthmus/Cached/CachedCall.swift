@@ -61,9 +61,10 @@ final class CachedCall: Sendable {
     ) {
         let key = try key(of: arguments)
         if let value = await stored(key, in: store) { return (value, true) }
-        // On a worker whose tasks have no client, equal calls only do the same work.
+        // The lock only saves work. Without a client or an answer, equal calls each compute their result.
         let lock = try? await TaskContext.current?.client.lock("\(ClusterResults.name)/\(key)")
-        // A try keeps the slot however slowly the scheduler answers. A lent slot gets another process.
+        // A try keeps the slot however slowly the scheduler answers; a lent slot gets another process. It
+        // throws if an equal call holds the lock, and only then does this one wait.
         var turn = try? await lock?.acquire(timeout: .zero)
         if turn == nil { turn = try? await lock?.acquire() }
         defer { turn?.release() }
