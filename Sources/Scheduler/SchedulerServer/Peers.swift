@@ -1,4 +1,6 @@
+import Logging
 import ObjectCore
+import Posix
 import SchedulerCore
 import SessionTransport
 import TaskModel
@@ -26,6 +28,14 @@ struct PeerDescription {
         backend = hello.fields["backend"]?.string ?? ""
         connectedAt = now
     }
+
+    var metadata: Logger.Metadata {
+        var metadata: Logger.Metadata = [
+            "session": "\(session)", "host": "\(host)", "pid": "\(processID)",
+        ]
+        if !name.isEmpty { metadata["name"] = "\(name)" }
+        return metadata
+    }
 }
 
 /// An initializer of a session. Each executor of its language runs it once, before the session's first task.
@@ -48,40 +58,15 @@ final class ClientPeer {
     var lastHeard: Instant
 
     var options = OptionTable()
-    /// Maps the client's number of a function to the scheduler's.
-    var functions: [UInt32: FunctionKey] = [:]
-    /// Forgotten functions that unfinished tasks still call. Workers know them by these numbers.
-    var forgottenFunctions: [UInt32: FunctionKey] = [:]
-    /// The function of the last submission. Most tasks have the same function as the one before.
-    var lastFunctionNumber: UInt32 = .max
-    var lastFunction = FunctionKey(0)
-    /// The functions for number 0 and for conversions, which are created when they are first needed.
-    var callable: FunctionKey?
-    var conversion: FunctionKey?
-    var setups: [SessionSetup] = []
 
     /// The payload bytes of all unfinished tasks.
     var payloadBytes = 0
-    /// All tasks up to `acceptedUpTo` are accepted, and the client was told so up to `acceptedSent`. It is
-    /// told at the end of a turn, so that one record covers many tasks.
-    var acceptedUpTo: UInt64 = 0
-    var acceptedSent: UInt64 = 0
-    var started: [AttemptID] = []
-    var isDirty = false
     /// The requirements that result from option sets with placement options.
     var refinements: [RefinementKey: RequirementID] = [:]
-    /// Whether other records than `accepted` are sent in this turn, so that `accepted` is sent as well.
-    var hasPendingRecords = false
     /// Whether the session has ended. Workers have then been told to forget everything about it.
     fileprivate(set) var isClosed = false
-    /// The number of backends whose names the client knows. It knows `native`.
-    var backendsNamed = 1
-    /// Outcomes that wait because the link is blocked.
-    var deferred: [TaskHandle] = []
     /// Whether objects cross its link in chunks. Its hello asks for that.
     var takesChunks = false
-    var uploads = ClientUploads()
-    var deliveries = ClientDeliveries()
     /// Why submissions were refused, for tasks that are submitted later and depend on them. Refused
     /// submissions have no row.
     var refused = BoundedTable<UInt64, FirstCause>(capacity: Limits.refusedTasksKeptMax)
@@ -92,26 +77,29 @@ final class ClientPeer {
     let isJob: Bool
     let isInsideTask: Bool
     let access: TaskAccess?
-    var jobTasks = JobTasks()
     var batch: Batch?
-    /// Whether it has left its session to the batch.
-    var hasLeft = false
-    var hasEverLeft = false
-    var membership = BatchMembership()
-    /// Whether its session may outlive its client or its scheduler; see `LastingValues.swift`.
+    /// Whether its session may outlive its client or its scheduler; see `ClientValues.swift`.
     var isLasting: Bool { isDurable || batch != nil }
     var isLoggedWithoutLineage = false
-    /// The definitions that are not in the store yet, each with the last submission before it. They are
-    /// stored with the next one.
-    var unstored: [(definition: StoredRecord, after: UInt64)] = []
-    var lastSubmission: UInt64 = 0
-    /// Whether the client has written nothing since it returned to a restarted scheduler.
-    var isReturning = false
-    /// The last sequence number that the restarted scheduler knew.
-    var restoredUpTo: UInt64 = 0
-    var hasReturned = false
-    /// The numbers of accepted tasks that the store did not have when the client returned.
-    var lostSubmissions: [Range<UInt64>] = []
+
+    /// Whether it has left its session to the batch.
+    enum Presence { case neverLeft, left, back }
+    var presence = Presence.neverLeft
+    var hasLeft: Bool { presence == .left }
+
+    /// A client with a later link is `returning` until it writes something.
+    enum Arrival { case first, returning, returned }
+    var arrival = Arrival.first
+    var hasReturned: Bool { arrival != .first }
+
+    // The shares of the parts.
+    var defined = SessionDefinitions()
+    var pending = PendingForClient()
+    var owed = OwedOutcomes()
+    var uploads = ClientUploads()
+    var deliveries = ClientDeliveries()
+    var jobTasks = JobTasks()
+    var membership = BatchMembership()
 
     /// - Parameter transport: nil if the session was restored, and its client is still away.
     init(
@@ -155,8 +143,6 @@ final class WorkerPeer {
     var lastAttemptEnd: Instant?
     var lastHeard: Instant
 
-    var reportedRunning = 0
-    var reportedQueued = 0
     var residentBytes: UInt64 = 0
     var usage: NodeUsage?
     /// Since when it is short of memory and does hardly any work, and how much that was.
@@ -167,11 +153,6 @@ final class WorkerPeer {
     /// Whether its session has ended.
     var isClosed = false
 
-    /// Attempts to retract, and attempts to stop. Each list is sent as one record at the end of the turn.
-    var retracts: [AttemptID] = []
-    var stops: [AttemptID] = []
-    /// Tasks whose values the worker can drop.
-    var forgottenValues: [TaskID] = []
     /// What its object store has reported last; nil if it has none.
     var store: StoreReport?
     var storeSite = StoreSite.remote
@@ -183,17 +164,12 @@ final class WorkerPeer {
     /// The epoch of its `holding`, while the records before that are handled.
     var returnsFrom: Epoch?
     var isReturning: Bool { returnsFrom != nil }
-    /// Meanwhile, the attempts whose outcomes were repeated and not adopted.
-    var rejected: [AttemptID] = []
     /// Meanwhile, the objects of adopted outcomes that its store has not announced.
     var unannounced: Set<ObjectID> = []
     /// The attempts of an earlier scheduler that it was told to drop.
     var disowned: Set<AttemptID> = []
-    /// The number of its last frame, unless `unrecorded` or an earlier `recorded` covers it.
-    var lastFrame: UInt64?
-    /// Its outcomes up to this frame are stored when the fact with this number is.
-    var unrecorded: (frame: UInt64, number: UInt64)?
-    var isDirty = false
+    var pending = PendingForWorker()
+    var reports = WorkerReports()
 
     init(
         transport: TransportHandle, handle: WorkerHandle, link: OutgoingLink, about: PeerDescription,
@@ -221,6 +197,8 @@ final class WorkerPeer {
     static func names(_ text: String?) -> [String] {
         (text ?? "").split(separator: "\n").map(String.init)
     }
+
+    var displayName: String { about.name.isEmpty ? "\(about.session)" : "\(about.name) [\(about.session)]" }
 }
 
 /// The peer of a transport session.
@@ -228,16 +206,16 @@ enum Peer {
     case client(ClientPeer)
     case worker(WorkerPeer)
 
-    var session: SessionID {
+    var about: PeerDescription {
         switch self {
-        case .client(let client): client.about.session
-        case .worker(let worker): worker.about.session
+        case .client(let client): client.about
+        case .worker(let worker): worker.about
         }
     }
 }
 
 /// All peers, by their transport handle and by their handle in the core.
-struct PeerTable: ~Copyable {
+final class PeerTable {
     private var byTransport: [Peer?] = []
     private var clients: [ClientPeer?] = []
     private var workers: [WorkerPeer?] = []
@@ -253,7 +231,7 @@ struct PeerTable: ~Copyable {
     /// Such sessions that were closed in this turn.
     private var closedLeftCount = 0
 
-    mutating func insert(_ client: ClientPeer) {
+    func insert(_ client: ClientPeer) {
         Self.place(client, at: client.handle.index, in: &clients)
         if let transport = client.transport {
             Self.place(.client(client), at: transport.index, in: &byTransport)
@@ -263,47 +241,47 @@ struct PeerTable: ~Copyable {
     }
 
     /// The client of a session that was kept is there again.
-    mutating func attach(_ client: ClientPeer, to transport: TransportHandle, _ link: OutgoingLink) {
+    func attach(_ client: ClientPeer, to transport: TransportHandle, _ link: OutgoingLink) {
         Self.place(.client(client), at: transport.index, in: &byTransport)
         client.transport = transport
         client.link = link
     }
 
     /// The client is away, and its session is kept.
-    mutating func detach(_ client: ClientPeer) {
+    func detach(_ client: ClientPeer) {
         disconnect(client)
         client.link = absentLink
     }
 
-    mutating func insert(_ worker: WorkerPeer) {
+    func insert(_ worker: WorkerPeer) {
         Self.place(worker, at: worker.handle.index, in: &workers)
         Self.place(.worker(worker), at: worker.transport.index, in: &byTransport)
         workerCount += 1
     }
 
     /// The session of the peer has ended. Another one may use its transport handle's index at once.
-    mutating func disconnect(_ client: ClientPeer) {
+    func disconnect(_ client: ClientPeer) {
         if let transport = client.transport { byTransport[Int(transport.index)] = nil }
         client.transport = nil
     }
 
-    mutating func disconnect(_ worker: WorkerPeer) { byTransport[Int(worker.transport.index)] = nil }
+    func disconnect(_ worker: WorkerPeer) { byTransport[Int(worker.transport.index)] = nil }
 
     /// The session has ended. Actions may refer to its client until `remove`.
-    mutating func close(_ client: ClientPeer) {
+    func close(_ client: ClientPeer) {
         client.isClosed = true
         directory.remove(client)
         directory.withJobTasks.remove(client.handle)
         if client.hasLeft { closedLeftCount += 1 }
     }
 
-    mutating func remove(_ client: ClientPeer) {
+    func remove(_ client: ClientPeer) {
         if client.hasLeft { closedLeftCount -= 1 }
         clients[Int(client.handle.index)] = nil
         clientCount -= 1
     }
 
-    mutating func remove(_ worker: WorkerPeer) {
+    func remove(_ worker: WorkerPeer) {
         workers[Int(worker.handle.index)] = nil
         workerCount -= 1
     }
@@ -332,6 +310,9 @@ struct PeerTable: ~Copyable {
     /// In the order of their rows.
     func allClients() -> [ClientPeer] { clients.compactMap { $0?.isClosed == false ? $0 : nil } }
     func allWorkers() -> [WorkerPeer] { workers.compactMap { $0?.isClosed == false ? $0 : nil } }
+
+    /// The size of the arguments of all unfinished tasks.
+    var argumentBytes: Int { allClients().reduce(0) { $0 + $1.payloadBytes } }
 
     private static func place<T>(_ value: T, at index: UInt32, in rows: inout [T?]) {
         while rows.count <= Int(index) { rows.append(nil) }

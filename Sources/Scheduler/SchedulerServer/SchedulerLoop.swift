@@ -1,6 +1,6 @@
 // The loop of the scheduler. Each turn takes all waiting frames and passes them to the core, lets the core
 // decide once, runs the resulting actions, and flushes. Then the loop sleeps. The core makes the decisions,
-// and the acceptor moves the bytes. Everything between them is in extensions of this type, in the folders:
+// and the acceptor moves the bytes. Everything between them is done by parts (see `Part`), in the folders:
 //
 //     Incoming/  converts records of peers to events of the core, and stores their payloads in the tables
 //     Tables/    what the server stores in addition to the core, by the core's handles
@@ -14,110 +14,117 @@
 //     Scaling/   the hook for the autoscaler
 
 import Logging
-import ObjectStore
+import ObjectCore
+package import ObjectStore
 import Posix
 package import SchedulerCore
+import Services
 package import SessionTransport
 package import StateStore
 package import TaskModel
-import Wire
 
-/// The state of the loop. It is only used on the loop's thread.
+/// Makes the parts, and gives them their turns. It is only used on one thread.
 package struct SchedulerLoop: ~Copyable {
-    package var configuration: SchedulerConfiguration
-    let acceptor: Acceptor
-    let mailbox: Mailbox<ControlRequest>
-    let signal: StopSignal
-    let logger: Logger
-    let startedAt: Instant
-
-    package var core: Scheduler
-    let state: StateLog
-    var leadership = Leadership()
-    package weak var observer: (any SchedulerObserver)?
-    var recordedUpTo: UInt64 = 0
-    /// The actions that are pending, in order. `running` contains those that are being performed.
-    var actions: [Action] = []
-    var running: [Action] = []
-
-    var peers = PeerTable()
-    /// Clients that may have deferred outcomes, and whose links may accept records again.
-    var unblockedClients: [ClientPeer] = []
-    /// Peers that have left in this turn.
-    var closedPeers: [Peer] = []
-    var returning = ReturningPeers()
-    var batches = BatchTable()
-    let hosting: ServiceHosting
-    var tasks = TaskSlab()
-    var arguments: KeptArguments
-    var functions: FunctionTable
-    var requirements = RequirementTable()
-    var backends = BackendTable()
-    var outputs = OutputHistory()
-    /// Nil for a scheduler without a store. `hasObjects` is true from the first object on.
-    var objects: ObjectTables?
-    var hasObjects = false
-    let objectBytesMin: Int
-    /// The workers that died while a task was running on them, or may have been running. There are at most
-    /// `Limits.workerLossesMax` per task.
-    var blames: [TaskID: [Blame]] = [:]
-    /// Workers that are considered dead, by the id of their process, in case they rejoin.
-    var departed = BoundedTable<UInt64, WorkerHandle>(capacity: Limits.departedWorkersKeptMax)
-    /// The names that ended tasks were given by an option. They are kept as long as the core's history,
-    /// which contains only the numbers of functions. The options themselves are dropped with their session.
-    var endedNames = BoundedTable<TaskID, String>(capacity: Limits.endedTasksKeptMax)
-    /// Peers for which batched records are written at the end of the turn.
-    var dirtyClients: [ClientPeer] = []
-    var dirtyWorkers: [WorkerPeer] = []
-    /// When the delayed `accepted` records are sent, even if there is no other record to send them with.
-    var acceptDue = Instant.distantFuture
-    /// Whether the mailbox may contain requests.
-    private var mayHaveRequests = true
-
-    var counters = ServerCounters()
-    var meters = SchedulerMeters()
-    var backendMeters = BackendMeters()
-    var admissionLog = AdmissionLog()
-    var watchers = Watchers()
-    var feed: TaskFeed?
-    var watch = WorkerWatch()
-    var pools = PoolNotes()
-    var requests: [ControlRequest] = []
-    var stop = StopProgress.serving
-    /// The number of frames in both directions at the last turn. If it has changed, there is something to
-    /// report.
-    var framesSeen: UInt64 = 0
-    var now: Instant
-
-    /// These buffers are reused, so that the loop does not allocate.
-    var sequences: [UInt64] = []
-    /// The values for the next `assign`, in order.
-    var supplied: [SuppliedValue] = []
+    private let tables: Tables
+    private let acceptor: Acceptor
+    private let leadership: Leadership
+    private let recovery: Recovery
+    private let input: PeerInput
+    private let outcomes: OutcomeWriter
+    private let outbox: Outbox
+    private let results: BatchResults
+    private let hosting: ServiceHosting
+    private let jobs: JobSessions
+    private let objects: ObjectTables
+    private let traffic: StoreTraffic
+    private let shutdown: Shutdown
+    private let telemetry: Telemetry
+    private let desk: ControlDesk
 
     init(
         configuration: SchedulerConfiguration, acceptor: Acceptor, mailbox: Mailbox<ControlRequest>,
-        signal: StopSignal, logger: Logger, store: any CommitStore, now: Instant
+        signal: StopSignal, logger: Logger, store: any CommitStore, trouble: String?, now: Instant
     ) {
-        state = StateLog(store, CommitWriter(configuration))
-        hosting = ServiceHosting(configuration, state)
-        var settings = configuration.core
-        settings.keepsFacts = state.isDurable
-        settings.lineageBytesMax = min(
-            settings.lineageBytesMax, configuration.objects.memoryMax / Limits.lineageShare)
-        objectBytesMin = configuration.objects.objectBytesMin
-        arguments = KeptArguments(objectBytesMin: objectBytesMin)
-        core = Scheduler(settings)
-        functions = FunctionTable(freedMin: configuration.functionsRemovedMin)
-        self.configuration = configuration
-        self.acceptor = acceptor
-        self.mailbox = mailbox
-        self.signal = signal
-        self.logger = logger
-        self.now = now
-        startedAt = now
+        let state = StateLog(store, CommitWriter(configuration))
+        let (requirements, backends) = (RequirementTable(), BackendTable())
+        (self.acceptor, leadership) = (acceptor, Leadership(trouble: trouble))
+        tables = Tables(configuration, logger, keepsFacts: state.isDurable, now: now)
+        objects = ObjectTables(tables)
+        let history = TaskHistory(tables)
+        telemetry = Telemetry(tables, acceptor, backends, history)
+        let losses = WorkerLosses(tables)
+        outbox = Outbox(tables, backends, telemetry)
+        let placements = Placements(tables, leadership, requirements, backends)
+        let definitions = Definitions(tables, leadership, requirements)
+        let causes = Causes(tables, objects, losses)
+        let actors = ActorDirectory(tables, causes)
+        let payloads = Payloads(tables, objects, telemetry, definitions, actors)
+        let lineages = Lineages(tables, objects, outbox, definitions, causes)
+        results = BatchResults(tables, state, leadership, objects, payloads)
+        let readers = BatchReaders(tables, objects, outbox, definitions, causes, payloads, results)
+        let chunks = ChunkSender(tables, objects, outbox)
+        let inspector = Inspector(
+            tables, acceptor, state, leadership, requirements, backends, objects, history, telemetry)
+        hosting = ServiceHosting(tables, state, objects, causes, actors, inspector)
+        outcomes = OutcomeWriter(tables, objects, outbox, causes, results, readers, chunks, hosting)
+        let values = ClientValues(tables, objects, payloads, lineages, chunks, outcomes)
+        let assigner = AssignWriter(tables, objects, telemetry, outbox, definitions, payloads, lineages)
+        let staging = Staging(tables, objects, placements, definitions, assigner)
+        let ends = AttemptEnds(
+            tables, leadership, requirements, objects, history, telemetry, placements, payloads, lineages,
+            results, staging)
+        traffic = StoreTraffic(
+            tables, state, objects, telemetry, readers, chunks, outcomes, values, staging, ends)
+        let shortages = Shortages(tables, requirements, backends, placements)
+        let explainer = Explainer(
+            tables, leadership, requirements, backends, objects, history, placements, actors, ends, shortages,
+            inspector)
+        let recorder = Recorder(tables, state, leadership, backends, objects, results, hosting)
+        let runner = ActionRunner(
+            tables, objects, history, telemetry, losses, outbox, definitions, causes, actors, payloads,
+            lineages, results, readers, outcomes, assigner, staging, ends, traffic, shortages, recorder)
+        let departures = Departures(tables, state, objects, telemetry, losses, definitions, chunks, hosting)
+        let batches = LeftSessions(
+            tables, acceptor, state, telemetry, definitions, results, hosting, runner, departures)
+        let batchRequests = BatchRequests(tables, state, results, departures)
+        let returning = ReturningWorkers(
+            tables, acceptor, state, leadership, objects, outbox, ends, departures, batches)
+        let watch = WorkerWatch(tables, acceptor, state, leadership)
+        let joining = Joining(
+            tables, acceptor, state, leadership, objects, telemetry, losses, outbox, placements, results,
+            hosting, departures, batches, returning, watch)
+        let clientRecords = ClientRecords(
+            tables, leadership, objects, outbox, placements, definitions, actors, payloads, results, readers,
+            chunks, outcomes, values, ends, shortages, hosting, batchRequests)
+        let workerRecords = WorkerRecords(
+            tables, history, telemetry, outbox, ends, traffic, hosting, batches, returning, watch)
+        input = PeerInput(
+            tables, acceptor, telemetry, outcomes, departures, batches, returning, watch, joining,
+            clientRecords, workerRecords)
+        jobs = JobSessions(tables, state, hosting, departures, clientRecords)
+        let restorer = Restorer(
+            tables, state, leadership, requirements, backends, objects, placements, definitions, payloads,
+            results, values, hosting, recorder, runner, departures, batches)
+        recovery = Recovery(
+            tables, acceptor, state, leadership, objects, telemetry, readers, values, hosting, recorder,
+            runner, departures, batches, batchRequests, returning, joining, jobs, restorer)
+        shutdown = Shutdown(
+            tables, acceptor, signal, state, leadership, objects, telemetry, results, chunks, returning)
+        desk = ControlDesk(
+            tables, mailbox, leadership, objects, telemetry, placements, inspector, explainer, hosting, watch)
         acceptor.standBy(now: now)
-        for offer in configuration.expected { expect(offer) }
     }
+
+    /// Gives the scheduler a store for objects. Call it before the first turn.
+    package func use(_ store: LocalStore) { objects.use(store) }
+
+    package var isLeader: Bool { leadership.isLeader }
+    /// Whether this scheduler has to be replaced by a new one.
+    package var isRetired: Bool { leadership.isRetired }
+    /// Why the store cannot be used. No new scheduler can go on from it.
+    package var failure: String? { recovery.failure }
+    var unusableCommit: Int? { recovery.unusableCommit }
+    var trouble: String? { leadership.trouble }
 
     /// What stands for the descriptors of the loop in the result of `Acceptor.wait`.
     static var mailboxBit: Int { 0 }
@@ -128,136 +135,94 @@ package struct SchedulerLoop: ~Copyable {
     /// watch the mailbox and the store of the state, which outlive it.
     /// - Parameter ready: called once, when the state has turned out to be usable.
     mutating func run(ready: () -> Void) throws(PosixError) {
-        var isReady = false
-        if let objects { try acceptor.watch(objects.store.pollDescriptor, bit: Self.storeBit) }
-        while !stop.isDone, !isRetired {
-            turn(at: MonotonicClock.now)
-            if !isReady, !isRetired, !isReadingJournal {
+        var (isReady, mayHaveRequests) = (false, true)
+        if let store = objects.ownStore { try acceptor.watch(store.pollDescriptor, bit: Self.storeBit) }
+        while !shutdown.stop.isDone, !isRetired {
+            turn(at: MonotonicClock.now, mayHaveRequests: mayHaveRequests)
+            if !isReady, !isRetired, !recovery.isReadingJournal {
                 isReady = true
                 ready()
             }
-            now = MonotonicClock.now
-            let wakeUp = wakeUp
+            let (now, wakeUp) = (MonotonicClock.now, wakeUp)
             if wakeUp > now {
                 let readable = try acceptor.wait(until: wakeUp, now: now)
                 mayHaveRequests = readable & 1 << Self.mailboxBit != 0
                 if readable & 1 << Self.storeBit != 0 {
-                    objectsInUse?.store.noteInput()
-                    if !hasObjects || !isLeader { objects?.store.dropSealedRequests() }
+                    if objects.isInUse { objects.store.noteInput() }
+                    if !objects.isInUse || !isLeader { objects.ownStore?.dropSealedRequests() }
                 }
             } else {
                 mayHaveRequests = true
-                objectsInUse?.store.noteInput()
+                if objects.isInUse { objects.store.noteInput() }
             }
         }
-        watchers.finish()
+        telemetry.finishWatchers()
         for guest in hosting.guests.values { guest.finish() }
     }
 
-    /// Closes the mailbox, and lets all unanswered requests fail.
-    static func close(_ mailbox: Mailbox<ControlRequest>) {
-        mailbox.close()
-        var unanswered: [ControlRequest] = []
-        mailbox.takeAll(into: &unanswered)
-        for request in unanswered { request.abandon() }
-    }
-
     /// Runs one turn, without sleeping.
-    package mutating func turn(at now: Instant) {
-        self.now = now
-        counters.turns &+= 1
-        takeStateEvents()
-        guard leadership.offered == nil else { return }
-        while let event = acceptor.next(now: now) { take(event) }
-        Outages.follow(in: &self)
-        guard isLeader else { return endTurnOfStandby() }
-        deliverDeferred()
-        if mayHaveRequests { takeRequests() }
-        dismissAbsentClients()
-        if now >= returning.workersDue { endWaitForWorkers() }
-        if batches.isInUse { tendBatches() }
-        returning.hasNews = false
-        settle()
-        if hosting.isInUse, !isRetired { tendServices() }
-        if hasObjects { tendObjects() }
-        guard !isRetired else { return }
-        removeClosedPeers()
-        if let objects = objectsInUse { objects.hasNews = false }
-        core.decide(now: now, into: &actions)
-        settle()
-        if hasObjects { tendObjects() }
-        if state.isDurable {
-            guard !isRetired else { return }
-            if actions.isEmpty { storeSnapshotIfWanted() }
-            if actions.isEmpty { welcomeRecordedClients() }
-            if now >= returning.confirmationDue { confirmOutcomes() }
+    package mutating func turn(at now: Instant, mayHaveRequests: Bool = true) {
+        tables.beginTurn(at: now)
+        recovery.takeStateEvents()
+        guard recovery.offered == nil else { return }
+        input.takeEvents()
+        guard isLeader else {
+            if mayHaveRequests, !isRetired { desk.takeRequests() }
+            results.followBatches()
+            shutdown.proceedWithStop()
+            return acceptor.flush(now: now)
         }
-        if !batches.answers.isEmpty { sendDelayedAnswers() }
-        sendLists()
-        proceedWithStop()
+        outcomes.deliverDeferred()
+        if mayHaveRequests { desk.takeRequests() }
+        recovery.tendAbsentPeers()
+        if results.isInUse { results.dropResults() }
+        recovery.settle()
+        if hosting.isInUse, !isRetired { tendServices() }
+        tendObjects()
+        guard !isRetired else { return }
+        input.removeClosedPeers()
+        tables.decide()
+        recovery.settle()
+        tendObjects()
+        guard !isRetired else { return }
+        recovery.endTurn()
+        outbox.sendLists()
+        shutdown.proceedWithStop()
         acceptor.flush(now: now)
-        if core.backendChanges != backendMeters.changesSeen { logBackends() }
-        observe()
+        telemetry.observe()
     }
 
-    private mutating func endTurnOfStandby() {
-        if mayHaveRequests, !isRetired { takeRequests() }
-        followBatches()
-        if signal.isRaised { stop = .done }
-        acceptor.flush(now: now)
+    private func tendServices() {
+        hosting.decide(awaitsWorkers: recovery.isWaitingForWorkers)
+        recovery.settle()
+        guard !isRetired else { return }
+        jobs.performEffects()
+        recovery.settle()
+    }
+
+    /// Lets directory and store work until neither has anything more to do in this turn.
+    private func tendObjects() {
+        while objects.isInUse, tables.now >= traffic.objectsDue {
+            traffic.tend()
+            recovery.settle()
+        }
     }
 
     /// When the next turn is due.
     package var wakeUp: Instant {
-        if leadership.hasNews || isRetired { return .origin }
-        guard isLeader else { return min(acceptor.wakeUp, stop.wakeUp) }
-        var wakeUp = min(acceptor.wakeUp, core.wakeUp ?? .distantFuture)
-        wakeUp = min(wakeUp, stop.wakeUp, meters.wakeUp, min(acceptDue, returning.wakeUp))
-        if hosting.isInUse { wakeUp = min(wakeUp, servicesDue) }
-        if batches.isInUse { wakeUp = min(wakeUp, batchesDue) }
-        return min(wakeUp, objectsInUse?.wakeUp ?? .distantFuture)
+        if recovery.hasNews || isRetired { return .origin }
+        var wakeUp = min(acceptor.wakeUp, shutdown.stop.wakeUp)
+        guard isLeader else { return wakeUp }
+        if tables.hasNews { return .origin }
+        wakeUp = min(wakeUp, tables.core.wakeUp ?? .distantFuture, telemetry.reportDue)
+        wakeUp = min(wakeUp, outbox.acceptDue, recovery.absenceDue)
+        if hosting.isInUse { wakeUp = min(wakeUp, hosting.servicesDue) }
+        if results.isInUse { wakeUp = min(wakeUp, results.batchesDue) }
+        return objects.isInUse ? min(wakeUp, traffic.objectsDue) : wakeUp
     }
 
-    /// Runs all actions of the core, and tells it which records are stored, until neither leads to further
-    /// actions.
-    mutating func settle() {
-        while true {
-            runActions()
-            if state.commit() { takeStateEvents() }
-            guard state.recordedUpTo > recordedUpTo, !isRetired else { return }
-            recordedUpTo = state.recordedUpTo
-            absorb(.recorded(upTo: recordedUpTo))
-        }
-    }
+    // MARK: For the simulator
 
-    mutating func absorb(_ event: Event) {
-        observer?.absorbs(event)
-        core.absorb(event, now: now, into: &actions)
-    }
-
-    private mutating func take(_ event: AcceptorEvent) {
-        switch event {
-        case .opened(let transport, let hello):
-            open(transport, hello)
-        case .received(let transport, let frame):
-            receive(frame, from: transport)
-        case .resumed(let transport):
-            heard(transport)
-        case .unblocked(let transport):
-            if case .client(let client) = peers[transport] { unblockedClients.append(client) }
-        case .lost(let transport):
-            leave(transport, .silent)
-        case .gone(let transport):
-            leave(transport, .gone)
-        case .closed(let transport):
-            leave(transport, .closed)
-        case .troubled(let failure):
-            admissionLog.note(failure, logger, now)
-        }
-    }
-}
-
-extension SchedulerLoop {
     /// A scheduler without a thread, operators or a log. The caller runs its turns.
     package init(
         _ configuration: SchedulerConfiguration, acceptor: Acceptor, store: any CommitStore, now: Instant
@@ -265,17 +230,33 @@ extension SchedulerLoop {
         self.init(
             configuration: configuration, acceptor: acceptor, mailbox: try Mailbox(capacity: 1),
             signal: StopSignal(), logger: Logger(label: "", factory: { _ in SwiftLogNoOpLogHandler() }),
-            store: store, now: now)
+            store: store, trouble: nil, now: now)
     }
 
-    package mutating func drain(worker: SessionID) { _ = drain(worker) }
+    package func limitNewSessions(toTasks count: Int) { tables.sessionTasks = count }
+
+    package var core: Scheduler {
+        _read { yield tables.core }
+        _modify { yield &tables.core }
+    }
+
+    package var observer: (any SchedulerObserver)? {
+        get { tables.observer }
+        set { tables.observer = newValue }
+    }
+
+    package func drain(worker: SessionID) { _ = desk.inspector.drain(worker) }
+
+    package func snapshot() -> [[UInt8]] { recovery.snapshotCommits() }
 
     /// The number of tasks whose payloads are kept.
-    package var tasksKept: Int { tasks.count }
+    package var tasksKept: Int { tables.tasks.count }
+    package var resultBytes: Int { results.bytes }
+    package var argumentBytes: Int { tables.peers.argumentBytes }
+    package var serviceBytes: Int { hosting.host.bytes }
 
-    /// The size of the results of all batches.
-    package var resultBytes: Int { batches.bytes }
-
-    /// The size of the arguments of all unfinished tasks.
-    package var argumentBytes: Int { peers.allClients().reduce(0) { $0 + $1.payloadBytes } }
+    /// The number of objects in the cluster, that of the tasks that refer to any, and `lastingPutBytes`.
+    package var objectCounts: (objects: Int, tasks: Int, lastingPutBytes: Int) {
+        (objects.directory.objectCount, objects.entries.count, objects.lastingPutBytes)
+    }
 }

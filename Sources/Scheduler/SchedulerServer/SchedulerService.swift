@@ -73,7 +73,7 @@ package final class SchedulerService: Service {
         let ended = Promise<Void>()
         let thread = try OSThread(name: "scheduler") { [self] in
             do {
-                defer { SchedulerLoop.close(mailbox) }
+                defer { ControlDesk.close(mailbox) }
                 try serve()
                 ended.fulfill(.success(()))
             } catch {
@@ -117,22 +117,20 @@ package final class SchedulerService: Service {
             configuration.wallClock = { WallClock.sinceUnixEpoch }
             var loop = SchedulerLoop(
                 configuration: configuration, acceptor: acceptor, mailbox: mailbox, signal: signal,
-                logger: logger, store: store, now: now)
+                logger: logger, store: store, trouble: trouble, now: now)
             loop.use(try objectStore())
-            // A store tells its trouble only once.
-            loop.leadership.trouble = trouble
             try loop.run { bound.fulfill(.success(addresses)) }
             if let failure = loop.failure {
                 // A standby keeps the base requirements of all leaders that it has followed, so its tables
                 // may be full when those of the leader are not. The last snapshot has only those in use.
-                guard store.lease != nil, let commit = loop.leadership.unusableCommit,
+                guard store.lease != nil, let commit = loop.unusableCommit,
                     commit != lastUnusable
                 else { throw TransportError(failure) }
                 lastUnusable = commit
                 logger.warning("the state is read again from its snapshot", metadata: ["why": "\(failure)"])
                 store = try reopen(store, watchedBy: acceptor)
             }
-            trouble = loop.failure == nil ? loop.leadership.trouble : nil
+            trouble = loop.failure == nil ? loop.trouble : nil
         } while !signal.isRaised
         // For a scheduler that was stopped while it read its journal.
         bound.fulfill(.failure(CancellationError()))

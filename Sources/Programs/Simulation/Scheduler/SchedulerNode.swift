@@ -84,7 +84,7 @@ final class SchedulerNode: Node {
     override func takeTurn() {
         let now = localNow
         defer { turnBefore = world.now }
-        loop.configuration.sessionTasks = world.sessionTasksMax
+        loop.limitNewSessions(toTasks: world.sessionTasksMax)
         for session in workersToDrain where loop.core.worker(session) != nil {
             world.auditor.drained(session)
             loop.drain(worker: session)

@@ -1,15 +1,52 @@
 // Performs the actions of the core, in order. Records are written directly into the links of the peers and
 // are sent by the flush at the end of the turn, usually in one frame per peer.
 
-import ObjectCore
+import Logging
 import SchedulerCore
-import SessionTransport
 import TaskModel
 import Wire
 
-extension SchedulerLoop {
+final class ActionRunner: Part {
+    let tables: Tables
+    private let objects: ObjectTables
+    private let history: TaskHistory
+    private let telemetry: Telemetry
+    private let losses: WorkerLosses
+    private let outbox: Outbox
+    private let definitions: Definitions
+    private let causes: Causes
+    private let actors: ActorDirectory
+    private let payloads: Payloads
+    private let lineages: Lineages
+    private let results: BatchResults
+    private let readers: BatchReaders
+    private let outcomes: OutcomeWriter
+    private let assigner: AssignWriter
+    private let staging: Staging
+    private let ends: AttemptEnds
+    private let traffic: StoreTraffic
+    private let shortages: Shortages
+    private let recorder: Recorder
+
+    /// The actions that are being performed.
+    private var running: [Action] = []
+
+    init(
+        _ tables: Tables, _ objects: ObjectTables, _ history: TaskHistory, _ telemetry: Telemetry,
+        _ losses: WorkerLosses, _ outbox: Outbox, _ definitions: Definitions, _ causes: Causes,
+        _ actors: ActorDirectory, _ payloads: Payloads, _ lineages: Lineages, _ results: BatchResults,
+        _ readers: BatchReaders, _ outcomes: OutcomeWriter, _ assigner: AssignWriter, _ staging: Staging,
+        _ ends: AttemptEnds, _ traffic: StoreTraffic, _ shortages: Shortages, _ recorder: Recorder
+    ) {
+        (self.tables, self.objects, self.history, self.telemetry) = (tables, objects, history, telemetry)
+        (self.losses, self.outbox, self.definitions, self.causes) = (losses, outbox, definitions, causes)
+        (self.actors, self.payloads, self.lineages, self.results) = (actors, payloads, lineages, results)
+        (self.readers, self.outcomes, self.assigner, self.staging) = (readers, outcomes, assigner, staging)
+        (self.ends, self.traffic, self.shortages, self.recorder) = (ends, traffic, shortages, recorder)
+    }
+
     /// Runs all pending actions, including those that are appended meanwhile.
-    mutating func runActions() {
+    func runActions() {
         while !actions.isEmpty {
             swap(&actions, &running)
             for position in running.indices { run(running[position]) }
@@ -17,194 +54,88 @@ extension SchedulerLoop {
         }
     }
 
-    private mutating func run(_ action: Action) {
+    private func run(_ action: Action) {
         if let observer { observer.performs(action, on: task(of: action)) }
         switch action {
         case .record(let number, let entry):
-            record(number, entry)
+            recorder.record(number, entry)
         case .accept(let session, let upTo):
-            guard let client = peers.client(session) else { return }
-            client.acceptedUpTo = max(client.acceptedUpTo, upTo)
-            acceptDue = min(acceptDue, now + Limits.acceptDelay)
             // A task does not end before what it has submitted is accepted.
-            if client.isInsideTask { client.hasPendingRecords = true }
-            markDirty(client)
+            if let client = peers.client(session) {
+                outbox.accept(upTo: upTo, of: client, atOnce: client.isInsideTask)
+            }
         case .supply(let value, let route, _):
-            supplied.append(SuppliedValue(task: value, route: route))
+            assigner.supply(SuppliedValue(task: value, route: route))
         case .assign(let task, let attempt, let handle, let rank, let isCounted):
             if let worker = peers.worker(handle),
-                worker.disowned.isEmpty || !skipsDisowned(task, attempt: attempt, on: worker)
+                worker.disowned.isEmpty || !assigner.skipsDisowned(task, attempt: attempt, on: worker)
             {
-                if hasObjects, needsObjects(task) {
-                    dispatch(task, attempt: attempt, order: (rank, isCounted), to: worker)
+                if assigner.needsObjects(task) {
+                    staging.dispatch(task, attempt: attempt, order: (rank, isCounted), to: worker)
                 } else {
-                    assign(task, attempt: attempt, rank: rank, isCounted: isCounted, to: worker)
+                    assigner.assign(task, attempt: attempt, rank: rank, isCounted: isCounted, to: worker)
                 }
             }
-            supplied.removeAll(keepingCapacity: true)
+            assigner.endSupply()
         case .runInside(let task, let attempt, let handle):
-            if let worker = peers.worker(handle) { sendInside(task, attempt: attempt, on: worker) }
-            supplied.removeAll(keepingCapacity: true)
+            if let worker = peers.worker(handle) { staging.sendInside(task, attempt: attempt, on: worker) }
+            assigner.endSupply()
         case .retract(let task, let attempt, let handle):
-            guard let worker = peers.worker(handle), !recall(task, attempt: attempt) else { return }
-            worker.retracts.append(AttemptID(task: tasks[task].id, number: attempt))
-            markDirty(worker)
+            guard let worker = peers.worker(handle), !staging.recall(task, attempt: attempt) else { return }
+            outbox.retract(AttemptID(task: tasks[task].id, number: attempt), at: worker)
         case .stop(let task, let attempt, let handle):
-            if let objects = objectsInUse { commitProtected(objects, orOf: task) }
-            guard let worker = peers.worker(handle), !recall(task, attempt: attempt) else { return }
-            worker.stops.append(AttemptID(task: tasks[task].id, number: attempt))
-            markDirty(worker)
+            ends.commitProtected(orOf: task)
+            guard let worker = peers.worker(handle), !staging.recall(task, attempt: attempt) else { return }
+            outbox.stop(AttemptID(task: tasks[task].id, number: attempt), at: worker)
         case .freeSlot(let task, let attempt, let handle):
             guard let worker = peers.worker(handle) else { return }
-            var attempts = [AttemptID(task: tasks[task].id, number: attempt)]
-            Self.send(.freeSlot, &attempts, over: worker.link)
+            worker.link.write(.freeSlot, [AttemptID(task: tasks[task].id, number: attempt)])
         case .conclude(let task, let status, let reason, let cause):
             conclude(task, status, reason, cause: cause)
         case .deliver(let task):
-            deliver(task)
+            outcomes.deliver(task)
         case .notifyStarted(let task):
             guard let client = peers.client(tasks[task].client) else { return }
-            client.started.append(AttemptID(task: tasks[task].id, number: tasks[task].attempt))
-            client.hasPendingRecords = true
-            markDirty(client)
+            outbox.notifyStart(of: AttemptID(task: tasks[task].id, number: tasks[task].attempt), to: client)
         case .forget(let task):
             forget(task)
         case .dropValue(let task, let handle):
             guard let worker = peers.worker(handle) else { return }
-            forgetValue(of: tasks[task].id, on: worker)
-        case .recompute(let task, let original): recompute(task, of: original)
-        case .discardValue(let task): discardValue(of: task)
-        case .deliverLoss(let task): deliverLoss(of: task)
+            outbox.forgetValue(of: tasks[task].id, on: worker)
+        case .recompute(let task, let original): lineages.recompute(task, of: original)
+        case .discardValue(let task): objects.discardValue(of: task)
+        case .deliverLoss(let task): outcomes.deliverLoss(of: task)
         case .blame(let task, let handle): blame(task, for: handle)
         case .forgetSession(let handle, let session):
             guard let worker = peers.worker(handle) else { return }
-            forget(session, on: worker)
+            outbox.forget(session, on: worker)
         case .drain(let handle):
             guard let worker = peers.worker(handle) else { return }
             worker.isDraining = true
-            sendDrain(to: worker, flags: worker.drainFlags)
+            traffic.sendDrain(to: worker, flags: worker.drainFlags)
         }
     }
 
-    private mutating func blame(_ task: TaskHandle, for handle: WorkerHandle) {
+    private func blame(_ task: TaskHandle, for handle: WorkerHandle) {
         guard let worker = peers.worker(handle) else { return }
-        ensureEntry(task)
-        blames[tasks[task].id, default: []].append(Blame(worker: handle, name: worker.displayName))
-        feed?.lost(
+        definitions.ensureEntry(task)
+        losses.blame(tasks[task].id, for: worker)
+        telemetry.feed?.lost(
             task, AttemptID(task: tasks[task].id, number: tasks[task].attempt), with: worker, at: now)
     }
 
-    private mutating func sendInside(_ task: TaskHandle, attempt: UInt32, on worker: WorkerPeer) {
-        guard needsObjects(task) else { return runInside(task, attempt: attempt, on: worker) }
-        dispatch(task, attempt: attempt, order: nil, to: worker)
-    }
-
-    func forget(_ session: SessionID, on worker: WorkerPeer) {
-        worker.sentObjects = worker.sentObjects.filter { $0.session != session }
-        worker.link.beginRecord(.forgetSession)
-        worker.link.writer.uint64(session.rawValue)
-        worker.link.endRecord()
-    }
-
-    // MARK: Releasing
-
-    /// Releases the arguments of a task that will not be assigned again, its share of the client's credit,
-    /// and its reference to the function.
-    mutating func releaseArguments(of task: TaskHandle) {
-        guard tasks.holds(task), tasks[task].dropArguments() else { return }
-        feed?.closed(task)
-        arguments.remove(task, counted: tasks[task].submissionBytes)
-        if let client = peers.client(tasks[task].client) {
-            client.payloadBytes -= Int(tasks[task].submissionBytes)
-            if !client.jobTasks.isEmpty { peers.removeJobTask(tasks[task].id.sequence, of: client) }
-        }
-        if let objects = objectsInUse { releaseStoredArguments(of: task, objects) }
-        releaseFunction(tasks[task].function)
-    }
-
-    mutating func forget(_ task: TaskHandle) {
-        if let objects = objectsInUse { forgetObjects(of: task, objects) }
-        if batches.isInUse, tasks.holds(task) { forgetResult(of: task) }
-        if core.sharesExecutors, tasks.holds(task) { forgetIfActor(task) }
-        releaseArguments(of: task)
-        if !blames.isEmpty, tasks.holds(task) { blames[tasks[task].id] = nil }
+    func forget(_ task: TaskHandle) {
+        if objects.isInUse { lineages.forgetObjects(of: task) }
+        if results.isInUse, tasks.holds(task) { readers.forgetResult(of: task) }
+        if core.sharesExecutors, tasks.holds(task) { actors.forgetIfActor(task) }
+        payloads.releaseArguments(of: task)
+        losses.clearBlame(of: task)
         if tasks.holds(task), tasks[task].options != 0 {
             peers.client(tasks[task].client)?.options.release(tasks[task].options)
         }
         tasks.remove(task)
     }
 
-    /// Tells the worker that it can drop the value, at the end of the turn or earlier if the space is
-    /// needed.
-    mutating func forgetValue(of task: TaskID, on worker: WorkerPeer) {
-        worker.forgottenValues.append(task)
-        if hasObjects { worker.sentObjects.remove(task) }
-        markDirty(worker)
-    }
-
-    // MARK: Batched records
-
-    mutating func markDirty(_ client: ClientPeer) {
-        if client.isDirty { return }
-        client.isDirty = true
-        dirtyClients.append(client)
-    }
-
-    private mutating func markDirty(_ worker: WorkerPeer) {
-        if worker.isDirty { return }
-        worker.isDirty = true
-        dirtyWorkers.append(worker)
-    }
-
-    /// Writes the records that were collected during the turn. If `accepted` is the only record for a
-    /// client, it is delayed by up to `Limits.acceptDelay`. Usually an outcome follows soon, and one frame
-    /// with both wakes the client only once.
-    mutating func sendLists() {
-        let isDue = now >= acceptDue
-        var waiting = 0
-        for client in dirtyClients where !client.isClosed {
-            guard isDue || client.hasPendingRecords else {
-                dirtyClients[waiting] = client
-                waiting += 1
-                continue
-            }
-            client.isDirty = false
-            client.hasPendingRecords = false
-            if client.acceptedUpTo > client.acceptedSent {
-                client.acceptedSent = client.acceptedUpTo
-                client.link.beginRecord(.accepted)
-                client.link.writer.uint64(client.acceptedUpTo)
-                client.link.endRecord()
-            }
-            Self.send(.started, &client.started, over: client.link)
-        }
-        dirtyClients.removeSubrange(waiting...)
-        if waiting == 0 { acceptDue = .distantFuture }
-        for worker in dirtyWorkers {
-            worker.isDirty = false
-            Self.send(.retract, &worker.retracts, over: worker.link)
-            Self.send(.stop, &worker.stops, over: worker.link)
-            forgetValues(on: worker)
-        }
-        dirtyWorkers.removeAll(keepingCapacity: true)
-    }
-
-    private static func send(_ type: RecordType, _ attempts: inout [AttemptID], over link: OutgoingLink) {
-        if attempts.isEmpty { return }
-        write(type, attempts, over: link)
-        attempts.removeAll(keepingCapacity: true)
-    }
-
-    static func write(_ type: RecordType, _ attempts: [AttemptID], over link: OutgoingLink) {
-        link.beginRecord(type)
-        link.writer.uint32(UInt32(attempts.count))
-        link.writer.uint32(0)
-        for attempt in attempts { link.writer.attempt(attempt) }
-        link.endRecord()
-    }
-}
-
-extension SchedulerLoop {
     /// The task that an action concerns, for the observer.
     private func task(of action: Action) -> TaskID? {
         let task: TaskHandle
@@ -226,5 +157,52 @@ extension SchedulerLoop {
         }
         if tasks.holds(task) { return tasks[task].id }
         return core.isCurrent(task) ? core.id(of: task) : nil
+    }
+
+    // MARK: Tasks that the core ends itself
+
+    private func conclude(
+        _ task: TaskHandle, _ status: OutcomeStatus, _ reason: OutcomeReason, cause: TaskHandle?
+    ) {
+        // An internal task that was never assigned has no entry. Once the core has forgotten it, nobody
+        // needs its outcome.
+        guard tasks.holds(task) || core.isCurrent(task) else { return }
+        definitions.ensureEntry(task)
+        let watchedName = telemetry.feed?.name(of: task)
+        payloads.releaseArguments(of: task)
+        let entry = tasks[task]
+        history.keepEndedName(of: task)
+        let detail: String
+        var first: FirstCause?
+        var payload: StoredRecord?
+        if core.sharesExecutors, let told = actors.describe(actorOf: entry, reason, cause: cause) {
+            (detail, first) = told
+            if let cause, first?.status == .exception { payload = tasks[cause].outcome }
+        } else if reason == .valueLost, let cause {
+            detail = "task \(entry.id) was not run: \(causes.describeLoss(of: cause))"
+        } else if let bytes = objects.entry(task)?.lackedBytes {
+            detail = "task \(entry.id) was refused: \(SubmitRefusal(lacking: bytes).message)"
+        } else if let cause, tasks.holds(cause) {
+            let found = causes.firstCause(of: cause)
+            detail = causes.describe(of: entry, causedBy: cause, found, status)
+            first = found
+            // The exception that was raised inside a task in order to stop it is of no use to dependent
+            // tasks.
+            payload = found.status == .exception ? tasks[cause].outcome : nil
+        } else {
+            detail =
+                reason == .unservable
+                ? shortages.unservableText(task, entry) : causes.describe(of: entry, status, reason)
+        }
+        let outcome = MadeOutcome(
+            status: status, reason: reason, attempt: entry.attempt,
+            worker: peers.worker(entry.worker)?.about.session ?? SessionID(0), detail: detail,
+            firstCause: first)
+        tasks.make(outcome, payload: payload, for: task)
+        if let watchedName { telemetry.feed?.concluded(entry.id, named: watchedName, outcome, at: now) }
+        if status == .lost {
+            logger.warning("task lost", metadata: ["task": "\(entry.id)", "reason": "\(reason)"])
+        }
+        telemetry.publish(.taskFailed(entry.id, status, reason, detail: detail))
     }
 }

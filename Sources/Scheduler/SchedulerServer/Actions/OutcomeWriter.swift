@@ -1,25 +1,62 @@
 // Sends outcomes to clients: either that of the worker, with the waiting time filled in, or one that the
 // scheduler created.
 
+import Logging
+import ObjectCore
 import ObjectStore
 import SchedulerCore
 import SessionTransport
 import TaskModel
 import Wire
 
-extension SchedulerLoop {
-    mutating func deliver(_ task: TaskHandle) {
+/// The outcomes that one client may still lack.
+struct OwedOutcomes {
+    /// Outcomes that wait because the link is blocked.
+    fileprivate(set) var deferred: [TaskHandle] = []
+    /// The last sequence number that the restarted scheduler knew.
+    fileprivate var restoredUpTo: UInt64 = 0
+    /// The numbers of accepted tasks that the store did not have when the client returned.
+    fileprivate var lostSubmissions: [Range<UInt64>] = []
+
+    mutating func startAgain(knownUpTo sequence: UInt64) { (deferred, restoredUpTo) = ([], sequence) }
+}
+
+final class OutcomeWriter: Part {
+    let tables: Tables
+    private let objects: ObjectTables
+    private let outbox: Outbox
+    private let causes: Causes
+    private let results: BatchResults
+    private let readers: BatchReaders
+    private let chunks: ChunkSender
+    private let hosting: ServiceHosting
+
+    /// Clients that may have deferred outcomes, and whose links may accept records again.
+    private var unblockedClients: [ClientPeer] = []
+    /// Values that clients have put. Their outcomes wait until they are within the bounds of a store, which
+    /// slows down a client that puts faster than the disk can write.
+    private var unsettledPuts: [TaskHandle] = []
+
+    init(
+        _ tables: Tables, _ objects: ObjectTables, _ outbox: Outbox, _ causes: Causes,
+        _ results: BatchResults, _ readers: BatchReaders, _ chunks: ChunkSender, _ hosting: ServiceHosting
+    ) {
+        (self.tables, self.objects, self.outbox, self.causes) = (tables, objects, outbox, causes)
+        (self.results, self.readers, self.chunks, self.hosting) = (results, readers, chunks, hosting)
+    }
+
+    func deliver(_ task: TaskHandle) {
         guard tasks.holds(task), let client = peers.client(tasks[task].client) else { return }
-        if client.isJob { return reportEnd(of: task) }
-        if client.batch != nil || batches.isInUse { keepResult(of: task, client) }
+        if client.isJob { return hosting.reportEnd(of: task) }
+        if client.batch != nil || results.isInUse { readers.keepResult(of: task, client) }
         guard tasks[task].isAwaited else { return }
-        if objectsInUse?.unsettledPuts.contains(task) == true { return }
+        if unsettledPuts.contains(task) { return }
         if client.link.isBlocked {
             // Do not write to a blocked link. The outcome is stored anyway, and the link would need more
             // memory for records that its peer does not read.
             // An acknowledgement later in this turn may make room before the session knows that it was full.
-            if client.deferred.isEmpty { unblockedClients.append(client) }
-            client.deferred.append(task)
+            if client.owed.deferred.isEmpty { noteUnblocked(client) }
+            client.owed.deferred.append(task)
         } else {
             send(task, to: client)
         }
@@ -29,61 +66,60 @@ extension SchedulerLoop {
     ///
     /// Call it after all input of the turn. If an acknowledgement arrived between this and the flush, a link
     /// that is full here would not block its session, and nothing would report that the rest can be sent.
-    mutating func deliverDeferred() {
+    func deliverDeferred() {
         for client in unblockedClients where !client.isClosed { deliverDeferred(client) }
         unblockedClients.removeAll(keepingCapacity: true)
     }
 
-    private mutating func deliverDeferred(_ client: ClientPeer) {
+    private func deliverDeferred(_ client: ClientPeer) {
         var sent = 0
-        for task in client.deferred {
+        for task in client.owed.deferred {
             if client.link.isBlocked { break }
             sent += 1
             // The client may have released the task in the meantime. Its handle is then invalid, even if the
             // row is in use again.
             if core.snapshot(of: task) != nil, tasks.holds(task) { send(task, to: client) }
         }
-        client.deferred.removeFirst(sent)
+        client.owed.deferred.removeFirst(sent)
     }
 
     /// Handles a client's request for a value. It is sent with the outcome, or now if the outcome was
     /// already sent without it.
-    mutating func want(_ sequence: UInt64, by client: ClientPeer) {
+    func want(_ sequence: UInt64, by client: ClientPeer) {
         guard let task = core.task(client.handle, sequence: sequence), tasks.holds(task) else {
             let id = TaskID(session: client.about.session, sequence: sequence)
             let detail =
                 "the value of task \(id) is not here: it was released, or the task was never accepted"
-            return sendLoss(id, .sessionClosed, detail, to: client)
+            return outbox.sendLoss(id, .sessionClosed, detail, to: client)
         }
         tasks[task].isWanted = true
         guard tasks[task].isAwaited else { return sendExpected(sequence, to: client) }
         if tasks[task].omitsValue { deliver(task) }
     }
 
-    private mutating func send(_ task: TaskHandle, to client: ClientPeer) {
-        client.hasPendingRecords = true
-        markDirty(client)
-        if tasks[task].choice.backend >= client.backendsNamed { nameBackends(to: client) }
+    private func send(_ task: TaskHandle, to client: ClientPeer) {
+        outbox.noteRecord(for: client)
+        outbox.nameBackends(upTo: tasks[task].choice.backend, to: client)
         if tasks[task].isMade, let made = tasks.made(task) {
-            Self.write(made, of: tasks[task], over: client.link)
+            client.link.write(made, of: tasks[task])
         } else if let outcome = tasks[task].outcome {
             let options = tasks[task].options
             let quiet = options != 0 && client.options.usable(options).quiet
-            let objectBytes = objectsInUse?.tasks[task.index].flatMap { $0.hasValue ? $0.valueBytes : nil }
+            let objectBytes = objects.entry(task).flatMap { $0.hasValue ? $0.valueBytes : nil }
             // A released object is discarded, also right after it was computed again for this delivery.
             let isReleased = objectBytes != nil && core.isReleased(task)
             let omitsValue = isReleased || omitsValue(outcome, objectBytes, of: tasks[task], to: client)
             tasks[task].omitsValue = omitsValue
-            if !omitsValue, tasks[task].result.contains(.attached) { noteFetch(by: task) }
-            if !omitsValue, client.batch != nil { noteRead(task, of: client) }
+            if !omitsValue, tasks[task].result.contains(.attached) { readers.noteFetch(by: task) }
+            if !omitsValue, client.batch != nil { results.noteRead(task, of: client) }
             if quiet, outcome.head().status == .value {
-                Self.writeHead(of: outcome, tasks[task], omitsValue: omitsValue, over: client.link)
+                client.link.writeHead(of: outcome, tasks[task], omitsValue: omitsValue)
             } else if omitsValue {
-                Self.write(outcome, tasks[task], with: .left, over: client.link)
-            } else if objectBytes != nil, let objects {
-                fetchValue(of: task, for: client, objects)
+                client.link.write(outcome, tasks[task], with: .left)
+            } else if objectBytes != nil {
+                fetchValue(of: task, for: client)
             } else {
-                Self.write(outcome, tasks[task], over: client.link)
+                client.link.write(outcome, tasks[task])
             }
         } else {
             preconditionFailure("an outcome is delivered before it exists")
@@ -102,187 +138,112 @@ extension SchedulerLoop {
         return UInt64(outcome.byteCount(of: value)) > client.valueBytesMax
     }
 
-    /// An engine has joined. From now on, clients send the calls with its objects there.
-    mutating func announceBackends() {
-        for client in peers.allClients()
-        where client.transport != nil && client.backendsNamed < backends.names.count {
-            client.hasPendingRecords = true
-            markDirty(client)
-            nameBackends(to: client)
+    func noteUnblocked(_ client: ClientPeer) { unblockedClients.append(client) }
+
+    /// A returning client repeats only what was not accepted. If it leaves out numbers that this scheduler
+    /// has never seen, the store has broken its promise. These tasks are lost, and the session goes on.
+    func noteLoss(before sequence: UInt64, of client: ClientPeer) {
+        guard let known = core.snapshot(of: client.handle)?.watermark, sequence > known + 1,
+            sequence - known <= Limits.lostSubmissionsMax
+        else { return }
+        absorb(.sequencesSkipped(client.handle, upTo: sequence - 1))
+        if let last = client.owed.lostSubmissions.last, last.upperBound == known + 1 {
+            client.owed.lostSubmissions[client.owed.lostSubmissions.count - 1] = last.lowerBound..<sequence
+            return
         }
+        client.owed.lostSubmissions.append(known + 1..<sequence)
+        logger.error("the store has lost accepted tasks of this client", metadata: client.about.metadata)
     }
 
-    private func nameBackends(to client: ClientPeer) {
-        client.backendsNamed = backends.names.count
-        client.link.beginRecord(.backends)
-        client.link.writer.backendNames(backends.all)
-        client.link.endRecord()
-    }
-
-    private static func write(_ outcome: StoredRecord, _ entry: TaskEntry, over link: OutgoingLink) {
-        link.beginRecord(.outcome)
-        let start = link.writer.count
-        outcome.frame.withBytes(of: 0) { bytes in link.writer.raw(bytes.extracting(outcome.body)) }
-        link.writer.complete(entry, at: start)
-        for attachment in 0..<Int(outcome.attachments) {
-            link.attach(part: 1 + Int(outcome.firstAttachment) + attachment, of: outcome.frame)
+    /// The client lacks the outcome of a task that it submitted over an earlier link.
+    func sendExpected(_ sequence: UInt64, to client: ClientPeer) {
+        if let task = core.task(client.handle, sequence: sequence) {
+            guard tasks.holds(task), !tasks[task].isAwaited else { return }
+            tasks[task].isAwaited = true
+            return absorb(.outcomeWanted(task))
         }
-        link.endRecord()
+        if client.hasReturned { noteLoss(before: sequence &+ 1, of: client) }
+        if client.owed.lostSubmissions.contains(where: { $0.contains(sequence) }) {
+            let id = TaskID(session: client.about.session, sequence: sequence)
+            let detail =
+                "task \(id) was accepted, but the store of the state has lost it: Redis has lost writes, or "
+                + "a damaged journal was repaired. It may have run; submit it again"
+            return outbox.sendLoss(id, .sessionClosed, detail, to: client)
+        }
+        // The client has not released the task, so it was never admitted. A later submission is answered.
+        guard sequence <= client.owed.restoredUpTo else { return }
+        guard client.batch == nil, client.presence == .neverLeft else {
+            let id = TaskID(session: client.about.session, sequence: sequence)
+            let detail =
+                "task \(id) may have run, but its result is not kept any more: this client was away for "
+                + "longer than --results-retention or --results-expiry, or other results needed the room"
+            return outbox.sendLoss(id, .sessionClosed, detail, to: client)
+        }
+        let refusal = SubmitRefusal(
+            reason: .limitExceeded, message: "the scheduler had refused it before it was restarted")
+        outbox.sendRefusal(sequence, refusal, named: "", to: client)
     }
 
-    /// Sends only the head of an outcome and its output, because the client will not request the value.
-    /// The flag says that the value is large, so that the client releases it sooner.
-    private static func writeHead(
-        of outcome: StoredRecord, _ entry: TaskEntry, omitsValue: Bool, over link: OutgoingLink
-    ) {
-        var head = outcome.head()
-        let printed =
-            head.parts > 1
-            ? outcome.parts { $0 == .standardOutput || $0 == .standardError || $0 == .log } : []
-        head.parts = printed.count
-        head.detailCount = 0
-        entry.complete(&head)
-        link.beginRecord(.outcome, flags: omitsValue ? Record.valueIsLeft : 0)
-        link.writer.outcomeHead(head)
-        append(printed, of: outcome, over: link)
-        link.endRecord()
+    // MARK: Values that are objects
+
+    // Sends outcomes whose value is an object. The scheduler's store fetches it first: on one machine that
+    // only passes a descriptor.
+
+    /// Starts to fetch the value of an outcome for its client.
+    private func fetchValue(of task: TaskHandle, for client: ClientPeer) {
+        if client.takesChunks { return chunks.queueDelivery(of: task, to: client) }
+        objects[task].isDeliveryOwed = true
+        guard let reference = objects[task].value else { return absorbValueEvent(.wanted(task)) }
+        objects.claim([reference.object], for: .delivery(task))
     }
 
-    /// How an outcome contains its value.
-    enum OutcomeValue {
-        /// Not at all. The client can still request it.
-        case left
-        case whole(StoredValue)
-        /// The client has its parts already.
-        case transferred(StoredValue)
+    func deliverFetched(_ task: TaskHandle) {
+        guard core.isCurrent(task), objects[task].isDeliveryOwed,
+            let client = peers.client(tasks[task].client), let outcome = tasks[task].outcome
+        else { return }
+        guard !client.link.isBlocked, let id = objects[task].value?.object.id, objects.store.isInMemory(id)
+        else {
+            return deliver(task)
+        }
+        objects[task].isDeliveryOwed = false
+        outbox.noteRecord(for: client)
+        client.link.write(outcome, tasks[task], with: .whole(objects.store.value(id)))
+    }
 
-        var flags: UInt8 {
-            switch self {
-            case .left: Record.valueIsLeft
-            case .whole: 0
-            case .transferred: Record.valueIsTransferred
+    func failDelivery(of task: TaskHandle, _ failure: ClaimFailure) {
+        guard core.isCurrent(task) else { return }
+        guard let detail = causes.describe(failure, toFetch: task) else { return deliver(task) }
+        sendLoss(of: task, .limitExceeded, detail)
+    }
+
+    func deliverLoss(of task: TaskHandle) {
+        let detail = causes.describeLoss(of: task)
+        readers.loseAttached(to: task, .valueLost, detail)
+        sendLoss(of: task, .valueLost, detail)
+    }
+
+    private func sendLoss(of task: TaskHandle, _ reason: OutcomeReason, _ detail: String) {
+        guard tasks.holds(task), let client = peers.client(tasks[task].client) else { return }
+        if objects[task].isDeliveryOwed { objects[task].isDeliveryOwed = false }
+        // The client may ask again, and the value may be back by then.
+        if reason == .valueLost { tasks[task].omitsValue = true }
+        outbox.sendLoss(tasks[task].id, reason, detail, to: client)
+    }
+
+    func deliverSettledPuts() {
+        if unsettledPuts.isEmpty { return }
+        let waiting = unsettledPuts
+        unsettledPuts = []
+        for task in waiting where core.isCurrent(task) {
+            let isProtected = objects[task].value.map { objects.hasPossibleCopies($0.object.id) } ?? true
+            // Without a disk, only the release of a value makes room, and that follows its outcome.
+            if isProtected, objects.store.freeBytes >= 0 || objects.store.isInTrouble {
+                deliver(task)
+            } else {
+                unsettledPuts.append(task)
             }
         }
     }
 
-    /// Sends an outcome with another value than the one in the worker's record.
-    static func write(
-        _ outcome: StoredRecord, _ entry: TaskEntry, with value: OutcomeValue, over link: OutgoingLink
-    ) {
-        link.beginRecord(.outcome, flags: value.flags)
-        var head = outcome.head()
-        let detail = outcome.detail()
-        let parts = outcome.parts { $0 != .value }
-        let cpu = outcome.parts { _ in true }.first?.view.cpu
-        // The cpu time needs a part to be sent with.
-        let needsEmptyPart = parts.isEmpty && cpu != nil
-        head.parts = parts.count + (value.flags != Record.valueIsLeft || needsEmptyPart ? 1 : 0)
-        entry.complete(&head)
-        link.writer.outcomeHead(head)
-        link.writer.text(detail)
-        switch value {
-        case .left where needsEmptyPart:
-            link.writer.outcomePartHead(.log, cpu: cpu)
-            link.writer.inlinePayload(.raw, [])
-        case .left: break
-        case .whole(let value):
-            link.writer.outcomePartHead(.value, cpu: cpu)
-            link.appendPayload(value)
-        case .transferred(let value):
-            link.writer.outcomePartHead(.value, cpu: cpu)
-            link.writer.payloadHeader(value.codec, .attached, buffers: value.buffers, count: 0)
-        }
-        append(parts, of: outcome, cpu: cpu, over: link)
-        link.endRecord()
-    }
-
-    private static func append(
-        _ parts: [(view: OutcomePartView, firstAttachment: Int)], of outcome: StoredRecord,
-        cpu: Interval? = nil, over link: OutgoingLink
-    ) {
-        for part in parts {
-            link.writer.outcomePartHead(part.view.kind, cpu: cpu)
-            link.appendPayload(part.view.payload, of: outcome.frame, firstAttachment: part.firstAttachment)
-        }
-    }
-
-    /// Sends an outcome that the scheduler created. If a dependency failed, it contains the exception of
-    /// that task, which the client can raise, and a summary that names the task.
-    static func write(_ made: MadeOutcome, of entry: TaskEntry, over link: OutgoingLink) {
-        link.beginRecord(.outcome)
-        var head = OutcomeHead(
-            attempt: AttemptID(task: entry.id, number: made.attempt), status: made.status,
-            reason: made.reason,
-            parts: 0, worker: made.worker, detailCount: made.detail.utf8.count)
-        entry.complete(&head)
-        // The exception and its traceback. Empty if the first failure was not an exception.
-        let exception = entry.outcome?.parts { $0 == .value || $0 == .traceback } ?? []
-        head.parts = exception.count + (made.firstCause == nil ? 0 : 1)
-        link.writer.outcomeHead(head)
-        link.writer.text(made.detail)
-        if let outcome = entry.outcome { append(exception, of: outcome, over: link) }
-        if let first = made.firstCause {
-            link.writer.outcomePartHead(.exceptionSummary)
-            link.appendPayload(.neutral, first.summary(adding: entry.outcome?.exceptionSummary()))
-        }
-        link.endRecord()
-    }
-
-    /// Answers a submission that was refused.
-    mutating func sendRefusal(
-        _ sequence: UInt64, _ refusal: SubmitRefusal, named name: String, to client: ClientPeer
-    ) {
-        let id = TaskID(session: client.about.session, sequence: sequence)
-        let own = FirstCause(
-            task: id, function: name, status: .refused, reason: refusal.reason, message: refusal.message)
-        client.refused.keep(refusal.cause ?? own, of: sequence)
-        let detail = "task \(id) was refused: \(refusal.message)"
-        feed?.concluded(
-            id, named: name,
-            MadeOutcome(
-                status: .refused, reason: refusal.reason, attempt: 0, worker: SessionID(0), detail: detail),
-            at: now)
-        client.link.beginRecord(.outcome)
-        client.link.writer.outcomeHead(
-            OutcomeHead(
-                attempt: AttemptID(task: id, number: 0), status: .refused, reason: refusal.reason,
-                parts: refusal.cause == nil ? 0 : 1, worker: SessionID(0), detailCount: detail.utf8.count))
-        client.link.writer.text(detail)
-        if let first = refusal.cause {
-            client.link.writer.outcomePartHead(.exceptionSummary)
-            client.link.appendPayload(.neutral, first.summary(adding: nil))
-        }
-        client.link.endRecord()
-    }
-
-    /// Answers the request for a value that is not available.
-    mutating func sendLoss(_ id: TaskID, _ reason: OutcomeReason, _ detail: String, to client: ClientPeer) {
-        client.hasPendingRecords = true
-        markDirty(client)
-        client.link.beginRecord(.outcome)
-        client.link.writer.outcomeHead(
-            OutcomeHead(
-                attempt: AttemptID(task: id, number: 0), status: .lost, reason: reason, parts: 0,
-                worker: SessionID(0), detailCount: detail.utf8.count))
-        client.link.writer.text(detail)
-        client.link.endRecord()
-    }
-}
-
-extension TaskEntry {
-    /// Fills in what only the scheduler knows.
-    fileprivate func complete(_ head: inout OutcomeHead) {
-        head.choice = choice
-        head.waitedMicroseconds = waitedMicroseconds
-        head.estimatedMicroseconds = estimatedMicroseconds
-    }
-}
-
-extension ByteWriter {
-    /// Fills in what only the scheduler knows, in an outcome that a worker has written.
-    mutating func complete(_ entry: TaskEntry, at start: Int) {
-        completeOutcome(
-            at: start, choice: entry.choice, waitedMicroseconds: entry.waitedMicroseconds,
-            estimatedMicroseconds: entry.estimatedMicroseconds)
-    }
+    func holdBack(put task: TaskHandle) { unsettledPuts.append(task) }
 }

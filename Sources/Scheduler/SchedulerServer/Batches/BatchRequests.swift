@@ -14,11 +14,22 @@ struct DelayedAnswer {
     var fact: UInt64?
 }
 
-extension SchedulerLoop {
-    mutating func answer(_ request: BatchRequest, of client: ClientPeer) {
-        if let access = client.access, access.isSuspended(in: self) {
+final class BatchRequests: Part {
+    let tables: Tables
+    private let state: StateLog
+    private let results: BatchResults
+    private let departures: Departures
+
+    private var answers: [DelayedAnswer] = []
+
+    init(_ tables: Tables, _ state: StateLog, _ results: BatchResults, _ departures: Departures) {
+        (self.tables, self.state, self.results, self.departures) = (tables, state, results, departures)
+    }
+
+    func answer(_ request: BatchRequest, of client: ClientPeer) {
+        if let access = client.access, access.isSuspended(in: tables) {
             let denial = Self.map([("sessions", .array([])), ("error", .string(TaskAccess.endedText))])
-            return Self.write(.batchReport, request.number, denial, over: client.link)
+            return client.link.write(.batchReport, request.number, denial)
         }
         var members =
             request.verb == .list
@@ -41,7 +52,7 @@ extension SchedulerLoop {
         var answer: [(String, NeutralValue)] = [("sessions", .array(sessions))]
         if request.verb == .describe { answer.append(("batches", .int(Int64(peers.directory.nameCount)))) }
         if request.verb == .describe, members.contains(where: \.membership.hasInnerValues) {
-            batches.unread.innerPromisedUntil = now + Limits.attachTime
+            results.promiseInnerValues()
         }
         if request.verb == .forget {
             if let user = members.first(where: { $0.transport != nil })?.about {
@@ -55,23 +66,24 @@ extension SchedulerLoop {
                         absorb(.cancelRequested(task, alsoRunning: true))
                     }
                 }
-                for member in members { close(member, .closed) }
+                for member in members { departures.close(member, .closed) }
                 let delayed = DelayedAnswer(client: client, request: request.number, value: Self.map(answer))
-                return batches.answers.append(delayed)
+                return answers.append(delayed)
             }
         }
-        Self.write(.batchReport, request.number, Self.map(answer), over: client.link)
+        client.link.write(.batchReport, request.number, Self.map(answer))
     }
 
     /// Call it when all actions of the turn have been performed.
-    mutating func sendDelayedAnswers() {
-        for index in batches.answers.indices where batches.answers[index].fact == nil {
-            batches.answers[index].fact = state.lastNumber
+    func sendDelayedAnswers() {
+        if answers.isEmpty { return }
+        for index in answers.indices where answers[index].fact == nil {
+            answers[index].fact = state.lastNumber
         }
-        while let answer = batches.answers.first, answer.fact ?? .max <= recordedUpTo {
-            batches.answers.removeFirst()
+        while let answer = answers.first, answer.fact ?? .max <= state.toldUpTo {
+            answers.removeFirst()
             guard answer.client.transport != nil else { continue }
-            Self.write(.batchReport, answer.request, answer.value, over: answer.client.link)
+            answer.client.link.write(.batchReport, answer.request, answer.value)
         }
     }
 
@@ -94,7 +106,7 @@ extension SchedulerLoop {
             ("unfinished", .int(Int64(kept.count - ended.count + jobTasks))),
             ("finished", .int(Int64(ended.count))),
             ("unfetched", .int(Int64(ended.count { !tasks[$0].result.contains(.fetched) }))),
-            ("bytes", .int(ended.reduce(0) { $0 + Int64(resultBytes(of: $1)) })),
+            ("bytes", .int(ended.reduce(0) { $0 + Int64(results.resultBytes(of: $1)) })),
         ]
         guard withTasks else { return Self.map(pairs) }
         let runs = kept.map { tasks[$0].id.sequence }.runs
@@ -104,19 +116,5 @@ extension SchedulerLoop {
 
     private static func map(_ pairs: [(String, NeutralValue)]) -> NeutralValue {
         .map(pairs.map { NeutralPair(.string($0), $1) })
-    }
-
-    /// Answers a request of a client.
-    static func write(_ type: RecordType, _ request: UInt64, _ value: NeutralValue, over link: OutgoingLink) {
-        var answer = ByteWriter()
-        do throws(NeutralError) {
-            try answer.neutral(value)
-        } catch {
-            preconditionFailure("texts and numbers cannot be written: \(error)")
-        }
-        link.beginRecord(type)
-        link.writer.uint64(request)
-        link.appendPayload(.neutral, answer.bytes)
-        link.endRecord()
     }
 }

@@ -41,12 +41,12 @@ extension ClientPeer {
 }
 
 extension PeerTable {
-    mutating func addJobTask(_ sequence: UInt64, of client: ClientPeer, to batch: String) {
+    func addJobTask(_ sequence: UInt64, of client: ClientPeer, to batch: String) {
         client.jobTasks.insert(sequence, into: batch)
         directory.withJobTasks.insert(client.handle)
     }
 
-    mutating func removeJobTask(_ sequence: UInt64, of client: ClientPeer) {
+    func removeJobTask(_ sequence: UInt64, of client: ClientPeer) {
         client.jobTasks.remove(sequence)
         if client.jobTasks.isEmpty { directory.withJobTasks.remove(client.handle) }
     }

@@ -8,6 +8,7 @@
 
 import Logging
 import SchedulerCore
+import Services
 import SessionTransport
 import TaskModel
 import Wire
@@ -27,7 +28,7 @@ struct BatchMembership {
 }
 
 /// The sessions that can give way, oldest first.
-struct RestingSessions {
+private struct RestingSessions {
     /// Those without an unread result, which go first.
     var read = LazyQueue<SessionHandle>()
     var all = LazyQueue<SessionHandle>()
@@ -43,9 +44,31 @@ extension SchedulerConfiguration {
     }
 }
 
-extension SchedulerLoop {
+final class LeftSessions: Part {
+    let tables: Tables
+    private let acceptor: Acceptor
+    private let state: StateLog
+    private let telemetry: Telemetry
+    private let definitions: Definitions
+    private let results: BatchResults
+    private let hosting: ServiceHosting
+    private let runner: ActionRunner
+    private let departures: Departures
+
+    private var resting = RestingSessions()
+
+    init(
+        _ tables: Tables, _ acceptor: Acceptor, _ state: StateLog, _ telemetry: Telemetry,
+        _ definitions: Definitions, _ results: BatchResults, _ hosting: ServiceHosting,
+        _ runner: ActionRunner, _ departures: Departures
+    ) {
+        (self.tables, self.acceptor, self.state, self.telemetry) = (tables, acceptor, state, telemetry)
+        (self.definitions, self.results, self.hosting, self.runner) = (definitions, results, hosting, runner)
+        self.departures = departures
+    }
+
     /// Refuses a client of a batch if it would take a place that readers need, or could not be kept.
-    mutating func checkRoomForBatch() throws(HelloRefusal) {
+    func checkRoomForBatch() throws(HelloRefusal) {
         guard peers.presentCount < Limits.sessionsMax - Limits.sessionsBesideBatches else {
             throw HelloRefusal(
                 code: .limit, field: "batch",
@@ -61,20 +84,13 @@ extension SchedulerLoop {
                 + "tasks have ended, use `isthmus results NAME --forget`, or raise --results-sessions")
     }
 
-    /// Lets the next turn look at a session whose client has left.
-    mutating func review(_ client: ClientPeer) {
-        if client.hasLeft, batches.changed.last !== client { batches.changed.append(client) }
-    }
-
-    mutating func tendLeftSessions() {
-        guard !batches.changed.isEmpty else { return }
+    func tendLeftSessions() {
+        guard results.hasChangedSessions else { return }
         // The submissions that came with a goodbye have to be stored before their functions are forgotten.
-        runActions()
-        let changed = batches.changed.sorted { $0.about.connectedAt < $1.about.connectedAt }
-        batches.changed.removeAll()
-        for client in changed where client.hasLeft && !client.isClosed {
+        runner.runActions()
+        for client in results.takeChangedSessions() where client.hasLeft && !client.isClosed {
             guard core.hasTasks(client.handle) else {
-                close(client, .closed)
+                departures.close(client, .closed)
                 continue
             }
             if client.membership.saidGoodbye { forgetFunctions(of: client) }
@@ -82,82 +98,184 @@ extension SchedulerLoop {
             let membership = client.membership
             if membership.isResting, membership.unreadResults == 0, !membership.isListedAsRead {
                 client.membership.isListedAsRead = true
-                batches.resting.read.append(client.handle)
+                resting.read.append(client.handle)
             }
         }
         closeSurplusSessions()
-        if batches.resting.all.wantsSweep || batches.resting.read.wantsSweep { sweepRestingSessions() }
+        if resting.all.wantsSweep || resting.read.wantsSweep { sweepRestingSessions() }
     }
 
-    mutating func sweepRestingSessions() {
-        batches.resting.all = batches.resting.all.swept { resting($0) != nil }
-        batches.resting.read = batches.resting.read.swept { resting($0) != nil }
+    private func sweepRestingSessions() {
+        resting.all = resting.all.swept { restingClient($0) != nil }
+        resting.read = resting.read.swept { restingClient($0) != nil }
     }
 
     /// Forgets all functions as the client could have done, so that standbys drop them too.
-    private mutating func forgetFunctions(of client: ClientPeer) {
+    private func forgetFunctions(of client: ClientPeer) {
         let isStored = state.sessions.contains(client.about.session)
-        for (definition, _) in client.unstored where isStored { state.writer.write(definition, of: client) }
-        client.unstored = []
-        for number in client.functions.keys.sorted() {
-            forgetFunction(number, of: client)
-            guard isStored, client.functions[number] == nil else { continue }
+        client.storeDefinitions(isStored ? state.writer : nil)
+        for number in client.defined.functions.keys.sorted() {
+            definitions.forgetFunction(number, of: client)
+            guard isStored, client.defined.functions[number] == nil else { continue }
             state.writer.write(.forgetFunction, of: client.about.session) { [writer = state.writer] in
                 writer.bytes.uint32(number)
             }
         }
     }
 
-    private mutating func restIfDone(_ client: ClientPeer) {
+    private func restIfDone(_ client: ClientPeer) {
         guard core.snapshot(of: client.handle)?.unfinished == 0 else { return }
         let kept = core.tasks(of: client.handle)
         guard kept.allSatisfy({ core.snapshot(of: $0)?.phase == .settled }) else { return }
         client.membership.isResting = true
         // A release that has stored a session has promised to keep its results until they are fetched.
-        if !client.isOfEarlierRelease { batches.resting.all.append(client.handle) }
+        if !client.isOfEarlierRelease { resting.all.append(client.handle) }
         for task in kept { tasks[task].separateOutcome() }
         client.refused = BoundedTable(capacity: Limits.refusedTasksKeptMax)
         if client.membership.saidGoodbye {
-            client.setups = []
+            client.defined.dropSetups()
             forgetFunctions(of: client)
-            (client.functions, client.forgottenFunctions, client.refinements) = ([:], [:], [:])
+            client.defined.freeTables()
+            client.refinements = [:]
         } else if client.batch?.kind != .detached {
             // If it returns, it finds its executors as it has left them.
             return
         }
-        guard core.withdraw(client.handle, into: &actions) else { return }
-        for key in client.functions.values { functions[key].knownBy = WorkerSet() }
-        if let key = client.conversion { functions[key].knownBy = WorkerSet() }
-        for setup in client.setups.indices { client.setups[setup].sentTo = WorkerSet() }
+        if core.withdraw(client.handle, into: &actions) { definitions.noteWithdrawal(of: client) }
     }
 
-    private func resting(_ session: SessionHandle) -> ClientPeer? {
+    private func restingClient(_ session: SessionHandle) -> ClientPeer? {
         peers.client(session).flatMap { $0.membership.isResting && !$0.isClosed ? $0 : nil }
     }
 
-    private mutating func nextToGiveWay() -> ClientPeer? {
-        while let session = batches.resting.read.first {
-            if let client = resting(session) { return client }
-            _ = batches.resting.read.popFirst()
+    private func nextToGiveWay() -> ClientPeer? {
+        while let session = resting.read.first {
+            if let client = restingClient(session) { return client }
+            _ = resting.read.popFirst()
         }
-        while let session = batches.resting.all.first {
-            if let client = resting(session) { return client }
-            _ = batches.resting.all.popFirst()
+        while let session = resting.all.first {
+            if let client = restingClient(session) { return client }
+            _ = resting.all.popFirst()
         }
         return nil
     }
 
-    private mutating func closeSurplusSessions() {
+    private func closeSurplusSessions() {
         while peers.directory.leftCount > configuration.leftSessionsMax, let client = nextToGiveWay() {
-            if client.membership.unreadResults > 0, now >= batches.resting.warnsAt {
-                batches.resting.warnsAt = now + Limits.givingWayWarningInterval
+            if client.membership.unreadResults > 0, now >= resting.warnsAt {
+                resting.warnsAt = now + Limits.givingWayWarningInterval
                 logger.warning(
                     """
                     the oldest results that nobody has fetched are dropped, because batches keep too many \
                     sessions; let clients discard results that nobody reads, or raise --results-sessions
                     """, metadata: ["batch": "\(client.batch?.name ?? "")"])
             }
-            close(client, .closed)
+            departures.close(client, .closed)
         }
+    }
+
+    /// Ends the links of clients inside tasks, because their workers or executors have ended.
+    func expel(_ clients: [ClientPeer]) {
+        for client in clients {
+            if let transport = client.transport {
+                let message = "the worker or the executor of this client has ended"
+                acceptor.refuse(transport, .session, field: "session", message: message, now: now)
+            }
+            departures.stopAwaiting(client)
+            dismiss(client, .gone)
+        }
+    }
+
+    /// The link of a client has ended, and nobody waits for its return. Its session is kept or closed.
+    func dismiss(_ client: ClientPeer, _ departure: Departure) {
+        if hosting.isInUse { hosting.services.left(client.about.session) }
+        // Unless it is a job, the task that owns a nested client runs again, and submits everything anew.
+        let isAbandoned =
+            client.isInsideTask
+            ? !client.jobTasks.isEmpty
+            : client.isDurable && departure != .closed && configuration.resultsRetention > .zero
+        guard client.batch != nil || isAbandoned, core.hasTasks(client.handle) else {
+            return departures.close(client, departure)
+        }
+        leaveToBatch(client)
+        client.membership.saidGoodbye = departure == .closed
+        // If the session's opening is not stored yet, that entry will contain the change.
+        let session = client.about.session
+        if state.sessions.contains(session) { state.writer.write(.clientLeft, session) }
+        departures.awaitReturn(of: client)
+        let hasRead = departure == .closed && client.batch?.kind == .named
+        for task in core.tasks(of: client.handle) {
+            let entry = tasks[task]
+            if entry.result.contains(.attached), departure == .closed {
+                absorb(.released(client.handle, first: entry.id.sequence, count: 1))
+            } else if entry.result.contains(.ended) {
+                if hasRead { tasks[task].result.insert(.fetched) }
+                results.retainIfDone(task, of: client)
+            }
+        }
+        endWhatNeeds(client)
+        var details = client.about.metadata
+        details["batch"] = "\(client.batch?.name ?? "")"
+        logger.info("client is gone, and its tasks go on", metadata: details)
+        telemetry.publish(.clientClosed(client.about.session, lost: departure != .closed))
+    }
+
+    /// Ends those tasks of a kept session that cannot go on without its client, or are of no use to anybody.
+    func endWhatNeeds(_ client: ClientPeer) {
+        guard client.batch?.kind == .abandoned else { return }
+        let incomplete = Set(client.uploads.queue.map(\.task))
+        for task in core.tasks(of: client.handle) {
+            guard let snapshot = core.snapshot(of: task), snapshot.phase != .ended, snapshot.phase != .settled
+            else { continue }
+            let isUseless = client.isInsideTask && !goesOnForJob(task, of: client)
+            if isUseless || core.actor(task) != nil || incomplete.contains(task) {
+                absorb(.cancelRequested(task, alsoRunning: true))
+            } else if snapshot.phase == .inside {
+                let report = AttemptReport(
+                    task: task, attempt: snapshot.attempt, worker: tasks[task].worker, status: .lost,
+                    reason: .workerLost, codec: .raw, ranMicroseconds: 0)
+                _ = core.finishInside(report, now: now, into: &actions)
+            }
+        }
+    }
+
+    /// A job that is stopped takes its tasks with it, also if its process was killed before it could say so.
+    private func goesOnForJob(_ task: TaskHandle, of client: ClientPeer) -> Bool {
+        guard client.jobTasks.batch(of: tasks[task].id.sequence) != nil else { return false }
+        let parent = family(of: task).parent.flatMap { core.task($0) }.flatMap { core.snapshot(of: $0) }
+        return parent?.cancelled != true
+    }
+
+    func leaveToBatch(_ client: ClientPeer) {
+        let wasBatch = client.batch != nil
+        peers.directory.remove(client)
+        client.presence = .left
+        if !wasBatch {
+            let name = "\(client.about.session)"
+            client.batch = Batch(name: name, kind: .abandoned, discardsResults: client.isInsideTask)
+        }
+        peers.directory.insert(client)
+        results.beginUse()
+        results.review(client)
+        if wasBatch { return }
+        for task in core.tasks(of: client.handle) where core.snapshot(of: task)?.phase == .settled {
+            results.addResult(of: task, client)
+        }
+    }
+
+    func takeFromBatch(_ client: ClientPeer) {
+        peers.directory.remove(client)
+        client.presence = .back
+        client.membership.saidGoodbye = false
+        (client.membership.isResting, client.membership.isListedAsRead) = (false, false)
+        results.giveBack(to: client)
+        sweepRestingSessions()
+        if client.batch?.kind == .abandoned { client.batch = nil }
+        peers.directory.insert(client)
+    }
+
+    /// Gives up the clients that have not returned in time.
+    func dismissAbsentClients() {
+        while let client = departures.nextOverdue() { dismiss(client, .gone) }
     }
 }

@@ -9,12 +9,12 @@ package struct SchedulerControl: Sendable {
 
     /// The state of the cluster in numbers.
     package func status() async throws(ControlError) -> ClusterStatus {
-        try await askAnyRole { loop in .success(loop.clusterStatus()) }
+        try await askAnyRole { desk in .success(desk.inspector.clusterStatus()) }
     }
 
     /// Workers first, then clients, each in the order of their rows.
     package func nodes() async throws(ControlError) -> [NodeStatus] {
-        try await ask { loop in .success(loop.nodes()) }
+        try await ask { desk in .success(desk.inspector.nodes()) }
     }
 
     /// One page of tasks: first the unfinished ones, then those that have ended, newest first.
@@ -22,59 +22,65 @@ package struct SchedulerControl: Sendable {
     package func tasks(
         _ filter: TaskFilter, limit: Int, after cursor: TaskCursor?
     ) async throws(ControlError) -> TaskPage {
-        try await ask { loop in .success(loop.tasks(filter, limit: limit, after: cursor)) }
+        try await ask { desk in .success(desk.inspector.page(filter, limit: limit, after: cursor)) }
     }
 
     package func task(_ id: TaskID) async throws(ControlError) -> TaskSummary {
-        try await ask { loop in loop.summary(of: id).map(Result.success) ?? .failure(.unknownTask(id)) }
+        try await ask { desk in
+            desk.inspector.summary(of: id).map(Result.success) ?? .failure(.unknownTask(id))
+        }
     }
 
     /// Explains in words what the task is doing, or what it is waiting for.
     package func explain(_ id: TaskID) async throws(ControlError) -> TaskExplanation {
-        try await ask { loop in loop.explanation(of: id).map(Result.success) ?? .failure(.unknownTask(id)) }
+        try await ask { desk in
+            desk.explainer.explanation(of: id).map(Result.success) ?? .failure(.unknownTask(id))
+        }
     }
 
     /// The captured output of the task, as far as it is still kept. Values are not included, because only
     /// the client that owns them unpickles them.
     package func output(of id: TaskID) async throws(ControlError) -> TaskOutput {
-        try await ask { loop in loop.output(of: id).map(Result.success) ?? .failure(.unknownTask(id)) }
+        try await ask { desk in
+            desk.inspector.output(of: id).map(Result.success) ?? .failure(.unknownTask(id))
+        }
     }
 
     /// Cancels the task, and stops it if it is running. Returns false if it had already ended.
     @discardableResult
     package func cancel(_ id: TaskID) async throws(ControlError) -> Bool {
-        try await ask { loop in loop.cancel(id).map(Result.success) ?? .failure(.unknownTask(id)) }
+        try await ask { desk in desk.inspector.cancel(id).map(Result.success) ?? .failure(.unknownTask(id)) }
     }
 
     /// Tells the worker to return the attempts that have not started, finish the others, and leave.
     package func drain(worker: SessionID) async throws(ControlError) {
-        try await ask { loop in loop.drain(worker) }
+        try await ask { desk in desk.inspector.drain(worker) }
     }
 
     /// All events from now on. The stream buffers at most `Limits.controlEventsMax` events for a slow
     /// reader. After that, the oldest are dropped, and `number` shows the gap. It ends when the scheduler
     /// stops.
     package func events() async throws(ControlError) -> AsyncStream<ClusterEvent> {
-        try await ask { loop in
-            loop.watchers.add().map(Result.success)
+        try await ask { desk in
+            desk.telemetry.addWatcher().map(Result.success)
                 ?? .failure(.tooManyWatchers(limit: Limits.controlWatchersMax))
         }
     }
 
     /// Only the leader knows what tasks and workers do, and only it may change them.
     func ask<Answer: Sendable>(
-        _ question: @escaping @Sendable (inout SchedulerLoop) -> Result<Answer, ControlError>
+        _ question: @escaping @Sendable (ControlDesk) -> Result<Answer, ControlError>
     ) async throws(ControlError) -> Answer {
-        try await askAnyRole { loop in loop.isLeader ? question(&loop) : .failure(.standby)
+        try await askAnyRole { desk in desk.leadership.isLeader ? question(desk) : .failure(.standby)
         }
     }
 
     func askAnyRole<Answer: Sendable>(
-        _ question: @escaping @Sendable (inout SchedulerLoop) -> Result<Answer, ControlError>
+        _ question: @escaping @Sendable (ControlDesk) -> Result<Answer, ControlError>
     ) async throws(ControlError) -> Answer {
         let result: Result<Answer, ControlError> = await withCheckedContinuation { continuation in
             let request = ControlRequest(
-                answer: { loop in continuation.resume(returning: question(&loop)) },
+                answer: { desk in continuation.resume(returning: question(desk)) },
                 abandon: { continuation.resume(returning: .failure(.stopped)) })
             do throws(MailboxError) {
                 try mailbox.post(request)

@@ -33,11 +33,3 @@ struct Watchers {
         continuations.removeAll()
     }
 }
-
-extension SchedulerLoop {
-    /// Publishes an event. The event is not even created if there are no watchers.
-    mutating func publish(_ kind: @autoclosure () -> ClusterEvent.Kind) {
-        guard watchers.areWatching else { return }
-        watchers.publish(kind(), at: now - startedAt)
-    }
-}

@@ -12,10 +12,9 @@ extension Limits {
     static let checkQuestionBytesMax = 64 << 10
 }
 
-final class CheckService: HostedService {
+final class CheckService: UnstoredService {
     let name = "checks"
-    let bytes = 0
-    /// The loop sets these two directly before a call.
+    /// `ServiceHosting` sets these two directly before a call.
     var workers: [WorkerPeer] = []
     var chunkAddress: String?
 
@@ -85,8 +84,4 @@ final class CheckService: HostedService {
             host.fail(question.call, ServiceFailure(.lost, "the worker has left, or does not answer"))
         }
     }
-
-    func changed(_ call: Call, _ host: ServiceHost) {}
-    func apply(_ change: Change) throws(WireError) { throw change.unknownKind }
-    func snapshot(_ write: (Change) -> Void) {}
 }

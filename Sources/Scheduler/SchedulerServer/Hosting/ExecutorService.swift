@@ -12,10 +12,9 @@ extension Limits {
     static let restartAnswerTimeout: Microseconds = 4_000_000
 }
 
-final class ExecutorService: HostedService {
+final class ExecutorService: UnstoredService {
     let name = "executors"
-    let bytes = 0
-    /// The names of all workers. The loop sets them directly before a call.
+    /// The names of all workers. `ServiceHosting` sets them directly before a call.
     var workers: [SessionID: String] = [:]
 
     private var latest: (id: Microseconds, at: Instant)?
@@ -76,10 +75,6 @@ final class ExecutorService: HostedService {
     private func names(_ some: some Sequence<SessionID>) -> NeutralValue {
         .array(some.map { workers[$0] ?? "\($0)" }.sorted().map { .string($0) })
     }
-
-    func changed(_ call: Call, _ host: ServiceHost) {}
-    func apply(_ change: Change) throws(WireError) { throw change.unknownKind }
-    func snapshot(_ write: (Change) -> Void) {}
 }
 
 extension [WorkerPeer] {

@@ -1,6 +1,7 @@
 // The tasks of a job belong to a session without a link, for which the scheduler writes the records that a
 // client would send. So they are admitted, stored, restored and listed like all other tasks.
 
+import Logging
 import SchedulerCore
 import Services
 import SessionTransport
@@ -34,19 +35,36 @@ private enum CodeSetup {
     static let definition: [UInt8] = [0xd9, UInt8(path.count)] + path
 }
 
-extension SchedulerLoop {
+final class JobSessions: Part {
+    let tables: Tables
+    private let state: StateLog
+    private let hosting: ServiceHosting
+    private let departures: Departures
+    private let clientRecords: ClientRecords
+
+    /// The jobs whose function and options this leader has defined in their sessions.
+    private var definedJobs: Set<SessionID> = []
+
+    init(
+        _ tables: Tables, _ state: StateLog, _ hosting: ServiceHosting, _ departures: Departures,
+        _ clientRecords: ClientRecords
+    ) {
+        (self.tables, self.state, self.hosting, self.departures) = (tables, state, hosting, departures)
+        self.clientRecords = clientRecords
+    }
+
     /// The number of a job's function, and of its options.
     private static var definitionNumber: UInt32 { 1 }
 
-    mutating func run(_ job: Job, sequence: UInt64, arguments: EncodedValue) {
+    private func run(_ job: Job, sequence: UInt64, arguments: EncodedValue) {
         let (id, client) = (TaskID(session: job.session, sequence: sequence), session(of: job))
         if let task = core.task(id) {
-            if core.snapshot(of: task)?.phase == .settled { reportEnd(of: task) }
+            if core.snapshot(of: task)?.phase == .settled { hosting.reportEnd(of: task) }
             return
         }
         let watermark = core.snapshot(of: client.handle)?.watermark ?? 0
         guard sequence > watermark else {
-            return services.taskEnded(id, .notRun("the scheduler before this one has refused a task"))
+            return hosting.services.taskEnded(id, .notRun("the scheduler before this one has refused a task"))
         }
         // Refused submissions are not stored.
         if sequence > watermark + 1 { absorb(.sequencesSkipped(client.handle, upTo: sequence - 1)) }
@@ -59,36 +77,20 @@ extension SchedulerLoop {
                 $0.inlinePayload(arguments.codec, arguments.bytes)
             }
         } catch {
-            return services.taskEnded(id, .failed("it cannot be submitted: \(error)"))
+            return hosting.services.taskEnded(id, .failed("it cannot be submitted: \(error)"))
         }
         guard core.task(id) == nil else { return }
         // The reasons are those of the moment, such as a lack of workers or memory.
-        services.taskEnded(id, .notRun(client.refused[sequence]?.message ?? "a task was refused"))
+        hosting.services.taskEnded(id, .notRun(client.refused[sequence]?.message ?? "a task was refused"))
     }
 
-    /// The outcome of a job's task has been recorded.
-    func reportEnd(of task: TaskHandle) {
-        guard let ended = core.snapshot(of: task) else { return }
-        if ended.reason != .unservable {
-            services.offerOutcome(of: ended.id) {
-                let problem = ended.status == .value ? "" : firstCause(of: task).message
-                return KeptOutcome(tasks[task], made: tasks.made(task), problem: problem)
-            }
-        }
-        // Other services do not read the value, so it does not matter whether it could be encoded.
-        let hasReturned = ended.status == .value || ended.reason == .notSerializable
-        if hasReturned { return services.taskEnded(ended.id, .succeeded) }
-        let message = firstCause(of: task).message
-        services.taskEnded(ended.id, ended.reason == .unservable ? .notRun(message) : .failed(message))
-    }
-
-    mutating func closeJob(_ session: SessionID) {
-        hosting.definedJobs.remove(session)
-        if let client = client(session), client.isJob { close(client, .closed) }
+    private func closeJob(_ session: SessionID) {
+        definedJobs.remove(session)
+        if let client = client(session), client.isJob { departures.close(client, .closed) }
     }
 
     /// The last leader may have stored the end of a run or a job, and not what follows from it.
-    mutating func dropLeftovers(besides jobs: [Job]) {
+    func dropLeftovers(besides jobs: [Job]) {
         let known = Dictionary(jobs.map { ($0.session, $0) }) { first, _ in first }
         for client in peers.allClients() where client.isJob {
             guard let job = known[client.about.session] else {
@@ -102,16 +104,14 @@ extension SchedulerLoop {
         }
     }
 
-    private mutating func session(of job: Job) -> ClientPeer {
+    private func session(of job: Job) -> ClientPeer {
         if let client = client(job.session) { return client }
         let versions = [("python", job.python), ("cloudpickle", job.cloudpickle)].filter { !$0.1.isEmpty }
         let hello = Hello(
             role: .client, session: job.session,
             fields: ([("name", job.title)] + versions).map { Field($0, .string($1)) },
             keyName: ClientPeer.keyNameOfJobs)
-        let handle = core.openSession(
-            job.session, tasksMax: UInt32(configuration.sessionTasks),
-            incarnation: UInt64(bitPattern: (now + configuration.clockOrigin).nanoseconds), into: &actions)
+        let handle = tables.openSession(job.session)
         let client = ClientPeer(hello, handle, nil, OutgoingLink(), isDurable: state.isDurable, now: now)
         observer?.accepted(job.session, client.link)
         peers.insert(client)
@@ -119,8 +119,8 @@ extension SchedulerLoop {
     }
 
     /// A restored session may have the definitions or not, and repeating them has no effect.
-    private mutating func define(_ job: Job, _ client: ClientPeer) throws(WireError) {
-        if hosting.definedJobs.contains(job.session) { return }
+    private func define(_ job: Job, _ client: ClientPeer) throws(WireError) {
+        if definedJobs.contains(job.session) { return }
         try take(.defineFunction, from: client) {
             $0.functionHead(function: Self.definitionNumber, kind: job.kind, digest: job.digest)
             $0.inlinePayload(job.definition.codec, job.definition.bytes)
@@ -140,10 +140,10 @@ extension SchedulerLoop {
                 $0.inlinePayload(code.codec, code.bytes)
             }
         }
-        hosting.definedJobs.insert(job.session)
+        definedJobs.insert(job.session)
     }
 
-    private mutating func take(
+    private func take(
         _ type: RecordType, from client: ClientPeer, body: (inout ByteWriter) -> Void
     ) throws(WireError) {
         var writer = ByteWriter()
@@ -153,7 +153,31 @@ extension SchedulerLoop {
         let frame = StoredRecord((writer.take(), []), .ofNoPeer).frame
         try frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
             var reader = ByteReader(bytes)
-            try take(try reader.record(attachmentsBefore: 0), bytes, of: frame, from: client)
+            try clientRecords.take(try reader.record(attachmentsBefore: 0), bytes, of: frame, from: client)
+        }
+    }
+
+    /// Does what the services ask for, as far as their entries are stored.
+    func performEffects() {
+        hosting.follow()
+        while let effect = hosting.host.nextEffect() { perform(effect) }
+    }
+
+    private func perform(_ effect: ServiceEffect) {
+        switch effect {
+        case .reply(let reply, let caller):
+            hosting.reply(reply, to: caller)
+        case .run(let job, let sequence, let arguments): run(job, sequence: sequence, arguments: arguments)
+        case .release(let task):
+            if let session = core.session(task.session) {
+                absorb(.released(session, first: task.sequence, count: 1))
+            }
+        case .cancel(let id):
+            if let task = core.task(id) { absorb(.cancelRequested(task, alsoRunning: true)) }
+        case .closeJob(let session): closeJob(session)
+        case .message(let message, let session):
+            hosting.send(message, toWorker: session)
+        case .warn(let text): logger.warning("\(text)")
         }
     }
 }

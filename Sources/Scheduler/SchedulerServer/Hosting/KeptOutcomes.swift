@@ -15,7 +15,7 @@ extension KeptOutcome {
     init(_ entry: TaskEntry, made: MadeOutcome?, problem: String) {
         let link = OutgoingLink()
         if let made {
-            SchedulerLoop.write(made, of: entry, over: link)
+            link.write(made, of: entry)
             self.init(made.status, attempt: made.attempt, problem: problem, record: Self.record(link))
             return
         }
@@ -40,10 +40,7 @@ extension KeptOutcome {
         link.beginRecord(.outcome)
         link.writer.outcomeHead(head)
         link.writer.text(detail)
-        for part in parts {
-            link.writer.outcomePartHead(part.view.kind)
-            link.appendPayload(part.view.payload, of: outcome.frame, firstAttachment: part.firstAttachment)
-        }
+        link.append(parts, of: outcome)
         link.endRecord()
         self.init(head.status, attempt: head.attempt.number, problem: problem, record: Self.record(link))
     }

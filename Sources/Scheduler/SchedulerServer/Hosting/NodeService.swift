@@ -5,11 +5,9 @@ import Services
 import TaskModel
 import Wire
 
-final class NodeService: HostedService {
+final class NodeService: UnstoredService {
     let name = "nodes"
-    let bytes = 0
-    let wakeUp = Microseconds.max
-    /// The loop sets them directly before a call.
+    /// `ServiceHosting` sets them directly before a call.
     var workers: [(peer: WorkerPeer, status: NodeStatus)] = []
     private let expectsMore: Bool
 
@@ -50,9 +48,4 @@ final class NodeService: HostedService {
                 return NeutralPair(.string($0.name), .float(Double($0.offered) / unit))
             })
     }
-
-    func decide(_ host: ServiceHost) {}
-    func changed(_ call: Call, _ host: ServiceHost) {}
-    func apply(_ change: Change) throws(WireError) { throw change.unknownKind }
-    func snapshot(_ write: (Change) -> Void) {}
 }

@@ -10,9 +10,8 @@ extension Limits {
     static let packageLineBytesMax = 4 << 10
 }
 
-final class PackageService: HostedService {
+final class PackageService: UnstoredService {
     let name = "packages"
-    let bytes = 0
 
     /// Of each session that has asked.
     private var lines: [SessionID: [String]] = [:]
@@ -59,8 +58,4 @@ final class PackageService: HostedService {
     func ownerLeft(_ owner: Owner, _ host: ServiceHost) {
         if owner.attempt == nil { (lines[owner.session], calls[owner.session]) = (nil, nil) }
     }
-
-    func changed(_ call: Call, _ host: ServiceHost) {}
-    func apply(_ change: Change) throws(WireError) { throw change.unknownKind }
-    func snapshot(_ write: (Change) -> Void) {}
 }

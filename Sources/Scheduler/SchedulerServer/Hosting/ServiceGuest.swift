@@ -13,9 +13,7 @@ package struct ServiceGuest: Sendable {
 
     /// The number of the request must not be that of an open call.
     package func send(_ call: ServiceCall) async throws(ControlError) {
-        try await post { loop in
-            try? loop.take(call, from: session) { Caller(session, .guest) }
-        }
+        try await post { try? $0.take(call, from: session) { Caller(session, .guest) } }
     }
 
     package func send(_ demand: ServiceDemand) async throws(ControlError) {
@@ -24,19 +22,16 @@ package struct ServiceGuest: Sendable {
 
     /// Cancels its calls, and gives up what it holds. This also works in a task that was cancelled.
     package func close() async {
-        try? await post { loop in
-            loop.services.left(session)
-            loop.hosting.guests.removeValue(forKey: session)?.finish()
-        }
+        try? await post { $0.removeGuest(session) }
     }
 
     /// Waits for room in the mailbox, because a lost `close` would keep messages from other consumers.
-    private func post(_ input: @escaping @Sendable (inout SchedulerLoop) -> Void) async throws(ControlError) {
+    private func post(_ input: @escaping @Sendable (ServiceHosting) -> Void) async throws(ControlError) {
         while true {
             do throws(ControlError) {
-                return try await control.ask { loop -> Result<Void, ControlError> in
-                    guard loop.hosting.guests[session] != nil else { return .failure(.standby) }
-                    input(&loop)
+                return try await control.ask { desk -> Result<Void, ControlError> in
+                    guard desk.hosting.guests[session] != nil else { return .failure(.standby) }
+                    input(desk.hosting)
                     return .success(())
                 }
             } catch {
@@ -53,10 +48,7 @@ extension SchedulerControl {
     package func guest() async throws(ControlError) -> ServiceGuest {
         let (replies, continuation) = AsyncStream.makeStream(of: ServiceReply.self)
         let session = SessionID(randomUInt64())
-        try await ask { loop -> Result<Void, ControlError> in
-            loop.hosting.guests[session] = continuation
-            return .success(())
-        }
+        try await ask { .success($0.hosting.addGuest(session, continuation)) }
         return ServiceGuest(replies: replies, session: session, control: self)
     }
 }

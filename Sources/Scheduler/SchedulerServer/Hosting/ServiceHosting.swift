@@ -5,49 +5,57 @@
 //     JobSessions.swift      the tasks that services run
 //     ServiceGuest.swift     callers from the control API
 
-import Logging
+import ObjectStore
 import SchedulerCore
 import Services
 import SessionTransport
-import StateStore
 import TaskModel
 import Wire
 
-final class ServiceHosting {
-    let host: ServiceHost
-    let actors = ActorService()
-    let executors = ExecutorService()
-    let nodes: NodeService
-    let checks = CheckService()
-    let lines = WaitingLines()
-    var isInUse = false
-    var guests: [SessionID: AsyncStream<ServiceReply>.Continuation] = [:]
-    /// The jobs whose function and options this leader has defined in their sessions.
-    var definedJobs: Set<SessionID> = []
+final class ServiceHosting: Part {
+    let tables: Tables
+    private let state: StateLog
+    private let objects: ObjectTables
+    private let causes: Causes
+    private let actors: ActorDirectory
+    private let inspector: Inspector
 
+    let host: ServiceHost
+    private let executors = ExecutorService()
+    private let nodes: NodeService
+    private let checks = CheckService()
+    private let lines = WaitingLines()
+    private var wasCalled = false
+    private(set) var guests: [SessionID: AsyncStream<ServiceReply>.Continuation] = [:]
     /// For the commits that are not confirmed: their count, and that of the host's entries up to them.
     private var unconfirmed: ArraySlice<(commits: UInt64, entries: UInt64)> = []
     private var committed: UInt64 = 0
     /// The turn in which the host was told the time, and how many workers it had then.
-    fileprivate var toldAt: Instant?
-    fileprivate var workers = 0
-    fileprivate var attemptsCheckedAt = Instant.origin
-    fileprivate var attemptsDue = Instant.distantFuture
+    private var toldAt: Instant?
+    private var workers = 0
+    private var attemptsCheckedAt = Instant.origin
+    private var attemptsDue = Instant.distantFuture
     /// When the leases of the restored clients end, the latest first.
-    fileprivate var leases: [(session: SessionID, end: Instant)] = []
+    private var leases: [(session: SessionID, end: Instant)] = []
 
-    init(_ configuration: SchedulerConfiguration, _ state: StateLog) {
-        let writer = state.writer
+    init(
+        _ tables: Tables, _ state: StateLog, _ objects: ObjectTables, _ causes: Causes,
+        _ actors: ActorDirectory, _ inspector: Inspector
+    ) {
+        (self.tables, self.state, self.objects, self.causes) = (tables, state, objects, causes)
+        (self.actors, self.inspector) = (actors, inspector)
+        let (configuration, writer) = (tables.configuration, state.writer)
         nodes = NodeService(expectsMore: !configuration.expected.isEmpty)
         host = ServiceHost(
-            configuration.services() + [actors, executors, nodes, checks, PackageService()],
-            bytesMax: configuration.serviceBytesMax,
-            problem: { $0.problem },
+            configuration.services() + [actors.service, executors, nodes, checks, PackageService()],
+            bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
             write: state.isDurable ? { writer.write($0) } : nil)
     }
 
+    var isInUse: Bool { wasCalled || actors.isInUse }
+
     /// Tells the host which entries are stored. Call it when all that were written are in commits.
-    func follow(_ state: StateLog) {
+    func follow() {
         if host.written > committed {
             committed = host.written
             unconfirmed.append((state.commits, committed))
@@ -59,36 +67,27 @@ final class ServiceHosting {
     }
 
     /// Whether `follow` would change something.
-    fileprivate func isBehind(_ state: StateLog) -> Bool {
+    private func isBehind() -> Bool {
         host.written > committed || unconfirmed.first?.commits ?? .max <= state.confirmedCommits
     }
-}
 
-extension CommitWriter {
-    func write(_ entry: ServiceEntry) { write(.service) { entry.encode(into: &bytes) } }
-}
-
-extension SchedulerLoop {
     /// The host, ready for the input of this turn.
     var services: ServiceHost {
-        guard hosting.toldAt != now else { return hosting.host }
-        (hosting.toldAt, hosting.isInUse) = (now, true)
+        guard toldAt != now else { return host }
+        (toldAt, wasCalled) = (now, true)
         let time = configuration.wallClock?().nanoseconds ?? (now + configuration.clockOrigin).nanoseconds
-        (hosting.host.now, hosting.host.instant) = (time / 1_000, now)
-        return hosting.host
+        (host.now, host.instant) = (time / 1_000, now)
+        return host
     }
 
-    /// What all services keep.
-    package var serviceBytes: Int { hosting.host.bytes }
-
     var serviceFields: [Field] {
-        let names = hosting.host.names
+        let names = host.names
         return names.isEmpty ? [] : [Field("services", .string(names.joined(separator: "\n")))]
     }
 
-    mutating func take(_ call: ServiceCall, from client: ClientPeer) throws(WireError) {
-        if let access = client.access, access.isSuspended(in: self) {
-            return Self.write(TaskAccess.denial(of: call), over: client.link)
+    func take(_ call: ServiceCall, from client: ClientPeer) throws(WireError) {
+        if let access = client.access, access.isSuspended(in: tables) {
+            return client.link.write(TaskAccess.denial(of: call))
         }
         let about = client.about
         try take(call, from: about.session) {
@@ -99,13 +98,12 @@ extension SchedulerLoop {
     }
 
     /// Call it when the store has been read, and the sessions wait for their clients.
-    mutating func leadServices() {
+    func leadServices(awaiting absent: [ClientPeer]) {
         let host = services
         host.leads(isOpen: { client($0) != nil }, isAwaited: { client($0)?.hasLeft == false })
-        dropLeftovers(besides: host.jobs)
         // Their tasks wait for them for longer, but that keeps nobody else from working.
-        let leases = returning.absentClients.map { ($0.client.about.session, now + lease(of: $0.client)) }
-        hosting.leases = leases.sorted { $0.1 > $1.1 }.map { (session: $0.0, end: $0.1) }
+        leases = absent.map { (session: $0.about.session, end: now + lease(of: $0)) }
+        leases.sort { $0.end > $1.end }
     }
 
     private func lease(of client: ClientPeer) -> Interval {
@@ -117,32 +115,49 @@ extension SchedulerLoop {
     }
 
     /// Call it after the input of a turn, when no actions are pending.
-    mutating func tendServices() {
+    func decide(awaitsWorkers: Bool) {
         let host = services
-        if hosting.workers != peers.workerCount {
-            (hosting.workers, host.slots) = (peers.workerCount, core.status().slots)
+        if workers != peers.workerCount {
+            (workers, host.slots) = (peers.workerCount, core.status().slots)
         }
-        host.awaitsWorkers = !returning.awaitedWorkers.isEmpty
+        host.awaitsWorkers = awaitsWorkers
         checkAttempts(host)
-        while let lease = hosting.leases.last, lease.end <= now {
-            hosting.leases.removeLast()
+        while let lease = leases.last, lease.end <= now {
+            leases.removeLast()
             if client(lease.session)?.hasReturned == false { host.left(lease.session) }
         }
-        if !hosting.lines.isEmpty || core.hasArrivalsAtGates { tendLines() }
+        if !lines.isEmpty || core.hasArrivalsAtGates { tendLines() }
         host.decide()
-        settle()
-        guard !isRetired else { return }
-        hosting.follow(state)
-        while let effect = host.nextEffect() { perform(effect) }
-        settle()
+    }
+
+    func reply(_ reply: ServiceReply, to caller: Caller) {
+        if caller.kind == .guest {
+            guests[caller.session]?.yield(reply)
+        } else if let client = client(caller.session), client.transport != nil {
+            client.link.write(reply)
+        }
+    }
+
+    func send(_ message: ServiceMessage, toWorker session: SessionID) {
+        guard let worker = worker(session), !worker.isClosed else { return }
+        worker.link.write(message)
+        if message.service == executors.name { absorb(.executorsOutdated(worker.handle)) }
+    }
+
+    func addGuest(_ session: SessionID, _ replies: AsyncStream<ServiceReply>.Continuation) {
+        guests[session] = replies
+    }
+
+    func removeGuest(_ session: SessionID) {
+        services.left(session)
+        guests.removeValue(forKey: session)?.finish()
     }
 
     var servicesDue: Instant {
-        let host = hosting.host
-        if host.hasEffects || hosting.isBehind(state) || core.hasArrivalsAtGates { return .origin }
+        if host.hasEffects || isBehind() || core.hasArrivalsAtGates { return .origin }
         let wakeUp = host.wakeUp
-        let due = min(hosting.attemptsDue, hosting.lines.due, hosting.leases.last?.end ?? .distantFuture)
-        guard wakeUp < .max, let toldAt = hosting.toldAt else { return due }
+        let due = min(attemptsDue, lines.due, leases.last?.end ?? .distantFuture)
+        guard wakeUp < .max, let toldAt else { return due }
         // The time of day may jump, so it is read again every second.
         return min(due, toldAt + .microseconds(min(max(wakeUp - host.now, 0), 1_000_000)))
     }
@@ -150,19 +165,18 @@ extension SchedulerLoop {
     /// A task begins or ends a wait. `client` is the one inside the task.
     func noteInLine(_ task: TaskHandle, _ attempt: AttemptID, waits: Bool, through client: ClientPeer) {
         guard core.stopsAtGates(task), core.snapshot(of: task)?.phase == .assigned else { return }
-        guard waits else { return hosting.lines.taskGoesOn(task, of: line(of: task), now: now) }
-        let place = hosting.host.newestOpenCall(of: client.about.session).flatMap { service, name in
+        guard waits else { return lines.taskGoesOn(task, of: line(of: task), now: now) }
+        let place = host.newestOpenCall(of: client.about.session).flatMap { service, name in
             Limits.linePausePowers[service] == nil ? nil : WaitingLines.Place(service: service, name: name)
         }
-        hosting.lines.taskWaits(task, attempt: attempt.number, of: line(of: task), at: place, now: now)
+        lines.taskWaits(task, attempt: attempt.number, of: line(of: task), at: place, now: now)
     }
 
     private func line(of task: TaskHandle) -> WaitingLines.Key {
         WaitingLines.Key(session: tasks[task].id.session, name: displayName(of: tasks[task]))
     }
 
-    private mutating func tendLines() {
-        let lines = hosting.lines
+    private func tendLines() {
         var others: [TaskHandle] = []
         for (task, priority) in core.takeArrivalsAtGates() where core.isAtGate(task) {
             let isBack = core.snapshot(of: task)?.attempt != 0
@@ -177,50 +191,63 @@ extension SchedulerLoop {
 
     /// An attempt only ends in a turn, so an idle scheduler need not look.
     private func checkAttempts(_ host: ServiceHost) {
-        hosting.attemptsDue = .distantFuture
+        attemptsDue = .distantFuture
         // A worker that has not returned yet may still run the attempts of the last leader.
-        guard host.watchesAttempts, returning.awaitedWorkers.isEmpty else { return }
-        let due = hosting.attemptsCheckedAt + Limits.ownerCheckInterval
-        guard now >= due else { return hosting.attemptsDue = due }
-        hosting.attemptsCheckedAt = now
+        guard host.watchesAttempts, !host.awaitsWorkers else { return }
+        let due = attemptsCheckedAt + Limits.ownerCheckInterval
+        guard now >= due else { return attemptsDue = due }
+        attemptsCheckedAt = now
         host.checkAttempts { attempt in
             guard let task = core.task(attempt.task).flatMap({ core.snapshot(of: $0) }) else { return false }
             return task.attempt == attempt.number && [.assigned, .following, .inside].contains(task.phase)
         }
     }
 
-    private mutating func perform(_ effect: ServiceEffect) {
-        switch effect {
-        case .reply(let reply, let caller):
-            if caller.kind == .guest {
-                hosting.guests[caller.session]?.yield(reply)
-            } else if let client = client(caller.session), client.transport != nil {
-                Self.write(reply, over: client.link)
+    /// The outcome of a job's task has been recorded.
+    func reportEnd(of task: TaskHandle) {
+        guard let ended = core.snapshot(of: task) else { return }
+        if ended.reason != .unservable {
+            services.offerOutcome(of: ended.id) {
+                let problem = ended.status == .value ? "" : causes.firstCause(of: task).message
+                return KeptOutcome(tasks[task], made: tasks.made(task), problem: problem)
             }
-        case .run(let job, let sequence, let arguments): run(job, sequence: sequence, arguments: arguments)
-        case .release(let task):
-            if let session = core.session(task.session) {
-                absorb(.released(session, first: task.sequence, count: 1))
-            }
-        case .cancel(let id):
-            if let task = core.task(id) { absorb(.cancelRequested(task, alsoRunning: true)) }
-        case .closeJob(let session): closeJob(session)
-        case .message(let message, let session):
-            if let worker = core.worker(session).flatMap({ peers.worker($0) }), !worker.isClosed {
-                worker.link.write(message)
-                if message.service == hosting.executors.name { absorb(.executorsOutdated(worker.handle)) }
-            }
-        case .warn(let text): logger.warning("\(text)")
         }
+        // Other services do not read the value, so it does not matter whether it could be encoded.
+        let hasReturned = ended.status == .value || ended.reason == .notSerializable
+        if hasReturned { return services.taskEnded(ended.id, .succeeded) }
+        let message = causes.firstCause(of: task).message
+        services.taskEnded(ended.id, ended.reason == .unservable ? .notRun(message) : .failed(message))
     }
 
-    private static func write(_ reply: ServiceReply, over link: OutgoingLink) {
-        link.beginRecord(.reply, flags: reply.flags)
-        do throws(NeutralError) {
-            try reply.encode(into: &link.writer)
-        } catch {
-            preconditionFailure("the reply of a service cannot be written: \(error)")
+    /// Lets the services take a call.
+    func take(_ call: ServiceCall, from session: SessionID, caller: () -> Caller) throws(WireError) {
+        if call.service == executors.name {
+            executors.workers = peers.allWorkers().namesBySession
+        } else if call.service == nodes.name {
+            nodes.workers = Array(zip(peers.allWorkers(), inspector.workerNodes()))
+        } else if call.service == checks.name {
+            checks.workers = peers.allWorkers()
+            checks.chunkAddress = objects.ownStore?.sealedAddress
         }
-        link.endRecord()
+        guard call.service == actors.service.name else {
+            return try services.take(call, from: session, caller: caller)
+        }
+        try actors.lookUp(for: call) { () throws(WireError) in
+            try services.take(call, from: session, caller: caller)
+        }
     }
+}
+
+extension CommitWriter {
+    func write(_ entry: ServiceEntry) { write(.service) { entry.encode(into: &bytes) } }
+}
+
+/// A service without lasting state.
+protocol UnstoredService: HostedService {}
+
+extension UnstoredService {
+    var bytes: Int { 0 }
+    func changed(_ call: Call, _ host: ServiceHost) {}
+    func apply(_ change: Change) throws(WireError) { throw change.unknownKind }
+    func snapshot(_ write: (Change) -> Void) {}
 }

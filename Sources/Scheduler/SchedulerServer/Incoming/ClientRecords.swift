@@ -6,83 +6,118 @@ import Services
 import SessionTransport
 import TaskModel
 import Wire
-import ZeroMQ
 
-extension SchedulerLoop {
-    mutating func take(
+final class ClientRecords: Part {
+    let tables: Tables
+    private let leadership: Leadership
+    private let objects: ObjectTables
+    private let outbox: Outbox
+    private let placements: Placements
+    private let definitions: Definitions
+    private let actors: ActorDirectory
+    private let payloads: Payloads
+    private let results: BatchResults
+    private let readers: BatchReaders
+    private let chunks: ChunkSender
+    private let outcomes: OutcomeWriter
+    private let values: ClientValues
+    private let ends: AttemptEnds
+    private let shortages: Shortages
+    private let hosting: ServiceHosting
+    private let batchRequests: BatchRequests
+
+    /// It is reused, so that a submission does not allocate.
+    private var sequences: [UInt64] = []
+
+    init(
+        _ tables: Tables, _ leadership: Leadership, _ objects: ObjectTables, _ outbox: Outbox,
+        _ placements: Placements, _ definitions: Definitions, _ actors: ActorDirectory, _ payloads: Payloads,
+        _ results: BatchResults, _ readers: BatchReaders, _ chunks: ChunkSender, _ outcomes: OutcomeWriter,
+        _ values: ClientValues, _ ends: AttemptEnds, _ shortages: Shortages, _ hosting: ServiceHosting,
+        _ batchRequests: BatchRequests
+    ) {
+        (self.tables, self.leadership, self.objects, self.outbox) = (tables, leadership, objects, outbox)
+        (self.placements, self.definitions, self.actors) = (placements, definitions, actors)
+        (self.payloads, self.results, self.readers, self.chunks) = (payloads, results, readers, chunks)
+        (self.outcomes, self.values, self.ends, self.shortages) = (outcomes, values, ends, shortages)
+        (self.hosting, self.batchRequests) = (hosting, batchRequests)
+    }
+
+    func take(
         _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame, from client: ClientPeer
     ) throws(WireError) {
         guard let type = RecordType.OfClient(record.type) else {
             throw WireError("a client does not send records of type \(record.type)")
         }
-        var body = Self.body(record, bytes)
+        var body = record.reader(bytes)
         switch type {
         case .defineFunction, .forgetFunction, .defineOptions, .forgetOptions, .setup:
-            try takeDefinition(record, bytes, of: frame, from: client)
+            try definitions.takeDefinition(record, bytes, of: frame, from: client)
         case .submit:
             let submission = try Submission(decoding: &body, flags: record.flags)
-            try Self.expectEnd(body, record, attachments: submission.arguments.attachments)
-            client.lastSubmission = max(client.lastSubmission, submission.sequence)
-            if client.hasReturned { noteLoss(before: submission.sequence, of: client) }
-            if let access = client.access, access.isSuspended(in: self) {
+            try record.expectEnd(body, attachments: submission.arguments.attachments)
+            client.defined.noteSubmission(submission.sequence)
+            if client.hasReturned { outcomes.noteLoss(before: submission.sequence, of: client) }
+            if let access = client.access, access.isSuspended(in: tables) {
                 return try deny(submission.sequence, flags: record.flags, of: client)
             }
             guard record.flags & Submission.isAttached == 0 else {
-                return try submitAttached(submission, StoredRecord(record, of: frame), from: client)
+                return try readers.submitAttached(submission, StoredRecord(record, of: frame), from: client)
             }
             try submit(submission, record, bytes, of: frame, from: client)
         case .cancel:
             let sequence = try body.uint64("sequence")
-            try Self.expectEnd(body, record)
+            try record.expectEnd(body)
             if let task = core.task(client.handle, sequence: sequence) {
-                absorb(.cancelRequested(original(of: task) ?? task, alsoRunning: record.flags & 1 != 0))
+                absorb(
+                    .cancelRequested(readers.original(of: task) ?? task, alsoRunning: record.flags & 1 != 0))
             }
         case .release:
             try release(&body, of: client)
         case .want:
             let sequence = try body.uint64("sequence")
-            try Self.expectEnd(body, record)
-            want(sequence, by: client)
+            try record.expectEnd(body)
+            outcomes.want(sequence, by: client)
         case .expect:
             let sequence = try body.uint64("sequence")
-            try Self.expectEnd(body, record)
-            sendExpected(sequence, to: client)
+            try record.expectEnd(body)
+            outcomes.sendExpected(sequence, to: client)
         case .skip:
             let sequence = try body.uint64("sequence")
-            try Self.expectEnd(body, record)
-            if client.hasReturned { noteLoss(before: sequence, of: client) }
+            try record.expectEnd(body)
+            if client.hasReturned { outcomes.noteLoss(before: sequence, of: client) }
             _ = try useUp(sequence, of: client)
         case .memory:
             let request = try body.uint64("request")
-            try Self.expectEnd(body, record)
-            reportMemory(request, to: client)
-        case .batches: answer(try BatchRequest(decoding: &body), of: client)
+            try record.expectEnd(body)
+            objects.reportMemory(request, to: client)
+        case .batches: batchRequests.answer(try BatchRequest(decoding: &body), of: client)
         case .call:
             let call = try ServiceCall(decoding: &body, flags: record.flags)
-            try Self.expectEnd(body, record)
-            try take(call, from: client)
+            try record.expectEnd(body)
+            try hosting.take(call, from: client)
         case .demand:
             let demand = try ServiceDemand(decoding: &body)
-            try Self.expectEnd(body, record)
-            services.take(demand, from: client.about.session)
-        case .transfer: try takeTransfer(record, &body, of: frame, from: client)
+            try record.expectEnd(body)
+            hosting.services.take(demand, from: client.about.session)
+        case .transfer: try values.takeTransfer(record, &body, of: frame, from: client)
         case .blocked:
             let attempts = try body.attempts()
             let awaited = record.flags & Record.namesAwaited == 0 ? nil : try body.uint64("awaited task")
-            try Self.expectEnd(body, record)
+            try record.expectEnd(body)
             for attempt in attempts { wait(attempt, for: awaited, flags: record.flags, of: client) }
         case .workerFinished:
-            try finish(record, bytes, of: frame, inside: client)
+            try ends.finish(record, bytes, of: frame, inside: client)
         }
     }
 
-    private mutating func deny(_ sequence: UInt64, flags: UInt8, of client: ClientPeer) throws(WireError) {
+    private func deny(_ sequence: UInt64, flags: UInt8, of client: ClientPeer) throws(WireError) {
         let refusal = SubmitRefusal(reason: .sessionClosed, message: TaskAccess.endedText)
         try refuse(sequence, refusal, named: "", of: client)
         if flags & Submission.isUploaded != 0 { client.link.write(.ended(sequence)) }
     }
 
-    private mutating func release(_ body: inout ByteReader, of client: ClientPeer) throws(WireError) {
+    private func release(_ body: inout ByteReader, of client: ClientPeer) throws(WireError) {
         let ranges = Int(try body.uint32("number of ranges"))
         try body.skip(4, "zero")
         guard body.remaining == ranges * 16 else {
@@ -93,81 +128,30 @@ extension SchedulerLoop {
             if client.batch == nil {
                 absorb(.released(client.handle, first: first, count: count))
             } else {
-                release(first: first, count: count, inBatchOf: client)
+                results.release(first: first, count: count, inBatchOf: client)
             }
         }
-        if hasObjects, !client.deliveries.active.isEmpty { reviewDeliveries() }
+        if objects.isInUse, !client.deliveries.active.isEmpty { chunks.reviewDeliveries() }
     }
 
-    private mutating func wait(
-        _ attempt: AttemptID, for awaited: UInt64?, flags: UInt8, of client: ClientPeer
-    ) {
+    private func wait(_ attempt: AttemptID, for awaited: UInt64?, flags: UInt8, of client: ClientPeer) {
         guard let task = core.task(attempt.task) else { return }
-        if hosting.isInUse { noteInLine(task, attempt, waits: flags & Record.goesOn == 0, through: client) }
-        guard flags & Record.goesOn == 0 else {
-            return absorb(.taskResumed(task, attempt: attempt.number))
+        if hosting.isInUse {
+            hosting.noteInLine(task, attempt, waits: flags & Record.goesOn == 0, through: client)
         }
+        guard flags & Record.goesOn == 0 else { return absorb(.taskResumed(task, attempt: attempt.number)) }
         // Only executors run the initializers of a session, but those that it has inherited have run there.
         // A task of a batch must not depend on the process of its client.
         let canRunInside =
             flags & Record.canRunInside != 0 && client.batch == nil
-            && client.setups.allSatisfy { $0.record.flags & 1 != 0 }
+            && client.defined.setups.allSatisfy { $0.record.flags & 1 != 0 }
         absorb(
             .taskBlocked(
                 task, attempt: attempt.number,
                 on: awaited.flatMap { core.task(client.handle, sequence: $0) }, canRunInside: canRunInside))
     }
 
-    mutating func takeDefinition(
-        _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame, from client: ClientPeer
-    ) throws(WireError) {
-        guard frame.missingBytes(of: record) == 0 else {
-            throw WireError("a definition for which the scheduler has no memory or descriptor")
-        }
-        let frame = frame.keepingOnly(record)
-        try define(record, bytes, of: frame, from: client)
-        // Only now, because the next scheduler must be able to read all that is stored.
-        if client.isDurable {
-            client.unstored.append((StoredRecord(record, of: frame), client.lastSubmission))
-        }
-    }
-
-    private mutating func define(
-        _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame, from client: ClientPeer
-    ) throws(WireError) {
-        let type = RecordType.OfClient(record.type)
-        var body = Self.body(record, bytes)
-        if type == .defineFunction {
-            let definition = try FunctionDefinition(decoding: &body)
-            try Self.expectEnd(body, record, attachments: definition.definition.attachments)
-            return try define(definition, record, bytes, of: frame, from: client)
-        }
-        let number = try body.uint32("number")
-        switch type {
-        case .forgetFunction:
-            try Self.expectEnd(body, record)
-            forgetFunction(number, of: client)
-        case .defineOptions:
-            let count = try body.uint32("number of fields")
-            let fields = try body.fields(count: count)
-            try Self.expectEnd(body, record)
-            let isReused = try client.options.define(number, fields, isLimited: leadership.role != .standby)
-            if isReused { client.refinements = [:] }
-        case .forgetOptions:
-            try Self.expectEnd(body, record)
-            client.options.forget(number)
-        case .setup:
-            try body.skip(4, "zero")
-            let arguments = try body.payload()
-            try Self.expectEnd(body, record, attachments: arguments.attachments)
-            try setUp(number, StoredRecord(record, of: frame), of: client)
-        case .defineFunction, .submit, .cancel, .release, .want, .blocked, .expect, .skip, .memory,
-            .transfer, .batches, .call, .demand, .workerFinished, nil:
-            throw WireError("a record of type \(record.type) is no definition")
-        }
-    }
-
-    private mutating func submit(
+    private func submit(
         _ submission: Submission, _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame,
         from client: ClientPeer
     ) throws(WireError) {
@@ -176,20 +160,21 @@ extension SchedulerLoop {
         guard let options = client.options.index(of: submission.options) else {
             throw WireError("task \(submission.sequence) names the undefined options \(submission.options)")
         }
-        let function = try function(submission.function, submission.kind, of: client)
+        let function = try definitions.function(submission.function, submission.kind, of: client)
         let upload =
-            record.flags & Submission.isUploaded == 0 ? nil : try uploadLayout(arguments, bytes, from: client)
-        let size = upload?.byteCount ?? Self.byteCount(arguments, of: record, in: frame)
+            record.flags & Submission.isUploaded == 0
+            ? nil : try values.uploadLayout(arguments, bytes, from: client)
+        let size = upload?.byteCount ?? frame.byteCount(arguments, of: record)
         let requirement: RequirementID
         let asked: SubmitOptions
         do throws(SubmitRefusal) {
             let missing = frame.missingBytes(of: record)
             guard missing == 0 else { throw SubmitRefusal(lacking: missing) }
             asked = try usable(options, size: size, of: client)
-            if record.flags & Submission.isValue != 0 { try checkRoom(forPut: size, of: client) }
-            if asked.sharing.isShared { try check(asked.sharing, of: submission.kind) }
-            let base = try self.requirement(function, codec: arguments.codec)
-            requirement = try refine(base, asked.placement, options: options, of: client)
+            if record.flags & Submission.isValue != 0 { try values.checkRoom(forPut: size, of: client) }
+            if asked.sharing.isShared { try actors.check(asked.sharing, of: submission.kind) }
+            let base = try definitions.requirement(function, codec: arguments.codec)
+            requirement = try placements.refine(base, asked.placement, options: options, of: client)
         } catch {
             try refuse(submission.sequence, error, named: functions.name(function), of: client)
             if upload != nil { client.link.write(.ended(submission.sequence)) }
@@ -205,26 +190,27 @@ extension SchedulerLoop {
         switch admission {
         case .admitted(let task):
             let stored = StoredRecord(record, of: frame)
-            addEntry(task, stored, bytes: size, function: function, options: options, of: client)
+            payloads.addEntry(task, stored, bytes: size, function: function, options: options, of: client)
             if let parent = submission.parent, !isPut { noteIfOfJob(task, parent: parent, of: client) }
             if let upload {
                 let replicas = isPut ? asked.replicas : nil
-                begin(
+                values.begin(
                     ClientUpload(
                         task, sequence: submission.sequence, upload,
                         chunkBytes: configuration.objects.chunkBytes, replicasOfPut: replicas),
                     from: client)
             } else if isPut {
-                keepPut(arguments, record, of: frame, for: task, replicas: asked.replicas, from: client)
-            } else if isObject(bytes: size, of: client), let objects {
+                values.keepPut(
+                    arguments, record, of: frame, for: task, replicas: asked.replicas, from: client)
+            } else if objects.isObject(bytes: size, of: client) {
                 let value = frame.takeValue(arguments, of: record)
-                let reference = storeSubmitted(value, for: task, replicas: 1, objects)
+                let reference = objects.storeSubmitted(value, for: task, replicas: 1)
                 objects[task].arguments = reference
             }
         case .duplicate:
             break
         case .refused(let refusal):
-            sendRefusal(
+            outbox.sendRefusal(
                 submission.sequence, submitRefusal(refusal, requirement, submission.sequence, client),
                 named: displayName(options, function, of: client), to: client)
             if upload != nil { client.link.write(.ended(submission.sequence)) }
@@ -233,26 +219,7 @@ extension SchedulerLoop {
         }
     }
 
-    /// Keeps what the server needs of a task that the core has admitted.
-    mutating func addEntry(
-        _ task: TaskHandle, _ submission: StoredRecord?, bytes: Int, function: FunctionKey, options: UInt32,
-        of client: ClientPeer
-    ) {
-        functions[function].tasks += 1
-        client.options.retain(options)
-        feed?.opened(task, named: displayName(options, function, of: client))
-        let counted = min(bytes, Limits.countedPayloadBytesMax)
-        client.payloadBytes += counted
-        if !isObject(bytes: bytes, of: client) { arguments.add(bytes, of: task) }
-        tasks.insert(
-            TaskEntry(
-                id: core.id(of: task), client: client.handle, submission: submission,
-                submissionBytes: UInt32(counted), function: function, options: options),
-            at: task)
-        if core.sharesExecutors { noteIfActor(task, of: client) }
-    }
-
-    private mutating func admit(
+    private func admit(
         _ submission: Submission, _ bytes: RawSpan, _ function: FunctionKey, _ requirement: RequirementID,
         _ asked: borrowing SubmitOptions, of client: ClientPeer
     ) throws(WireError) -> Admission {
@@ -268,7 +235,7 @@ extension SchedulerLoop {
     }
 
     /// - Parameter bytes: nil if the value is still to be uploaded.
-    private mutating func put(
+    private func put(
         _ submission: Submission, bytes: Int?, _ function: FunctionKey, _ requirement: RequirementID,
         of client: ClientPeer
     ) throws(WireError) -> Admission {
@@ -278,7 +245,7 @@ extension SchedulerLoop {
                 client.handle, sequence: submission.sequence, function: function, requirement: requirement,
                 now: now, into: &actions)
         }
-        let isStored = isObject(bytes: bytes, of: client) || isServedFromStore(put: bytes)
+        let isStored = objects.isObject(bytes: bytes, of: client) || objects.isServedFromStore(put: bytes)
         return core.put(
             client.handle, sequence: submission.sequence, function: function, requirement: requirement,
             codec: submission.arguments.codec, bytes: bytes, storage: isStored ? .stored : .outcome,
@@ -289,7 +256,7 @@ extension SchedulerLoop {
         _ refusal: Admission.Refusal, _ requirement: RequirementID, _ sequence: UInt64, _ client: ClientPeer
     ) -> SubmitRefusal {
         if case .unservable = refusal {
-            return SubmitRefusal(reason: .unservable, message: unservableText(requirement))
+            return SubmitRefusal(reason: .unservable, message: shortages.unservableText(requirement))
         }
         if case .unknownDependency(let dependency) = refusal, let cause = client.refused[dependency] {
             let among =
@@ -311,7 +278,7 @@ extension SchedulerLoop {
         _ options: UInt32, size: Int, of client: ClientPeer
     ) throws(SubmitRefusal) -> SubmitOptions {
         // The next scheduler runs the tasks of a durable session.
-        guard stop == .serving || client.isDurable else {
+        guard !leadership.isStopping || client.isDurable else {
             throw SubmitRefusal(
                 reason: .sessionClosed, message: "the scheduler is stopping; submit it to another one")
         }
@@ -321,8 +288,8 @@ extension SchedulerLoop {
                 message: "its arguments have \(size) bytes, at most \(Limits.payloadBytesMax) are taken "
                     + "(payloadBytesMax); pass a path or split the data")
         }
-        if client.batch != nil { try checkRoom(inBatchOf: client) }
-        if isObject(bytes: size, of: client), size > configuration.objects.memoryMax {
+        if client.batch != nil { try results.checkRoom(inBatchOf: client) }
+        if objects.isObject(bytes: size, of: client), size > configuration.objects.memoryMax {
             throw SubmitRefusal(
                 reason: .limitExceeded,
                 message:
@@ -337,39 +304,19 @@ extension SchedulerLoop {
                 message: "the arguments of unfinished tasks would exceed \(configuration.sessionBytes) bytes "
                     + "(sessionPayloadBytesMax); wait for some results first")
         }
-        try checkMemory(forArguments: size, of: client)
+        try payloads.checkMemory(forArguments: size, of: client, spare: results.spareBytes)
         return try client.options.admitting(options)
     }
 
-    func requirement(_ function: FunctionKey, codec: Codec) throws(SubmitRefusal) -> RequirementID {
-        let entry = functions[function]
-        switch codec {
-        case .pickle:
-            if let requirement = entry.whenPickled { return requirement }
-            throw SubmitRefusal(
-                reason: .unservable,
-                message: entry.kind != .python
-                    ? "a \(entry.kind == .swift ? "Swift function" : "command") takes neutral arguments, and "
-                        + "these are pickled"
-                    : "its arguments are pickled, but its client named no Python version in its hello")
-        case .neutral, .raw:
-            if let requirement = entry.whenNeutral { return requirement }
-            throw SubmitRefusal(
-                reason: .unservable,
-                message:
-                    "function 0 needs pickled arguments that carry the callable; define the function first")
-        }
-    }
-
     /// Refuses a submission: consumes its sequence number, and tells the client why.
-    private mutating func refuse(
+    private func refuse(
         _ sequence: UInt64, _ refusal: SubmitRefusal, named name: String, of client: ClientPeer
     ) throws(WireError) {
-        if try useUp(sequence, of: client) { sendRefusal(sequence, refusal, named: name, to: client) }
+        if try useUp(sequence, of: client) { outbox.sendRefusal(sequence, refusal, named: name, to: client) }
     }
 
     /// Marks the sequence number of a submission that does not become a task. Returns false if it was known.
-    private mutating func useUp(_ sequence: UInt64, of client: ClientPeer) throws(WireError) -> Bool {
+    private func useUp(_ sequence: UInt64, of client: ClientPeer) throws(WireError) -> Bool {
         switch core.refuse(client.handle, sequence: sequence) {
         case nil:
             observer?.refused(taskID(sequence, client))
@@ -379,82 +326,11 @@ extension SchedulerLoop {
         }
     }
 
-    private mutating func setUp(
-        _ number: UInt32, _ record: StoredRecord, of client: ClientPeer
-    ) throws(WireError) {
-        // An initializer runs in executors of its function's language. If the callable is among the
-        // arguments, that is Python.
-        let kind = client.functions[number].map { functions[$0].kind } ?? .python
-        let setup = SessionSetup(function: try function(number, kind, of: client), record: record)
-        // A client that returns to a restarted scheduler repeats its definitions.
-        if client.setups.contains(where: { $0.function == setup.function && $0.record.isEqual(to: record) }) {
-            return
-        }
-        guard client.setups.count < Limits.setupsPerSessionMax else {
-            throw WireError("more than \(Limits.setupsPerSessionMax) setups in one session")
-        }
-        client.setups.append(setup)
-    }
-}
-
-extension WireError {
-    /// The error for an invalid sequence number.
-    init(_ misnumbering: Admission.Misnumbering, _ sequence: UInt64) {
-        switch misnumbering {
-        case .gap(let expected): self.init("task \(sequence) was submitted where \(expected) was next")
-        case .reserved: self.init("\(sequence) cannot number a task")
-        }
-    }
-}
-
-/// Why a submission is refused. `message` completes "task … was refused: ".
-struct SubmitRefusal: Error, Hashable, Sendable {
-    let reason: OutcomeReason
-    let message: String
-    /// Why a dependency was refused, if that is the reason.
-    var cause: FirstCause?
-
-    init(reason: OutcomeReason, message: String, cause: FirstCause? = nil) {
-        self.reason = reason
-        self.message = message
-        self.cause = cause
-    }
-
-    init(lacking bytes: Int) {
-        reason = .limitExceeded
-        message =
-            "the scheduler has no memory for \(bytes) bytes of its arguments; start it with more "
-            + "(ulimit -v, ulimit -n, a cgroup), or send less"
-    }
-
-    init(_ refusal: Admission.Refusal, _ task: TaskID) {
-        reason = refusal == .unservable ? .unservable : .limitExceeded
-        switch refusal {
-        case .unservable:
-            message = "no worker can run it, and none is expected that could"
-        case .sessionTasks(let limit):
-            message = "its session has \(limit) unfinished tasks, which is the limit; wait for some of them"
-        case .tasks:
-            message =
-                "the scheduler holds as many tasks as it can; wait, and release results that are not needed"
-        case .dependencies:
-            message = "it depends on more than \(Limits.dependenciesPerTaskMax) tasks"
-        case .unknownDependency(let sequence):
-            message =
-                "it depends on task \(TaskID(session: task.session, sequence: sequence)), which was never "
-                + "accepted or was released; keep the future until what depends on it is submitted"
-        }
-    }
-}
-
-extension ReceivedFrame {
-    /// The frame without the attachments of other records. A definition outlives the arguments beside it.
-    fileprivate func keepingOnly(_ record: Record) -> ReceivedFrame {
-        if attachmentCount == record.attachments { return self }
-        let before = [MessagePart](repeating: MessagePart(Message()), count: record.firstAttachment)
-        let own = (0..<record.attachments).map { share(part: 1 + record.firstAttachment + $0) }
-        var bytes = Message()
-        bytes.share(share(part: 0).message)
-        return ReceivedFrame(header: header, frame: bytes, attachments: before + own)
+    /// Call it for each new task that another one has submitted.
+    private func noteIfOfJob(_ task: TaskHandle, parent: TaskID, of client: ClientPeer) {
+        guard client.isInsideTask, client.batch == nil, core.actor(task) == nil,
+            let batch = self.client(parent.session)?.batchOfJob(parent.sequence)
+        else { return }
+        peers.addJobTask(tasks[task].id.sequence, of: client, to: batch)
     }
 }

@@ -2,6 +2,7 @@
 // message that names the difference.
 
 import Logging
+import ObjectStore
 import SchedulerCore
 import Services
 import SessionTransport
@@ -16,31 +17,53 @@ struct HelloRefusal: Error {
     let message: String
 }
 
-extension SchedulerLoop {
-    mutating func open(_ transport: TransportHandle, _ hello: Hello) {
-        if TaskAccess.putsOff(hello, transport, in: self) { return }
-        guard hello.role == .worker, hello.fields["resumes"]?.flag == true else {
-            return admit(transport, hello, returningFrom: nil)
-        }
-        returning.joining[transport] = (hello, [])
-        welcome(worker: hello, transport)
+final class Joining: Part {
+    let tables: Tables
+    private let acceptor: Acceptor
+    private let state: StateLog
+    private let leadership: Leadership
+    private let objects: ObjectTables
+    private let telemetry: Telemetry
+    private let losses: WorkerLosses
+    private let outbox: Outbox
+    private let placements: Placements
+    private let results: BatchResults
+    private let hosting: ServiceHosting
+    private let departures: Departures
+    private let batches: LeftSessions
+    private let returning: ReturningWorkers
+    private let watch: WorkerWatch
+
+    /// New clients, and the last fact of the turn that has opened their sessions; nil during that turn.
+    private var unwelcomed: [(client: ClientPeer, fact: UInt64?)] = []
+
+    init(
+        _ tables: Tables, _ acceptor: Acceptor, _ state: StateLog, _ leadership: Leadership,
+        _ objects: ObjectTables, _ telemetry: Telemetry, _ losses: WorkerLosses, _ outbox: Outbox,
+        _ placements: Placements, _ results: BatchResults, _ hosting: ServiceHosting,
+        _ departures: Departures, _ batches: LeftSessions, _ returning: ReturningWorkers, _ watch: WorkerWatch
+    ) {
+        (self.tables, self.acceptor, self.state, self.leadership) = (tables, acceptor, state, leadership)
+        (self.objects, self.telemetry, self.losses, self.outbox) = (objects, telemetry, losses, outbox)
+        (self.placements, self.results, self.hosting) = (placements, results, hosting)
+        (self.departures, self.batches, self.returning, self.watch) = (departures, batches, returning, watch)
     }
 
     /// - Parameter epoch: that of the `holding` of a returning worker, which was welcomed before.
-    mutating func admit(_ transport: TransportHandle, _ hello: Hello, returningFrom epoch: Epoch?) {
+    func admit(_ transport: TransportHandle, _ hello: Hello, returningFrom epoch: Epoch?) {
         do throws(HelloRefusal) {
             // While a leader finishes other tasks before it stops, what the next one takes over goes on.
             let isKept = state.isDurable && hello.fields["durability"]?.string != Durability.none.rawValue
-            if stop != .serving, !isKept {
+            if leadership.isStopping, !isKept {
                 throw HelloRefusal(
                     code: state.isDurable ? .standby : .limit, field: "",
                     message: "the scheduler is stopping; connect to another one, or later")
             }
             switch hello.role {
             case .client:
-                try TaskAccess.check(hello, in: self)
+                try TaskAccess.check(hello, in: tables)
                 try openClient(transport, hello)
-                if let client = client(hello.session) { TaskAccess.joined(client, in: self) }
+                if let client = client(hello.session) { TaskAccess.joined(client, in: tables) }
             case .worker: try openWorker(transport, hello, returningFrom: epoch)
             case .driver, .operator, .scheduler:
                 throw HelloRefusal(
@@ -48,7 +71,7 @@ extension SchedulerLoop {
                     message: "this address serves clients and workers; operators use the control address")
             }
         } catch {
-            counters.sessionsRefused &+= 1
+            telemetry.count(\.sessionsRefused)
             acceptor.refuse(transport, error.code, field: error.field, message: error.message, now: now)
             logger.notice(
                 "session refused",
@@ -57,18 +80,18 @@ extension SchedulerLoop {
                     "field": "\(error.field)",
                     "message": "\(error.message)",
                 ])
-            publish(.sessionRefused(code: error.code.rawValue, message: error.message))
+            telemetry.publish(.sessionRefused(code: error.code.rawValue, message: error.message))
         }
     }
 
-    private mutating func openClient(_ transport: TransportHandle, _ hello: Hello) throws(HelloRefusal) {
+    private func openClient(_ transport: TransportHandle, _ hello: Hello) throws(HelloRefusal) {
         try checkFields(
             hello,
             known: [
                 "python", "cloudpickle", "host", "pid", "name", "parent", "value_bytes", "lease_ms",
                 "transfers", "durability", "batch", "detached", "discard", "user",
             ])
-        let takesChunks = objects != nil && hello.fields["transfers"]?.flag == true
+        let takesChunks = objects.hasStore && hello.fields["transfers"]?.flag == true
         if let client = client(hello.session), client.transport == nil, client.hello.keyName == hello.keyName
         {
             client.takesChunks = takesChunks
@@ -80,36 +103,36 @@ extension SchedulerLoop {
         let about = PeerDescription(hello, now: now)
         try checkPython(about)
         guard let link = acceptor.link(transport) else { return }
-        let handle = core.openSession(
-            hello.session, tasksMax: UInt32(configuration.sessionTasks),
-            incarnation: UInt64(bitPattern: (now + configuration.clockOrigin).nanoseconds), into: &actions)
+        let handle = tables.openSession(hello.session)
         observer?.accepted(hello.session, link)
         let client = ClientPeer(hello.withExpiry, handle, transport, link, isDurable: isDurable, now: now)
         client.takesChunks = takesChunks
         peers.insert(client)
-        if isDurable { returning.unwelcomed.append((client, nil)) } else { welcome(client, transport) }
-        logger.info("client connected", metadata: metadata(about))
-        publish(.clientOpened(about.session, name: about.name))
+        if isDurable { unwelcomed.append((client, nil)) } else { welcome(client, transport) }
+        logger.info("client connected", metadata: about.metadata)
+        telemetry.publish(.clientOpened(about.session, name: about.name))
     }
 
-    func welcome(_ client: ClientPeer, _ transport: TransportHandle) {
+    private func welcome(_ client: ClientPeer, _ transport: TransportHandle) {
         // A submission that is recorded has to contain its payload.
         let uploads = client.takesChunks && !client.isLasting
         acceptor.welcome(
             transport,
             fields: [
-                Field("tasks", .unsigned(UInt64(configuration.sessionTasks))),
+                Field("tasks", .unsigned(UInt64(tables.sessionTasks))),
                 Field("bytes", .unsigned(UInt64(configuration.creditBytes))),
                 Field("incarnation", .unsigned(core.incarnation(of: client.handle))),
                 Field("forgets_options", .flag(true)),
-            ] + (uploads ? [Field("upload_bytes", .unsigned(UInt64(objectBytesMin)))] : [])
-                + stateFields(isDurable: client.isDurable) + serviceFields + engineFields
+            ]
+                + (uploads
+                    ? [Field("upload_bytes", .unsigned(UInt64(configuration.objects.objectBytesMin)))] : [])
+                + stateFields(isDurable: client.isDurable) + hosting.serviceFields + placements.engineFields
                 + configuration.hostFields,
             now: now)
     }
 
-    private mutating func checkRoom(forBatch isBatch: Bool) throws(HelloRefusal) {
-        if isBatch { try checkRoomForBatch() }
+    private func checkRoom(forBatch isBatch: Bool) throws(HelloRefusal) {
+        if isBatch { try batches.checkRoomForBatch() }
         guard peers.presentCount < Limits.sessionsMax else {
             throw HelloRefusal(
                 code: .limit, field: "",
@@ -131,15 +154,15 @@ extension SchedulerLoop {
     }
 
     private func storeBytes(of hello: Hello) -> UInt64? {
-        objects == nil ? nil : hello.fields["object_memory"]?.unsigned
+        !objects.hasStore ? nil : hello.fields["object_memory"]?.unsigned
     }
 
-    private func welcome(worker hello: Hello, _ transport: TransportHandle) {
+    func welcome(worker hello: Hello, _ transport: TransportHandle) {
         let fields = storeBytes(of: hello) == nil ? [] : [Field("objects", .flag(true))]
         acceptor.welcome(transport, fields: fields + stateFields(isDurable: state.isDurable), now: now)
     }
 
-    private mutating func openWorker(
+    private func openWorker(
         _ transport: TransportHandle, _ hello: Hello, returningFrom epoch: Epoch?
     ) throws(HelloRefusal) {
         try checkFields(
@@ -149,7 +172,7 @@ extension SchedulerLoop {
                 "labels", "gpus", "memory", "life", "backend", "unavailable", "object_memory", "transport",
                 "commands", "hosts",
             ])
-        try checkAvailable(hello)
+        try placements.checkAvailable(hello)
         try checkUnknown(hello)
         guard peers.workerCount < Limits.workersMax else {
             throw HelloRefusal(
@@ -164,11 +187,12 @@ extension SchedulerLoop {
                     "a worker offers 1 to \(Limits.slotsPerWorkerMax) slots; start several workers for more")
         }
         let about = PeerDescription(hello, now: now)
-        let backend = try backend(about)
-        let (provides, byChoice) = try provisions(hello, about)
-        makeRoomForRequirements(of: hello)
-        let resources = try resources(hello, slots: slots)
-        let labels = try labels(hello)
+        let backend = try placements.backend(about)
+        if backend != 0 { outbox.announceBackends() }
+        let (provides, byChoice) = try placements.provisions(hello, about)
+        placements.makeRoomForRequirements(of: hello)
+        let resources = try placements.resources(hello, slots: slots)
+        let labels = try placements.labels(hello)
         guard let link = acceptor.link(transport) else { return }
         let storeBytes = storeBytes(of: hello)
         let handle = core.openWorker(
@@ -180,22 +204,22 @@ extension SchedulerLoop {
             transport: transport, handle: handle, link: link, about: about, hello: hello,
             slots: UInt32(slots), resources: resources, now: now)
         peers.insert(worker)
-        if let storeBytes { addStore(of: worker, hello, memoryMax: Int(clamping: storeBytes)) }
+        if let storeBytes { objects.addStore(of: worker, hello, memoryMax: Int(clamping: storeBytes)) }
         worker.returnsFrom = epoch
         if epoch == nil {
             welcome(worker: hello, transport)
-            stopAwaiting(worker)
+            returning.stopAwaiting(worker)
         }
-        TaskAccess.joined(worker, in: self)
-        recordJoining(of: worker, hello)
-        clearBlameIfRejoined(hello)
-        WorkerWatch.applySuspicion(to: worker, in: &self)
+        TaskAccess.joined(worker, in: tables)
+        returning.recordJoining(of: worker, hello)
+        losses.clearBlameIfRejoined(hello)
+        watch.applySuspicion(to: worker)
         hosting.host.workerJoined(hello.session, parts: WorkerPeer.names(hello.fields["services"]?.string))
-        var details = metadata(about)
+        var details = about.metadata
         details["slots"] = "\(slots)"
         details["python"] = "\(about.python ?? "none")"
         logger.info("worker connected", metadata: details)
-        publish(.workerJoined(about.session, name: about.name, slots: Int(slots)))
+        telemetry.publish(.workerJoined(about.session, name: about.name, slots: Int(slots)))
     }
 
     /// Refuses a session id that is already in use. Two peers may have drawn the same 64 random bits, or a
@@ -215,84 +239,6 @@ extension SchedulerLoop {
                 code: .field, field: field.name,
                 message: "this scheduler does not know the field \(field.name); update the scheduler")
         }
-    }
-
-    /// The base requirements that the worker meets. If it represents another engine, those that name the
-    /// engine, and those of ordinary tasks, which it gets by choice.
-    private mutating func provisions(
-        _ hello: Hello, _ about: PeerDescription
-    ) throws(HelloRefusal) -> (own: [RequirementID], byChoice: [RequirementID]) {
-        var requirements: [Requirement] = []
-        if let python = about.python { requirements += [.pickle(python: python), .anyPython] }
-        let ordinary = about.backend.isEmpty ? [] : requirements
-        if !about.backend.isEmpty { requirements = requirements.compactMap { $0.on(about.backend) } }
-        requirements += WorkerPeer.names(hello.fields["swift"]?.string).map { .swift(function: $0) }
-        if hello.fields["commands"]?.flag == true { requirements.append(.command) }
-        return (try numbers(of: requirements), try numbers(of: ordinary))
-    }
-
-    private mutating func numbers(
-        of requirements: [Requirement]
-    ) throws(HelloRefusal) -> [RequirementID] {
-        var provides: [RequirementID] = []
-        for requirement in requirements {
-            guard let id = self.requirements.id(of: requirement) else {
-                throw HelloRefusal(
-                    code: .limit, field: "swift",
-                    message:
-                        "more than \(Limits.requirementsMax) different functions and Pythons; restart the "
-                        + "scheduler"
-                )
-            }
-            provides.append(id)
-        }
-        return provides
-    }
-
-    /// The resources that the worker's attempts share. If the hello does not mention cpus, there is one per
-    /// slot.
-    private mutating func resources(_ hello: Hello, slots: UInt64) throws(HelloRefusal) -> Resources {
-        var resources = Resources(cpu: slots * Resources.plain[Resources.cpu])
-        for field in hello.fields where field.name.hasPrefix(PlacementRequest.prefix) {
-            let name = String(field.name.dropFirst(PlacementRequest.prefix.count))
-            guard let amount = field.unsigned, amount <= Limits.resourceAmountMax else {
-                throw HelloRefusal(
-                    code: .limit, field: field.name,
-                    message: "a resource is a whole number up to \(Limits.resourceAmountMax)")
-            }
-            guard let kind = requirements.kind(ofResource: name) else {
-                // An engine announces whatever it has. A task that asks for this one is told about the limit.
-                if hello.fields["backend"] != nil { continue }
-                throw HelloRefusal(
-                    code: .limit, field: field.name,
-                    message: "there are \(Limits.resourceKindsMax) kinds of resources already: "
-                        + requirements.resourceNames.joined(separator: ", "))
-            }
-            if kind == Resources.gpu, !Resources.areDevices(offered: amount) {
-                throw HelloRefusal(
-                    code: .limit, field: field.name,
-                    message: "a worker offers whole gpus, in thousandths, and at most "
-                        + "\(Limits.devicesPerWorkerMax); start several workers for more")
-            }
-            resources[kind] = amount
-        }
-        return resources
-    }
-
-    private mutating func labels(_ hello: Hello) throws(HelloRefusal) -> [UInt32] {
-        var numbers: [UInt32] = []
-        for label in hello.placementLabels {
-            guard numbers.count <= Limits.labelsPerWorkerMax,
-                let number = requirements.number(ofLabel: label)
-            else {
-                throw HelloRefusal(
-                    code: .limit, field: "labels",
-                    message: "a worker has at most \(Limits.labelsPerWorkerMax) labels, and a cluster "
-                        + "\(Limits.labelsMax) different ones")
-            }
-            numbers.append(number)
-        }
-        return numbers
     }
 
     /// Refuses a client if no connected worker can read its pickles. If no Python worker is connected, the
@@ -329,11 +275,51 @@ extension SchedulerLoop {
         return seen
     }
 
-    func metadata(_ about: PeerDescription) -> Logger.Metadata {
-        var metadata: Logger.Metadata = [
-            "session": "\(about.session)", "host": "\(about.host)", "pid": "\(about.processID)",
-        ]
-        if !about.name.isEmpty { metadata["name"] = "\(about.name)" }
-        return metadata
+    /// What the peers of a durable cluster have to know.
+    private func stateFields(isDurable: Bool) -> [Field] {
+        let silence = state.store.lease.map { UInt64($0.nanoseconds / 1_000_000) }
+        return (isDurable ? [Field("durability", .string(state.store.durability.rawValue))] : [])
+            + (silence.map { [Field("silence_ms", .unsigned($0))] } ?? [])
+    }
+
+    // MARK: Durable clients
+
+    // The session of a durable client outlives its link and its scheduler. The client opens a new link with
+    // the id of its session, repeats what the store may lack, and asks for the outcomes that it has not
+    // received.
+
+    /// Welcomes new clients once their sessions are stored. Otherwise the next scheduler may not know a
+    /// session, and its client could not tell that from a lost state. Call it after all actions of the turn.
+    func welcomeRecordedClients() {
+        for index in unwelcomed.indices where unwelcomed[index].fact == nil {
+            unwelcomed[index].fact = state.lastNumber
+        }
+        // A full disk may last for longer than a client tries to connect, and no other scheduler takes over.
+        let isStuck = leadership.trouble != nil && state.store.lease == nil
+        while let (client, fact) = unwelcomed.first, isStuck || fact ?? .max <= state.toldUpTo {
+            unwelcomed.removeFirst()
+            if let transport = client.transport { welcome(client, transport) }
+        }
+    }
+
+    /// The client of a session that was kept is there again.
+    private func takeBack(_ client: ClientPeer, _ transport: TransportHandle) {
+        guard let link = acceptor.link(transport), let session = core.snapshot(of: client.handle) else {
+            return
+        }
+        departures.stopAwaiting(client)
+        if client.hasLeft {
+            batches.takeFromBatch(client)
+            if state.sessions.contains(session.id) { state.writer.write(.clientReturned, session.id) }
+            // After that entry, so that a standby retains the released results again too.
+            for task in core.tasks(of: client.handle) { results.retainIfDone(task, of: client) }
+        }
+        peers.attach(client, to: transport, link)
+        observer?.accepted(session.id, link)
+        client.arrival = .returning
+        client.owed.startAgain(knownUpTo: session.watermark)
+        welcome(client, transport)
+        outbox.startAgain(with: client, accepted: session.accepted)
+        logger.info("client is back", metadata: client.about.metadata)
     }
 }

@@ -5,7 +5,6 @@
 import ObjectCore
 import ObjectStore
 import SchedulerCore
-import SessionTransport
 import TaskModel
 import Wire
 
@@ -19,69 +18,59 @@ struct Dispatch {
     var supplied: [SuppliedValue]
 }
 
-extension SchedulerLoop {
-    /// Whether the arguments of the task or any of the supplied values are objects.
-    func needsObjects(_ task: TaskHandle) -> Bool {
-        guard let objects = objectsInUse else { return false }
-        return storedArguments(of: task) != nil
-            || supplied.contains { objects.tasks[$0.task.index]?.hasValue == true }
-    }
+final class Staging: Part {
+    let tables: Tables
+    private let objects: ObjectTables
+    private let placements: Placements
+    private let definitions: Definitions
+    private let assigner: AssignWriter
 
-    func storedArguments(of task: TaskHandle) -> StoredReference? {
-        guard let objects = objectsInUse, let entry = objects.tasks[task.index] else { return nil }
-        return entry.original.map { objects[$0].arguments } ?? entry.arguments
-    }
+    /// The claims of attempts that have not been sent yet.
+    private var staged: [AttemptID: ClaimID] = [:]
 
-    /// The object that is the value of a task; nil if there is none now.
-    func storedValue(of task: TaskHandle) -> StoredReference? { objectsInUse?.tasks[task.index]?.value }
+    init(
+        _ tables: Tables, _ objects: ObjectTables, _ placements: Placements, _ definitions: Definitions,
+        _ assigner: AssignWriter
+    ) {
+        (self.tables, self.objects, self.placements) = (tables, objects, placements)
+        (self.definitions, self.assigner) = (definitions, assigner)
+    }
 
     /// Sends an attempt for which `needsObjects` is true, or stages it.
-    mutating func dispatch(
+    func dispatch(
         _ task: TaskHandle, attempt: UInt32, order: (rank: Int8, isCounted: Bool)?, to worker: WorkerPeer
     ) {
-        guard let objects else { return }
-        ensureEntry(task)
+        definitions.ensureEntry(task)
         (tasks[task].attempt, tasks[task].worker) = (attempt, worker.handle)
-        // The core counts on these being there from now on, whatever happens to the attempt.
-        sendAhead(to: worker)
-        for index in supplied.indices where supplied[index].route == .ahead {
-            supplied[index] = SuppliedValue(task: supplied[index].task, route: .reference)
-        }
         let dispatch = Dispatch(
             task: task, attempt: AttemptID(task: tasks[task].id, number: attempt), worker: worker.handle,
-            order: order, supplied: supplied)
-        if let entry = objects.tasks[task.index], objects[entry.original ?? task].areArgumentsLost {
+            order: order, supplied: assigner.sendValuesAlone(to: worker))
+        if let entry = objects.entry(task), objects[entry.original ?? task].areArgumentsLost {
             let why =
                 "was not run: its large arguments were lost with the store that held them; submit it again"
             return end(dispatch, .lost, .valueLost, why)
         }
-        guard let needed = neededObjects(of: dispatch, at: worker, objects) else {
-            return returnUnsent(dispatch)
-        }
+        guard let needed = neededObjects(of: dispatch, at: worker) else { return returnUnsent(dispatch) }
         if order != nil, let memoryMax = worker.store?.memoryMax {
             let bytes = needed.count == 1 ? needed[0].bytes : Set(needed).reduce(0) { $0 + $1.bytes }
-            if bytes <= memoryMax { return write(dispatch, to: worker) }
+            if bytes <= memoryMax { return assigner.write(dispatch, to: worker) }
             if moveToLargerStore(task, attempt: attempt, from: worker, bytes: bytes) { return }
             // The table of requirements is full. The worker returns the task, which then tries the others.
             if core.demand(of: task, needing: bytes, tooSmall: memoryMax) != nil {
-                return write(dispatch, to: worker)
+                return assigner.write(dispatch, to: worker)
             }
             return refuse(dispatch, bytes: bytes, in: "any worker that can run it")
         }
         // Its predecessor would not wait for it.
         if dispatch.supplied.contains(where: { $0.route == .fromAttempt }) { return returnUnsent(dispatch) }
-        let claim = objects.store.claim(needed, mayWait: true, now: now)
-        objects.uses[claim] = .dispatch(dispatch)
-        objects.staged[dispatch.attempt] = claim
+        staged[dispatch.attempt] = objects.claim(needed, for: .dispatch(dispatch))
     }
 
     /// Nil if one of them is missing.
-    private func neededObjects(
-        of dispatch: Dispatch, at worker: WorkerPeer, _ objects: ObjectTables
-    ) -> [SizedObject]? {
-        var needed = storedArguments(of: dispatch.task).map { [$0.object] } ?? []
-        for value in dispatch.supplied where objects.tasks[value.task.index]?.hasValue == true {
-            guard let reference = storedValue(of: value.task) else { return nil }
+    private func neededObjects(of dispatch: Dispatch, at worker: WorkerPeer) -> [SizedObject]? {
+        var needed = objects.storedArguments(of: dispatch.task).map { [$0.object] } ?? []
+        for value in dispatch.supplied where objects.entry(value.task)?.hasValue == true {
+            guard let reference = objects.storedValue(of: value.task) else { return nil }
             if value.route == .withTask || !worker.sentObjects.contains(tasks[value.task].id) {
                 needed.append(reference.object)
             }
@@ -90,24 +79,24 @@ extension SchedulerLoop {
     }
 
     /// The objects of a staged attempt are in memory.
-    mutating func send(staged dispatch: Dispatch, _ objects: ObjectTables) {
-        objects.staged[dispatch.attempt] = nil
+    func send(staged dispatch: Dispatch) {
+        staged[dispatch.attempt] = nil
         guard isCurrent(dispatch), let worker = peers.worker(dispatch.worker) else { return }
         // A value may have been lost or replaced meanwhile.
-        guard let needed = neededObjects(of: dispatch, at: worker, objects),
+        guard let needed = neededObjects(of: dispatch, at: worker),
             needed.allSatisfy({ objects.store.isInMemory($0.id) })
         else { return returnUnsent(dispatch) }
         for value in dispatch.supplied where value.route != .withTask {
-            guard let reference = storedValue(of: value.task),
+            guard let reference = objects.storedValue(of: value.task),
                 worker.sentObjects.insert(tasks[value.task].id).inserted
             else { continue }
-            sendAhead(objects.store.value(reference.object.id), of: tasks[value.task].id, to: worker)
+            assigner.sendAhead(objects.store.value(reference.object.id), of: tasks[value.task].id, to: worker)
         }
-        write(dispatch, to: worker)
+        assigner.write(dispatch, to: worker)
     }
 
-    mutating func fail(staged dispatch: Dispatch, _ failure: ClaimFailure, _ objects: ObjectTables) {
-        objects.staged[dispatch.attempt] = nil
+    func fail(staged dispatch: Dispatch, _ failure: ClaimFailure) {
+        staged[dispatch.attempt] = nil
         guard isCurrent(dispatch) else { return }
         switch failure {
         case .unavailable, .noRoom: returnUnsent(dispatch)
@@ -115,15 +104,15 @@ extension SchedulerLoop {
         case .noMemory(let bytes):
             end(
                 dispatch, .refused, .limitExceeded,
-                "was not run: \(Self.lackOfMemory(bytes, of: "its arguments"))")
+                "was not run: \(lackOfMemory(bytes, of: "its arguments"))")
         }
     }
 
     /// Drops a staged attempt and reports it as returned. Returns false if it was sent.
-    mutating func recall(_ task: TaskHandle, attempt: UInt32) -> Bool {
-        guard let objects = objectsInUse,
-            let claim = objects.staged.removeValue(forKey: AttemptID(task: tasks[task].id, number: attempt)),
-            case .dispatch(let dispatch) = objects.uses.removeValue(forKey: claim)
+    func recall(_ task: TaskHandle, attempt: UInt32) -> Bool {
+        guard objects.isInUse,
+            let claim = staged.removeValue(forKey: AttemptID(task: tasks[task].id, number: attempt)),
+            case .dispatch(let dispatch) = objects.takeUse(claim)
         else { return false }
         objects.store.release(claim, now: now)
         returnUnsent(dispatch)
@@ -131,8 +120,8 @@ extension SchedulerLoop {
     }
 
     /// Does the same for all attempts that wait here for a worker, the newest first.
-    mutating func recallStaged(for worker: WorkerPeer, _ objects: ObjectTables) {
-        for claim in objects.staged.values.sorted(by: { $0.rawValue > $1.rawValue }) {
+    func recallStaged(for worker: WorkerPeer) {
+        for claim in staged.values.sorted(by: { $0.rawValue > $1.rawValue }) {
             guard case .dispatch(let dispatch) = objects.uses[claim], dispatch.worker == worker.handle,
                 dispatch.order != nil, isCurrent(dispatch)
             else { continue }
@@ -140,41 +129,15 @@ extension SchedulerLoop {
         }
     }
 
-    /// Whether the task still waits for this attempt.
-    func isCurrent(_ task: TaskHandle, _ attempt: UInt32, on worker: WorkerHandle) -> Bool {
-        guard let state = core.snapshot(of: task), state.attempt == attempt else { return false }
-        return state.phase == .inside || state.worker == worker
-    }
-
     private func isCurrent(_ dispatch: Dispatch) -> Bool {
         isCurrent(dispatch.task, dispatch.attempt.number, on: dispatch.worker)
-    }
-
-    private mutating func write(_ dispatch: Dispatch, to worker: WorkerPeer) {
-        supplied = dispatch.supplied
-        defer { supplied.removeAll(keepingCapacity: true) }
-        guard let (rank, isCounted) = dispatch.order else {
-            return runInside(dispatch.task, attempt: dispatch.attempt.number, on: worker)
-        }
-        assign(
-            dispatch.task, attempt: dispatch.attempt.number, rank: rank, isCounted: isCounted, to: worker,
-            flags: worker.store == nil ? 0 : Record.needsObjects)
-    }
-
-    /// Writes a reference to the object, or its bytes if the receiver has no store.
-    func append(_ reference: StoredReference, over link: OutgoingLink, at worker: WorkerPeer) {
-        if worker.store != nil, link === worker.link {
-            link.writer.stored(reference)
-        } else if let objects {
-            link.appendPayload(objects.store.value(reference.object.id))
-        }
     }
 
     // MARK: Attempts that are not sent
 
     /// The core places the task again, and first has missing values computed.
-    private mutating func returnUnsent(_ dispatch: Dispatch) {
-        if let objects { objects.hasNews = true }
+    private func returnUnsent(_ dispatch: Dispatch) {
+        tables.decideAgain()
         guard dispatch.order == nil else {
             return absorb(
                 .attemptReturned(dispatch.task, attempt: dispatch.attempt.number, by: dispatch.worker))
@@ -185,21 +148,54 @@ extension SchedulerLoop {
         _ = core.finishInside(report, now: now, into: &actions)
     }
 
-    private mutating func refuse(_ dispatch: Dispatch, bytes: Int, in place: String) {
+    private func refuse(_ dispatch: Dispatch, bytes: Int, in place: String) {
         let why =
             "was refused: its arguments have \(sizeText(bytes)) together, more than the object "
             + "store of \(place); raise --object-memory, or combine the values in several steps"
         end(dispatch, .refused, .limitExceeded, why)
     }
 
-    private mutating func end(
-        _ dispatch: Dispatch, _ status: OutcomeStatus, _ reason: OutcomeReason, _ why: String
-    ) {
+    private func end(_ dispatch: Dispatch, _ status: OutcomeStatus, _ reason: OutcomeReason, _ why: String) {
         guard let worker = peers.worker(dispatch.worker) else { return }
-        if let objects { objects.hasNews = true }
+        tables.decideAgain()
         // For a task inside another one, `lost` would mean that it is returned.
-        endUnsent(
+        assigner.endUnsent(
             dispatch.task, dispatch.attempt.number, at: worker, isInside: dispatch.order == nil,
             dispatch.order == nil ? .refused : status, reason, why)
+    }
+
+    func sendInside(_ task: TaskHandle, attempt: UInt32, on worker: WorkerPeer) {
+        guard assigner.needsObjects(task) else {
+            return assigner.runInside(task, attempt: attempt, on: worker)
+        }
+        dispatch(task, attempt: attempt, order: nil, to: worker)
+    }
+
+    // MARK: Tasks that are too large for the store of their worker
+
+    /// Has a task placed again at a store that can hold so many bytes. Returns false if there is none.
+    private func moveToLargerStore(
+        _ task: TaskHandle, attempt: UInt32, from worker: WorkerPeer, bytes: Int
+    ) -> Bool {
+        guard let size = worker.store?.memoryMax, bytes > size else { return false }
+        placements.makeRoomForRequirements()
+        // `intern` fails if the table of requirements is full. The task is then not moved.
+        guard let demand = core.demand(of: task, needing: bytes, tooSmall: size),
+            let requirement = try? placements.intern(demand)
+        else { return false }
+        objects.beginUse()
+        absorbValueEvent(.outgrew(task, attempt: attempt, at: worker.handle, requirement))
+        return true
+    }
+
+    /// Has a task run again if its worker has dropped its result, and another store can hold that. Returns
+    /// whether it does.
+    func repeatAtLargerStore(_ ended: EndedAttempt) -> Bool {
+        let report = ended.report
+        guard let worker = peers.worker(report.worker),
+            core.mayRunAgain(report.task, after: report.attempt, on: report.worker),
+            case .int(let bytes)? = ended.outcome.exceptionSummary()?[OutcomeHead.resultBytesKey]
+        else { return false }
+        return moveToLargerStore(report.task, attempt: report.attempt, from: worker, bytes: Int(bytes))
     }
 }

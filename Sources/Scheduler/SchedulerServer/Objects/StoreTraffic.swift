@@ -9,18 +9,29 @@ import TaskModel
 import Wire
 import ZeroMQ
 
-extension SchedulerLoop {
-    /// Registers the store of a worker that has joined.
-    mutating func addStore(of worker: WorkerPeer, _ hello: Hello, memoryMax: Int) {
-        let transport = hello.fields["transport"]?.string
-        let site: StoreSite = transport == "inproc" ? .embedded : transport == "ipc" ? .local : .remote
-        var report = StoreReport()
-        report.memoryMax = memoryMax
-        (worker.store, worker.storeSite) = (report, site)
-        objects?.absorb(.joined(worker.about.session, site, memoryMax: memoryMax), now)
+final class StoreTraffic: Part {
+    let tables: Tables
+    private let state: StateLog
+    private let objects: ObjectTables
+    private let telemetry: Telemetry
+    private let readers: BatchReaders
+    private let chunks: ChunkSender
+    private let outcomes: OutcomeWriter
+    private let values: ClientValues
+    private let staging: Staging
+    private let ends: AttemptEnds
+
+    init(
+        _ tables: Tables, _ state: StateLog, _ objects: ObjectTables, _ telemetry: Telemetry,
+        _ readers: BatchReaders, _ chunks: ChunkSender, _ outcomes: OutcomeWriter, _ values: ClientValues,
+        _ staging: Staging, _ ends: AttemptEnds
+    ) {
+        (self.tables, self.state, self.objects, self.telemetry) = (tables, state, objects, telemetry)
+        (self.readers, self.chunks, self.outcomes, self.values) = (readers, chunks, outcomes, values)
+        (self.staging, self.ends) = (staging, ends)
     }
 
-    mutating func takeStoreRecord(
+    func takeStoreRecord(
         _ record: Record, of frame: ReceivedFrame, from worker: WorkerPeer
     ) throws(WireError) {
         guard worker.store != nil else { throw WireError("a store record from a worker without a store") }
@@ -37,9 +48,8 @@ extension SchedulerLoop {
     }
 
     private func route(_ message: StoreMessage, _ attachments: [MessagePart], from store: SessionID) {
-        guard let objects else { return }
         switch message {
-        case .notice(let notice): objects.absorb(.noticed(notice, by: store), now)
+        case .notice(let notice): objects.tell(.noticed(notice, by: store))
         case .relayed(let receiver, let content):
             // A late offer would replace the one that the receiver needs.
             if case .offer(let offer) = content,
@@ -47,62 +57,33 @@ extension SchedulerLoop {
             {
                 return
             }
-            send(.relayed(store, content), attachments, to: receiver)
+            objects.send(.relayed(store, content), attachments, to: receiver)
         case .command, .report: break
         }
     }
 
-    func send(_ message: StoreMessage, _ attachments: [MessagePart] = [], to store: SessionID) {
-        if store == .scheduler {
-            objects?.store.take(message, attachments, now: now)
-        } else if let worker = core.worker(store).flatMap({ peers.worker($0) }), worker.store != nil {
-            worker.link.write(message, attachments)
-        }
-    }
-
-    /// Lets directory and store work until neither has anything more to do in this turn.
-    mutating func tendObjects() {
-        guard let objects else { return }
-        while now >= objects.due {
-            if now >= objects.directory.wakeUp {
-                objects.directory.decide(now: now, into: &objects.actions)
-                logStrandedStores(objects)
-            }
-            let pending = objects.actions
-            objects.actions.removeAll(keepingCapacity: true)
-            for action in pending { run(action, objects) }
-            if now >= objects.store.wakeUp { objects.store.turn(now: now) }
-            let lacksRoom = objects.store.lacksRoom
-            while let output = objects.store.nextOutput() { take(output, objects) }
-            tendDeliveries(lacksRoom: lacksRoom, objects)
-            if !objects.uncommitted.isEmpty { commitProtected(objects) }
-            if !objects.unsettledPuts.isEmpty { deliverSettledPuts(objects) }
-            settle()
-        }
-    }
-
-    private mutating func run(_ action: DirectoryAction, _ objects: ObjectTables) {
+    private func run(_ action: DirectoryAction) {
         switch action {
-        case .command(let command, let store): send(.command(command), to: store)
+        case .command(let command, let store): objects.send(.command(command), to: store)
         case .addHolder(let id, let store):
-            guard let task = task(withValue: id), let worker = core.worker(store) else { return }
+            guard let task = objects.task(withValue: id), let worker = core.worker(store) else { return }
             absorbValueEvent(.copied(task, to: worker))
         case .removeHolder(let id, let store):
-            guard let task = task(withValue: id), let worker = core.worker(store) else { return }
+            guard let task = objects.task(withValue: id), let worker = core.worker(store) else { return }
             absorbValueEvent(.evicted(task, from: worker))
-        case .reportLoss(let id): lose(id, objects)
+        case .reportLoss(let id): lose(id)
         }
     }
 
-    private mutating func take(_ output: StoreOutput, _ objects: ObjectTables) {
+    private func take(_ output: StoreOutput) {
         switch output {
         case .message(let message, let attachments): route(message, attachments, from: .scheduler)
         case .warning(let text): logger.warning("\(text)")
         case .ready(let claim):
-            switch objects.uses.removeValue(forKey: claim) {
-            case .dispatch(let dispatch): send(staged: dispatch, objects)
-            case .delivery(let task): deliverFetched(task, objects)
-            case .copies(let task): copyFetched(task, objects)
+            switch objects.takeUse(claim) {
+            case .dispatch(let dispatch): staging.send(staged: dispatch)
+            case .delivery(let task): outcomes.deliverFetched(task)
+            case .copies(let task): readers.copyFetched(task)
             case .chunks(let delivery, _):
                 // The claim stays until the value has been sent.
                 if let id = delivery.claim?.object.id { delivery.pinned = (objects.store.value(id), now) }
@@ -111,132 +92,86 @@ extension SchedulerLoop {
             }
             objects.store.release(claim, now: now)
         case .failed(let claim, let failure):
-            switch objects.uses.removeValue(forKey: claim) {
-            case .dispatch(let dispatch): fail(staged: dispatch, failure, objects)
-            case .delivery(let task): failDelivery(of: task, failure)
-            case .copies(let task): failCopies(of: task, failure)
+            switch objects.takeUse(claim) {
+            case .dispatch(let dispatch): staging.fail(staged: dispatch, failure)
+            case .delivery(let task): outcomes.failDelivery(of: task, failure)
+            case .copies(let task): readers.failCopies(of: task, failure)
             case .chunks(let delivery, let client):
-                end(delivery, to: client, objects)
-                if !client.isClosed { failDelivery(of: delivery.task, failure) }
+                chunks.end(delivery, to: client)
+                if !client.isClosed { outcomes.failDelivery(of: delivery.task, failure) }
             case nil: break
             }
         }
     }
 
-    /// The task whose committed value this object is.
-    private func task(withValue id: ObjectID) -> TaskHandle? {
-        guard let objects, let task = objects.owners[id], objects[task].value?.object.id == id else {
-            return nil
-        }
-        return task
-    }
-
-    private mutating func lose(_ id: ObjectID, _ objects: ObjectTables) {
-        let ofValue = task(withValue: id)
-        guard let task = objects.owners.removeValue(forKey: id) else { return }
+    private func lose(_ id: ObjectID) {
+        let ofValue = objects.task(withValue: id)
+        guard let task = objects.takeOwner(id) else { return }
         if ofValue != nil, objects[task].putOutcome != nil {
             // The store may still be busy with the old object.
-            storePut(task, number: id.number &+ 1, objects)
+            values.storePut(task, number: id.number &+ 1)
         } else if ofValue != nil {
             objects[task].value = nil
-            counters.valuesLost &+= 1
+            telemetry.count(\.valuesLost)
             absorbValueEvent(.lost(task))
         } else if objects[task].arguments?.object.id == id {
             objects[task].areArgumentsLost = true
         }
     }
 
-    mutating func absorbValueEvent(_ event: ValueEvent) {
-        if let objects { objects.hasNews = true }
-        absorb(.value(event))
+    /// When `tend` has something to do. Only while objects are in use.
+    var objectsDue: Instant { min(objects.due, chunks.due) }
+
+    /// Lets directory and store work once.
+    func tend() {
+        for action in objects.decide() { run(action) }
+        if now >= objects.store.wakeUp { objects.store.turn(now: now) }
+        let lacksRoom = objects.store.lacksRoom
+        while let output = objects.store.nextOutput() { take(output) }
+        chunks.tendDeliveries(lacksRoom: lacksRoom)
+        ends.commitProtected()
+        outcomes.deliverSettledPuts()
     }
 
-    // MARK: Listings
-
-    /// The stores of the workers, and then the scheduler's own.
-    func storeReports() -> [(name: String, session: SessionID, report: StoreReport)] {
-        guard let objects else { return [] }
-        var ofWorkers = peers.allWorkers().compactMap { worker in
-            worker.store.map { (name: worker.about.name, session: worker.about.session, report: $0) }
+    /// No attempt follows this record, so the worker can say goodbye when it has ended or returned those
+    /// before it. An attempt that crossed the goodbye would count as possibly started.
+    func sendDrain(to worker: WorkerPeer, flags: UInt8) {
+        if objects.hasStore {
+            objects.tell(.draining(worker.about.session))
+            staging.recallStaged(for: worker)
+            if state.isDurable { dropBeforeStop(at: worker) }
         }
-        for (store, bytes) in objects.directory.stranded {
-            guard let index = ofWorkers.firstIndex(where: { $0.session == store }) else { continue }
-            ofWorkers[index].report.trouble = Self.describeStranded(bytes)
-        }
-        return ofWorkers + [("scheduler", .scheduler, objects.store.report)]
+        worker.link.beginRecord(.drain, flags: flags)
+        worker.link.endRecord()
     }
 
-    private func logStrandedStores(_ objects: ObjectTables) {
-        for (store, bytes) in objects.directory.stranded {
-            guard let worker = core.worker(store).flatMap({ peers.worker($0) }), !worker.isLoggedAsStranded
-            else { continue }
-            worker.isLoggedAsStranded = true
-            logger.warning(
-                "a worker waits: \(Self.describeStranded(bytes))", metadata: metadata(worker.about))
-        }
-    }
-
-    private static func describeStranded(_ bytes: Int) -> String {
-        "it drains, and no other store has room for its objects (\(sizeText(bytes))); start another worker "
-            + "or release values, or they are dropped when the drain times out"
-    }
-
-    /// Answers `client.memory()`.
-    mutating func reportMemory(_ request: UInt64, to client: ClientPeer) {
-        let stores = storeReports().map { name, session, report in
-            let texts = [("name", name), ("session", "\(session)"), ("trouble", report.trouble)]
-            return NeutralValue.map(
-                texts.map { NeutralPair(.string($0), .string($1)) }
-                    + StoreReport.figures.map { NeutralPair(.string($0), .int(Int64(report[keyPath: $1]))) })
-        }
-        Self.write(.memoryReport, request, .array(stores), over: client.link)
-    }
-
-    /// For `explain`: what the objects of a task wait for, and which stores are in trouble.
-    func objectDetails(of task: TaskHandle) -> [String] {
-        guard let objects, let snapshot = core.snapshot(of: task) else { return [] }
-        var details: [String] = []
-        if let original = core.original(of: task) {
-            details.append("computes the value of task \(core.id(of: original)) again, which was lost")
-        }
-        if objects.uncommitted.contains(where: { $0.attempt.report.task == task }) {
-            details.append("its function has returned; the value is being copied to another store")
-        }
-        if objects[task].hasValue {
-            let size = sizeText(objects[task].valueBytes)
-            let holders = objects[task].value.map { objects.directory.holders(of: $0.object.id) } ?? []
-            let names = storeReports().filter { holders.contains($0.session) }.map(\.name)
-            details.append(
-                names.isEmpty
-                    ? "no store has its value of \(size) now"
-                    : "its value of \(size) is held by \(names.joined(separator: ", "))")
-        }
-        if snapshot.hasEnded { return details + drainDetails(of: task, objects) }
-        for (name, session, report) in storeReports() {
-            if !report.trouble.isEmpty {
-                details.append("the object store of \(name) cannot make room: \(report.trouble)")
-            } else if let delay = report.delayByDisk {
-                details.append("the object store of \(name) is busy: \(delay)")
-            } else if report.transfers > 0, !snapshot.started, let worker = snapshot.worker,
-                worker == core.worker(session)
-            {
-                details.append(
-                    "it may wait for its values: the store of \(name) is in the middle of a transfer")
-            } else if report.waiting > 0 {
-                details.append(
-                    "the object store of \(name) is full: \(report.waiting) attempts and transfers wait, "
-                        + "for running tasks or for the disk")
+    /// A worker in this process drains, usually because the process is about to end. If no other worker can
+    /// take the values of durable sessions, they are dropped. Moving them to the scheduler's store, perhaps
+    /// from disk to disk, would only delay the end.
+    private func dropBeforeStop(at worker: WorkerPeer) {
+        guard worker.storeSite == .embedded,
+            peers.allWorkers().allSatisfy({ $0 === worker || $0.store == nil })
+        else { return }
+        for client in peers.allClients() where client.isDurable {
+            for task in core.tasks(of: client.handle) where objects[task].protection.isRecomputable {
+                guard let id = objects[task].value?.object.id else { continue }
+                objects.send(.command(.free(id)), to: worker.about.session)
+                objects.tell(.noticed(.dropped(id), by: worker.about.session))
             }
         }
-        return details
     }
 
-    /// Says why a draining worker still has the value of an ended task.
-    private func drainDetails(of task: TaskHandle, _ objects: ObjectTables) -> [String] {
-        let holders = objects[task].value.map { objects.directory.holders(of: $0.object.id) } ?? []
-        return objects.directory.stranded.filter { holders.contains($0.store) }.map {
-            "the worker that holds it waits: \(Self.describeStranded($0.bytes))"
-        }
+    /// Takes a copy that a returning worker has. The directory frees it if no outcome refers to it.
+    private func takeAnnounced(_ id: ObjectID, isKept: Bool, of worker: WorkerPeer) {
+        objects.beginUse()
+        worker.unannounced.remove(id)
+        let store = worker.about.session
+        guard let task = core.task(id.task), core.lacksValue(task), !objects.directory.contains(id),
+            objects[task].value == nil, let reference = tasks[task].outcome?.storedValue(),
+            reference.object.id == id
+        else { return objects.tell(.noticed(.stored(id, isKept: isKept), by: store)) }
+        if !isKept { objects.send(.command(.keep(reference.object)), to: store) }
+        objects.bringBack(reference, of: task, at: store)
     }
 }
 

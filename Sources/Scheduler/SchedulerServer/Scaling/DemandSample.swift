@@ -27,7 +27,7 @@ package struct DemandSample: Sendable {
 extension SchedulerControl {
     /// For a standby: the epoch of the last leader whose commits it has read.
     package func lastStoredEpoch() async throws(ControlError) -> Epoch {
-        try await askAnyRole { loop in .success(loop.leadership.previousEpoch) }
+        try await askAnyRole { desk in .success(desk.leadership.previousEpoch) }
     }
 
     /// - Parameters:
@@ -38,41 +38,31 @@ extension SchedulerControl {
         pools: [(offer: ExpectedOffer, note: String)], backlogs: [SessionID: Int],
         poolOf: @escaping @Sendable (NodeStatus) -> Int?
     ) async throws(ControlError) -> DemandSample {
-        try await ask { loop in
-            var sample = DemandSample(epoch: loop.leadership.epoch, workers: loop.peers.workerCount)
+        try await ask { desk in
+            var sample = DemandSample(epoch: desk.leadership.epoch, workers: desk.peers.workerCount)
             var members: [SessionID: Int] = [:]
-            let own = loop.objects?.store.report ?? StoreReport()
-            for status in loop.workerNodes().sorted(by: { $0.connectedFor > $1.connectedFor }) {
-                guard let pool = poolOf(status), let handle = loop.core.worker(status.session) else {
+            let own = desk.objects.ownStore?.report ?? StoreReport()
+            for status in desk.inspector.workerNodes().sorted(by: { $0.connectedFor > $1.connectedFor }) {
+                guard let pool = poolOf(status), let handle = desk.core.worker(status.session) else {
                     continue
                 }
                 members[status.session] = pool
                 sample.members.append(
                     DemandSample.Member(
-                        status: status, pool: pool, finished: loop.core.snapshot(of: handle)?.finished ?? 0,
+                        status: status, pool: pool, finished: desk.core.snapshot(of: handle)?.finished ?? 0,
                         needsSuccessor: status.store.map { !own.couldTake($0.report) } ?? false,
-                        isPinned: loop.core.hasImmovableActor(handle)))
+                        isPinned: desk.core.hasImmovableActor(handle)))
             }
-            loop.pools.entries = pools.map { (loop.expectedWorker($0.offer), $0.note) }
-            let offers = loop.pools.entries.map(\.worker)
-            for demand in loop.core.demand(pools: offers, members: members, backlogs: backlogs, now: loop.now)
-            {
-                let requirement = loop.requirements[demand.requirement]
-                let needsEngine =
-                    if case .backend = loop.requirements.base(requirement) { true } else { false }
-                sample.demands.append((loop.requirements.describe(requirement), needsEngine, demand))
-            }
+            sample.demands = desk.placements.demands(of: pools, members: members, backlogs: backlogs)
             return .success(sample)
         }
     }
 
     /// Like `drain`, but the worker's `--drain-timeout` does not apply.
     package func drainWithoutTimeout(worker id: SessionID) async throws(ControlError) {
-        try await ask { loop in
-            if let handle = loop.core.worker(id), let worker = loop.peers.worker(handle) {
-                worker.drainFlags = Record.drainsWithoutTimeout
-            }
-            return loop.drain(id)
+        try await ask { desk in
+            if let worker = desk.worker(id) { worker.drainFlags = Record.drainsWithoutTimeout }
+            return desk.inspector.drain(id)
         }
     }
 }

@@ -1,12 +1,20 @@
 // Connects the service `actors` with the tasks that are the actors.
 
-import ObjectStore
 import SchedulerCore
 import Services
 import TaskModel
 import Wire
 
-extension SchedulerLoop {
+final class ActorDirectory: Part {
+    let tables: Tables
+    private let causes: Causes
+
+    let service = ActorService()
+    /// True from the first actor on.
+    private(set) var isInUse = false
+
+    init(_ tables: Tables, _ causes: Causes) { (self.tables, self.causes) = (tables, causes) }
+
     /// Refuses a task that cannot share an executor as it asks to.
     func check(_ sharing: SharingRequest, of kind: ExecutorKind) throws(SubmitRefusal) {
         guard kind != .command else {
@@ -23,10 +31,10 @@ extension SchedulerLoop {
     /// Call it for each new task once the core shares executors.
     func noteIfActor(_ task: TaskHandle, of client: ClientPeer) {
         guard core.actor(task) != nil else { return }
-        hosting.isInUse = true
+        isInUse = true
         let entry = tasks[task]
         let sharing = client.options.usable(entry.options).sharing
-        hosting.actors.add(
+        service.add(
             ActorService.Entry(
                 name: sharing.actor ?? "", type: displayName(of: entry), kind: functions[entry.function].kind,
                 about: sharing.about), as: entry.id)
@@ -35,10 +43,10 @@ extension SchedulerLoop {
     /// Keeps why an actor has ended, for the calls that are still to come.
     func forgetIfActor(_ task: TaskHandle) {
         let id = tasks[task].id
-        guard let actor = hosting.actors.entries[id] else { return }
+        guard let actor = service.entries[id] else { return }
         let hasOutcome = tasks[task].isMade || tasks[task].outcome != nil
-        let cause = hasOutcome ? firstCause(of: task) : nil
-        hosting.actors.remove(
+        let cause = hasOutcome ? causes.firstCause(of: task) : nil
+        service.remove(
             id,
             because: FirstCause(
                 task: id, function: actor.type, status: cause?.status ?? .lost,
@@ -48,7 +56,6 @@ extension SchedulerLoop {
 
     /// The living actors with this name or id; all for an empty name. One that is being killed has no name.
     private func actors(named name: String) -> [TaskHandle] {
-        let service = hosting.actors
         let ids =
             name.isEmpty
             ? Array(service.entries.keys) : service.named[name] ?? TaskID(name).map { [$0] } ?? []
@@ -58,26 +65,15 @@ extension SchedulerLoop {
         }
     }
 
-    /// Lets the services take a call.
-    mutating func take(_ call: ServiceCall, from session: SessionID, caller: () -> Caller) throws(WireError) {
-        if call.service == hosting.executors.name {
-            hosting.executors.workers = peers.allWorkers().namesBySession
-        } else if call.service == hosting.nodes.name {
-            hosting.nodes.workers = Array(zip(peers.allWorkers(), workerNodes()))
-        } else if call.service == hosting.checks.name {
-            hosting.checks.workers = peers.allWorkers()
-            hosting.checks.chunkAddress = objects?.store.sealedAddress
-        }
-        let service = hosting.actors
-        guard call.service == service.name else {
-            return try services.take(call, from: session, caller: caller)
-        }
+    /// Shows the service the actors that a call concerns while it takes the call, and ends those that it
+    /// kills.
+    func lookUp(for call: ServiceCall, during take: () throws(WireError) -> Void) throws(WireError) {
         service.concerned = actors(named: call.name).map {
             (tasks[$0].id, row(ofActor: $0, isAlone: !call.name.isEmpty))
         }
         let running = call.attempt.flatMap { core.task($0.task) }.flatMap { core.snapshot(of: $0) }
         service.isCallerRunning = running?.phase == .assigned && running?.attempt == call.attempt?.number
-        try services.take(call, from: session, caller: caller)
+        try take()
         service.concerned = []
         while let id = service.killed.popLast() {
             if let task = core.task(id) { absorb(.cancelRequested(task, alsoRunning: true)) }
@@ -86,9 +82,7 @@ extension SchedulerLoop {
 
     /// - Parameter isAlone: whether to add what is too costly for a list of all actors.
     private func row(ofActor task: TaskHandle, isAlone: Bool) -> NeutralValue {
-        guard let actor = core.actor(task), let entry = hosting.actors.entries[tasks[task].id] else {
-            return .null
-        }
+        guard let actor = core.actor(task), let entry = service.entries[tasks[task].id] else { return .null }
         let worker = actor.worker.flatMap { peers.worker($0) }?.about
         return NeutralValue(pairs: [
             "id": .string("\(tasks[task].id)"), "name": .string(entry.name), "type": .string(entry.type),
@@ -108,7 +102,7 @@ extension SchedulerLoop {
         let holders = core.actors(holdingUp: task)
         if holders.isEmpty { return nil }
         var names = holders.prefix(Limits.holdersNamedMax).map { holder in
-            let entry = hosting.actors.entries[tasks[holder].id]
+            let entry = service.entries[tasks[holder].id]
             let words = [entry?.type ?? "", entry?.name ?? ""].filter { !$0.isEmpty }
             return "\(tasks[holder].id) (\(words.joined(separator: " ")))"
         }
@@ -124,7 +118,7 @@ extension SchedulerLoop {
     func describe(actorOf entry: TaskEntry, _ reason: OutcomeReason, cause: TaskHandle?)
         -> (detail: String, cause: FirstCause?)?
     {
-        if let actor = hosting.actors.entries[entry.id] {
+        if let actor = service.entries[entry.id] {
             guard reason == .workerLost || reason == .notIdempotent else { return nil }
             return (
                 "the worker of the actor \(entry.id) (\(actor.type)) was lost, and it had no restart left; "
@@ -156,10 +150,10 @@ extension SchedulerLoop {
             ?? FirstCause(
                 task: id, function: "", status: .lost, reason: .sessionClosed,
                 message: "this scheduler does not know it; it has ended long ago, or is of another cluster")
-        let first = cause.map { firstCause(of: $0) } ?? hosting.actors.ended[id] ?? unknown
+        let first = cause.map { causes.firstCause(of: $0) } ?? service.ended[id] ?? unknown
         // What has failed may be an argument of the constructor.
         let own = FirstCause(
-            task: id, function: hosting.actors.entries[id]?.type ?? first.function, status: first.status,
+            task: id, function: service.entries[id]?.type ?? first.function, status: first.status,
             reason: first.reason, message: first.message)
         let how =
             switch first.status {

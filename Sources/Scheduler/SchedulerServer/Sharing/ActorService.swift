@@ -1,5 +1,5 @@
 // Finds, lists and kills actors, and keeps their checkpoints. An actor is a task, so only the checkpoints are
-// state of this service. The loop tells it about the actors that a call concerns, directly before the call.
+// state of this service. `ActorDirectory` tells it which actors a call concerns, directly before the call.
 //
 //     change   values
 //     save     the checkpoint
@@ -25,7 +25,7 @@ final class ActorService: HostedService {
     /// The living actors that the next call names, and whether that call comes from a running attempt.
     var concerned: [(id: TaskID, row: NeutralValue)] = []
     var isCallerRunning = false
-    /// For the loop to cancel.
+    /// For the directory to cancel.
     var killed: [TaskID] = []
 
     private(set) var bytes = 0

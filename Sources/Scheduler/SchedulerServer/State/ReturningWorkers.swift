@@ -11,115 +11,109 @@ import StateStore
 import TaskModel
 import Wire
 
-/// The peers that a scheduler expects back.
-struct ReturningPeers {
-    /// The clients that are away, by the time that they have to return.
-    var absentClients: [(client: ClientPeer, until: Instant)] = []
-    /// New clients, and the last fact of the turn that has opened their sessions; nil during that turn.
-    var unwelcomed: [(client: ClientPeer, fact: UInt64?)] = []
-    /// The process tokens of the workers that the store knows, and of those that are not back yet.
-    var recordedWorkers: Set<UInt64> = []
-    var awaitedWorkers: Set<UInt64> = []
-    var isAnyWorkerBack = false
-    var workersDue = Instant.distantFuture
-    /// Workers whose `holding` has not arrived, with their frames so far.
-    var joining: [TransportHandle: (hello: Hello, frames: [ReceivedFrame])] = [:]
-    /// When workers are told next which of their outcomes are stored.
-    var confirmationDue = Instant.distantFuture
-    /// Whether a task was queued after the core had decided.
-    var hasNews = false
-
-    var wakeUp: Instant {
-        hasNews ? .origin : min(absentClients.first?.until ?? .distantFuture, workersDue, confirmationDue)
-    }
+/// What became of the outcomes that one worker has reported.
+struct WorkerReports {
+    /// While it returns, the attempts whose outcomes were repeated and not adopted.
+    fileprivate var rejected: [AttemptID] = []
+    /// The number of its last frame, unless `unrecorded` or an earlier `recorded` covers it.
+    fileprivate var lastFrame: UInt64?
+    /// Its outcomes up to this frame are stored when the fact with this number is.
+    fileprivate var unrecorded: (frame: UInt64, number: UInt64)?
 }
 
-extension SchedulerLoop {
+final class ReturningWorkers: Part {
+    let tables: Tables
+    private let acceptor: Acceptor
+    private let state: StateLog
+    private let leadership: Leadership
+    private let objects: ObjectTables
+    private let outbox: Outbox
+    private let ends: AttemptEnds
+    private let departures: Departures
+    private let batches: LeftSessions
+
+    /// The process tokens of the workers that are not back yet, and of those among them that this scheduler
+    /// had before it lost its lease.
+    private var awaitedWorkers: Set<UInt64> = []
+    private var formerWorkers: Set<UInt64> = []
+    private var isAnyWorkerBack = false
+    private var workersDue = Instant.distantFuture
+    /// When workers are told next which of their outcomes are stored.
+    private var confirmationDue = Instant.distantFuture
+
+    init(
+        _ tables: Tables, _ acceptor: Acceptor, _ state: StateLog, _ leadership: Leadership,
+        _ objects: ObjectTables, _ outbox: Outbox, _ ends: AttemptEnds, _ departures: Departures,
+        _ batches: LeftSessions
+    ) {
+        (self.tables, self.acceptor, self.state, self.leadership) = (tables, acceptor, state, leadership)
+        (self.objects, self.outbox, self.ends, self.departures) = (objects, outbox, ends, departures)
+        self.batches = batches
+    }
+
+    var isWaiting: Bool { !awaitedWorkers.isEmpty }
+    var due: Instant { min(workersDue, confirmationDue) }
+
     // MARK: Which workers there are
 
-    mutating func awaitWorkers() {
-        returning.awaitedWorkers = returning.recordedWorkers
-        if !returning.awaitedWorkers.isEmpty { returning.workersDue = now + configuration.workerLease }
-        Outages.awaitFormerWorkers(in: &self)
+    func awaitWorkers() {
+        awaitedWorkers = state.workers
+        if !awaitedWorkers.isEmpty { workersDue = now + configuration.workerLease }
+        // A scheduler that follows itself as leader may have been cut off, so it waits longer for its
+        // workers.
+        let former = acceptor.reception.former
+        let own = former.workers.intersection(awaitedWorkers)
+        guard former.epoch >= leadership.previousEpoch, !own.isEmpty, former.until > workersDue else {
+            return
+        }
+        (formerWorkers, workersDue) = (own, former.until)
     }
 
     /// Engines keep no work for a new scheduler. A worker in this process ends with it, but outlives a leader
     /// that only loses its lease.
-    mutating func recordJoining(of worker: WorkerPeer, _ hello: Hello) {
+    func recordJoining(of worker: WorkerPeer, _ hello: Hello) {
         guard state.isDurable, let token = worker.processToken, worker.about.backend.isEmpty,
             hello.fields["transport"]?.string != "inproc" || state.store.lease != nil,
-            returning.recordedWorkers.insert(token).inserted
+            state.workers.insert(token).inserted
         else { return }
         state.writer.write(.workerJoined, .scheduler, token)
     }
 
-    mutating func recordLeaving(_ token: UInt64?) {
-        guard let token, returning.recordedWorkers.remove(token) != nil else { return }
-        state.writer.write(.workerLeft, .scheduler, token)
-    }
-
     /// The worker has said what it has, or has joined with nothing.
-    mutating func stopAwaiting(_ worker: WorkerPeer) {
-        guard let token = worker.processToken, returning.awaitedWorkers.remove(token) != nil else { return }
-        returning.isAnyWorkerBack = true
-        Outages.noteReturn(of: token, in: &self)
-        if returning.awaitedWorkers.isEmpty { returning.workersDue = now }
+    func stopAwaiting(_ worker: WorkerPeer) {
+        guard let token = worker.processToken, awaitedWorkers.remove(token) != nil else { return }
+        isAnyWorkerBack = true
+        if formerWorkers.remove(token) != nil {
+            let time = formerWorkers.isEmpty ? configuration.workerLease : acceptor.returnTime
+            workersDue = min(now + time, acceptor.reception.former.until)
+        }
+        if awaitedWorkers.isEmpty { workersDue = now }
     }
 
-    mutating func endWaitForWorkers() {
-        returning.workersDue = .distantFuture
-        let missing = returning.awaitedWorkers.sorted()
-        returning.awaitedWorkers = []
-        for token in missing { recordLeaving(token) }
+    func endWaitIfDue() {
+        guard now >= workersDue else { return }
+        workersDue = .distantFuture
+        let missing = awaitedWorkers.sorted()
+        awaitedWorkers = []
+        for token in missing { state.recordLeaving(token) }
         if !missing.isEmpty {
             logger.warning(
                 "workers of the previous scheduler have not returned; their tasks run elsewhere",
                 metadata: ["workers": "\(missing.count)"])
         }
-        TaskAccess.endWithoutWorker(in: &self)
+        batches.expel(TaskAccess.absentClientsWithoutWorker(in: peers))
         dismissClientsOfLostAttempts()
         absorb(.workersReturned)
     }
 
-    // MARK: What a worker has
-
-    /// Keeps a frame of a worker that has not joined the core yet. If it has the `holding`, the worker joins.
-    mutating func receive(_ frame: ReceivedFrame, fromJoining transport: TransportHandle) {
-        returning.joining[transport]?.frames.append(frame)
-        guard let (hello, frames) = returning.joining[transport] else { return }
-        let held: HeldWork
-        do throws(WireError) {
-            guard let record = try frame.records().first(where: { $0.type == .holding }) else {
-                if frames.count < Limits.framesBeforeHoldingMax { return }
-                throw WireError("a returning worker does not say what it holds")
-            }
-            held = try Self.heldWork(record, of: frame)
-        } catch {
-            returning.joining[transport] = nil
-            return acceptor.refuse(transport, .malformed, field: "", message: error.description, now: now)
-        }
-        returning.joining[transport] = nil
-        admit(transport, hello, returningFrom: held.epoch)
-        for frame in frames { receive(frame, from: transport) }
-    }
-
-    private static func heldWork(_ record: Record, of frame: ReceivedFrame) throws(WireError) -> HeldWork {
-        try frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
-            var body = Self.body(record, bytes)
-            let held = try HeldWork(decoding: &body)
-            try Self.expectEnd(body, record)
-            return held
-        }
-    }
-
     /// Adopts the attempt of an outcome that precedes the `holding`, so that the outcome can be committed.
-    mutating func adopt(outcome record: Record, _ bytes: RawSpan, of worker: WorkerPeer) throws(WireError) {
-        var body = Self.body(record, bytes)
+    func adopt(outcome record: Record, _ bytes: RawSpan, of worker: WorkerPeer) throws(WireError) {
+        var body = record.reader(bytes)
         let head = try OutcomeHead(decoding: &body)
         // Only the previous scheduler knew why it had the attempt stopped.
         if head.status == .cancelled || adopt(head.attempt, devices: 0, of: worker) { return }
         // It may come from values that were never stored, so it must not be offered to the next scheduler.
-        if mayRunAgain(head.attempt.task) { worker.rejected.append(head.attempt) }
+        if mayRunAgain(head.attempt.task) { worker.reports.rejected.append(head.attempt) }
     }
 
     private func mayRunAgain(_ id: TaskID) -> Bool {
@@ -128,38 +122,36 @@ extension SchedulerLoop {
         return id.sequence > core.snapshot(of: session)?.watermark ?? .max
     }
 
-    mutating func take(holding record: Record, of frame: ReceivedFrame, from worker: WorkerPeer)
-        throws(WireError)
-    {
+    func take(holding record: Record, of frame: ReceivedFrame, from worker: WorkerPeer) throws(WireError) {
         guard worker.isReturning else { throw WireError("only a returning worker sends `holding`") }
-        let held = try Self.heldWork(record, of: frame)
+        let held = try frame.heldWork(record)
         for session in held.sessions {
             if let handle = core.session(session) {
                 absorb(.sessionKnown(handle, by: worker.handle))
             } else {
-                forget(session, on: worker)
+                outbox.forget(session, on: worker)
             }
         }
         var disowned: [AttemptID] = []
         for attempt in held.attempts where !adopt(attempt.id, devices: attempt.devices, of: worker) {
             disowned.append(attempt.id)
         }
-        dropUnannounced(of: worker)
+        objects.dropUnannounced(of: worker)
         worker.returnsFrom = nil
-        worker.disowned = Set(disowned + worker.rejected)
-        Self.write(.disown, disowned + worker.rejected, over: worker.link)
-        worker.rejected = []
+        worker.disowned = Set(disowned + worker.reports.rejected)
+        worker.link.write(.disown, disowned + worker.reports.rejected)
+        worker.reports.rejected = []
         stopAwaiting(worker)
-        var details = metadata(worker.about)
+        var details = worker.about.metadata
         details["adopted"] = "\(held.attempts.count - disowned.count)"
         details["disowned"] = "\(disowned.count)"
         logger.info("worker is back", metadata: details)
     }
 
-    private mutating func adopt(_ attempt: AttemptID, devices: UInt64, of worker: WorkerPeer) -> Bool {
+    private func adopt(_ attempt: AttemptID, devices: UInt64, of worker: WorkerPeer) -> Bool {
         guard let epoch = worker.returnsFrom, let task = core.task(attempt.task) else { return false }
         // A scheduler that had given up the worker may have computed the dependencies again.
-        let isAwaited = worker.processToken.map { returning.awaitedWorkers.contains($0) } ?? false
+        let isAwaited = worker.processToken.map { awaitedWorkers.contains($0) } ?? false
         let survivor = SurvivingAttempt(
             task: task, attempt: attempt.number, worker: worker.handle, devices: devices,
             wasKnown: isAwaited && epoch >= leadership.previousEpoch)
@@ -169,33 +161,16 @@ extension SchedulerLoop {
         return true
     }
 
-    /// A task that was not stored is submitted again, and its attempts are numbered from 1 again. If the
-    /// worker had an attempt of this number, a report of that one may still be on its way. So the number is
-    /// skipped.
-    mutating func skipsDisowned(_ task: TaskHandle, attempt: UInt32, on worker: WorkerPeer) -> Bool {
-        guard core.isCurrent(task),
-            worker.disowned.remove(AttemptID(task: core.id(of: task), number: attempt)) != nil
-        else { return false }
-        // The core counts on these being there from now on, whatever happens to the attempt.
-        sendAhead(to: worker)
-        absorb(.attemptReturned(task, attempt: attempt, by: worker.handle))
-        returning.hasNews = true
-        return true
-    }
-
     // MARK: What a worker can forget
 
     /// Lets draining workers leave without waiting for the next scheduler, if all outcomes are stored.
-    mutating func confirmOutcomesAtStop() {
-        guard state.lastEnd <= recordedUpTo else { return }
-        for worker in peers.allWorkers() where worker.about.backend.isEmpty && !hasUncommitted(worker) {
-            if let frame = worker.lastFrame ?? worker.unrecorded?.frame { confirm(frame, to: worker) }
+    func confirmOutcomesAtStop() {
+        guard state.lastEnd <= state.toldUpTo else { return }
+        for worker in peers.allWorkers() where worker.about.backend.isEmpty && !ends.hasUncommitted(worker) {
+            if let frame = worker.reports.lastFrame ?? worker.reports.unrecorded?.frame {
+                confirm(frame, to: worker)
+            }
         }
-    }
-
-    /// Whether an outcome of the worker waits for copies of its value, and so has no fact yet.
-    private func hasUncommitted(_ worker: WorkerPeer) -> Bool {
-        objectsInUse?.uncommitted.contains { $0.attempt.report.worker == worker.handle } == true
     }
 
     private func confirm(_ frame: UInt64, to worker: WorkerPeer) {
@@ -205,18 +180,52 @@ extension SchedulerLoop {
     }
 
     /// Call it when all outcomes of the turn have their facts.
-    mutating func confirmOutcomes() {
+    func confirmOutcomes() {
+        guard now >= confirmationDue else { return }
         var isComplete = true
         for worker in peers.allWorkers() where worker.about.backend.isEmpty {
-            if let (frame, number) = worker.unrecorded, number <= recordedUpTo {
+            if let (frame, number) = worker.reports.unrecorded, number <= state.toldUpTo {
                 confirm(frame, to: worker)
-                worker.unrecorded = nil
+                worker.reports.unrecorded = nil
             }
-            if worker.unrecorded == nil, !hasUncommitted(worker), let frame = worker.lastFrame.take() {
-                worker.unrecorded = (frame, state.lastNumber)
+            if worker.reports.unrecorded == nil, !ends.hasUncommitted(worker),
+                let frame = worker.reports.lastFrame.take()
+            {
+                worker.reports.unrecorded = (frame, state.lastNumber)
             }
-            if worker.unrecorded != nil || worker.lastFrame != nil { isComplete = false }
+            if worker.reports.unrecorded != nil || worker.reports.lastFrame != nil { isComplete = false }
         }
-        returning.confirmationDue = isComplete ? .distantFuture : now + Limits.recordedInterval
+        confirmationDue = isComplete ? .distantFuture : now + Limits.recordedInterval
+    }
+
+    func noteFrame(_ number: UInt64, from worker: WorkerPeer) {
+        guard state.isDurable else { return }
+        worker.reports.lastFrame = number
+        confirmationDue = min(confirmationDue, now + Limits.recordedInterval)
+    }
+
+    /// Gives up the clients inside tasks if no worker is back. These tasks start again, and submit everything
+    /// anew. Call it before they are placed.
+    func dismissClientsOfLostAttempts() {
+        // The tasks of an executor share one client, and over ipc nothing says which worker has it.
+        if isAnyWorkerBack { return }
+        for (client, _) in departures.absentClients {
+            guard let parent = client.hello.fields["parent"]?.string.flatMap({ TaskID($0) }) else { continue }
+            // It may be a task of another cluster.
+            guard core.session(parent.session) != nil else { continue }
+            departures.stopAwaiting(client)
+            batches.dismiss(client, .gone)
+        }
+    }
+}
+
+extension ReceivedFrame {
+    func heldWork(_ record: Record) throws(WireError) -> HeldWork {
+        try withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
+            var body = record.reader(bytes)
+            let held = try HeldWork(decoding: &body)
+            try record.expectEnd(body)
+            return held
+        }
     }
 }

@@ -11,9 +11,13 @@ final class StateLog {
     let writer: CommitWriter
     /// The sessions whose facts are written.
     var sessions: Set<SessionID> = []
+    /// The process tokens of the workers that the store knows.
+    var workers: Set<UInt64> = []
     /// The number of the core's last fact, and of the last one that is recorded.
     var lastNumber: UInt64 = 0
-    private(set) var recordedUpTo: UInt64 = 0
+    private var recordedUpTo: UInt64 = 0
+    /// The last fact of which the core knows that it is recorded.
+    private(set) var toldUpTo: UInt64 = 0
     /// The number of the last fact that ends a task.
     var lastEnd: UInt64 = 0
 
@@ -59,6 +63,18 @@ final class StateLog {
         if done == 0 { return }
         recordedUpTo = unconfirmed[done - 1].upTo
         unconfirmed.removeFirst(done)
+    }
+
+    /// The last recorded fact, if the core does not know of it yet.
+    func takeRecorded() -> UInt64? {
+        guard recordedUpTo > toldUpTo else { return nil }
+        toldUpTo = recordedUpTo
+        return toldUpTo
+    }
+
+    func recordLeaving(_ token: UInt64?) {
+        guard let token, workers.remove(token) != nil else { return }
+        writer.write(.workerLeft, .scheduler, token)
     }
 
     private func append(_ commit: [UInt8]) {

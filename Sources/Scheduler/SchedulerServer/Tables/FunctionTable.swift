@@ -22,11 +22,15 @@ struct FunctionEntry {
 }
 
 /// The functions of all sessions, by the dense numbers that the core uses.
-struct FunctionTable: ~Copyable {
+final class FunctionTable {
     /// A number is reused only after this many others have been freed. The history of ended tasks contains
     /// only numbers, and should show the right names for as long as it keeps a task.
     private let freedMin: Int
 
+    // See `Tables.swift`.
+    #if !DEBUG
+        @safe @exclusivity(unchecked)
+    #endif
     private var rows: [FunctionEntry?] = []
     /// The names for listings, which are kept after the row is removed. Empty if a function was pickled by
     /// value.
@@ -39,7 +43,7 @@ struct FunctionTable: ~Copyable {
 
     init(freedMin: Int) { self.freedMin = freedMin }
 
-    mutating func insert(_ entry: FunctionEntry, name: String) -> FunctionKey {
+    func insert(_ entry: FunctionEntry, name: String) -> FunctionKey {
         count += 1
         definitionBytes += entry.definition?.byteCount ?? 0
         if freed.count - freedHead > freedMin {
@@ -60,7 +64,7 @@ struct FunctionTable: ~Copyable {
         return FunctionKey(UInt32(rows.count - 1))
     }
 
-    mutating func remove(_ key: FunctionKey) {
+    func remove(_ key: FunctionKey) {
         definitionBytes -= rows[Int(key.rawValue)]?.definition?.byteCount ?? 0
         rows[Int(key.rawValue)] = nil
         freed.append(key.rawValue)
@@ -68,7 +72,7 @@ struct FunctionTable: ~Copyable {
     }
 
     subscript(key: FunctionKey) -> FunctionEntry {
-        get { rows[Int(key.rawValue)]! }
+        _read { yield rows[Int(key.rawValue)]! }
         _modify { yield &rows[Int(key.rawValue)]! }
     }
 
@@ -81,7 +85,7 @@ struct FunctionTable: ~Copyable {
     }
 
     /// Removes a worker that has left, because its row may be reused for a worker that has no definitions.
-    mutating func forgetWorker(_ worker: WorkerHandle) {
+    func forgetWorker(_ worker: WorkerHandle) {
         for row in rows.indices { rows[row]?.knownBy.remove(worker) }
     }
 }

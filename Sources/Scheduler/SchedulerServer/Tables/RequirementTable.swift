@@ -30,9 +30,9 @@ extension Requirement {
 }
 
 /// Assigns small numbers to requirements, to the names of resources and to labels. Refinements, names and
-/// labels are removed when nothing uses them; see `SchedulerLoop.makeRoomForRequirements`. So are the Swift
+/// labels are removed when nothing uses them; see `Placements.makeRoomForRequirements`. So are the Swift
 /// functions that no worker has ever had. Other bases stay.
-struct RequirementTable {
+final class RequirementTable {
     private static let builtIn = ["cpu", "memory", "gpu"]
 
     private var all: [Requirement] = []
@@ -48,15 +48,13 @@ struct RequirementTable {
     private var labelNumbers = NameTable([], capacity: Limits.labelsMax)
     /// The number of refinements and labels that the last removal has left.
     private var remained = 0
-    /// The last turn in which a removal has left it crowded.
-    var stayedCrowdedIn: UInt64?
 
     /// By number. The name of a number that is not in use is empty.
     var resourceNames: [String] { kinds.names }
     var labels: [String] { labelNumbers.names }
 
     /// Nil if the table is full (`Limits.requirementsMax`).
-    mutating func id(of requirement: Requirement) -> RequirementID? {
+    func id(of requirement: Requirement) -> RequirementID? {
         if let number = numbers[requirement] {
             keep(RequirementID(number))
             return RequirementID(number)
@@ -69,7 +67,7 @@ struct RequirementTable {
     }
 
     /// Like `id(of:)`, for a client's definition of a Swift function, which has it until `release`.
-    mutating func retain(swift name: String) -> RequirementID? {
+    func retain(swift name: String) -> RequirementID? {
         let requirement = Requirement.swift(function: name)
         if let number = numbers[requirement] {
             if let count = unoffered[RequirementID(number)] { unoffered[RequirementID(number)] = count + 1 }
@@ -81,11 +79,11 @@ struct RequirementTable {
     }
 
     /// A worker has met the requirement, so lineages may need it after its definitions are gone.
-    mutating func keep(_ id: RequirementID) {
+    func keep(_ id: RequirementID) {
         if !unoffered.isEmpty { unoffered[id] = nil }
     }
 
-    mutating func release(_ id: RequirementID) {
+    func release(_ id: RequirementID) {
         guard let count = unoffered[id] else { return }
         unoffered[id] = count > 1 ? count - 1 : nil
         guard count == 1 else { return }
@@ -97,7 +95,7 @@ struct RequirementTable {
     func known(_ demand: Demand) -> RequirementID? { numbers[.refined(demand)].map { RequirementID($0) } }
 
     /// Nil if there are too many (`Limits.refinementsMax`).
-    mutating func add(_ demand: Demand) -> RequirementID? {
+    func add(_ demand: Demand) -> RequirementID? {
         guard refinements < Limits.refinementsMax, let id = retired.popLast() ?? id(of: .refined(demand))
         else { return nil }
         (all[Int(id.rawValue)], numbers[.refined(demand)]) = (.refined(demand), id.rawValue)
@@ -114,10 +112,10 @@ struct RequirementTable {
     }
 
     /// Nil if there are too many kinds (`Limits.resourceKindsMax`).
-    mutating func kind(ofResource name: String) -> Int? { kinds.number(of: name) }
+    func kind(ofResource name: String) -> Int? { kinds.number(of: name) }
 
     /// Nil if there are too many (`Limits.labelsMax`).
-    mutating func number(ofLabel label: String) -> UInt32? { labelNumbers.number(of: label).map(UInt32.init) }
+    func number(ofLabel label: String) -> UInt32? { labelNumbers.number(of: label).map(UInt32.init) }
 
     /// Whether one more task or worker with these resources and labels may not fit, or the table has doubled
     /// since the last removal and has more than so many entries. With 0, it is always crowded.
@@ -128,7 +126,7 @@ struct RequirementTable {
             || refinements + labelNumbers.count > max(keptMin, 2 * remained)
     }
 
-    mutating func keepOnly(_ inUse: RequirementsInUse) {
+    func keepOnly(_ inUse: RequirementsInUse) {
         for id in inUse.retired { numbers[self[id]] = nil }
         retired += inUse.retired.reversed()
         refinements -= inUse.retired.count

@@ -3,6 +3,7 @@
 import SessionTransport
 import TaskModel
 import Wire
+import ZeroMQ
 
 extension StoredRecord {
     /// Calls `read` with a reader at the start of the body, and with the bytes of the whole frame.
@@ -61,9 +62,7 @@ extension StoredRecord {
     }
 
     /// The selected parts of an outcome, each with the index of its first attachment in the frame.
-    func parts(
-        _ isTaken: (OutcomePart) -> Bool
-    ) -> [(view: OutcomePartView, firstAttachment: Int)] {
+    func parts(_ isTaken: (OutcomePart) -> Bool) -> [(view: OutcomePartView, firstAttachment: Int)] {
         withBody { (body, _) throws(WireError) in
             let head = try OutcomeHead(decoding: &body)
             var attachment = Int(firstAttachment)
@@ -78,7 +77,7 @@ extension StoredRecord {
     }
 
     func byteCount(of value: (payload: PayloadView, firstAttachment: Int)) -> Int {
-        SchedulerLoop.byteCount(value.payload, firstAttachment: value.firstAttachment, in: frame)
+        frame.byteCount(value.payload, firstAttachment: value.firstAttachment)
     }
 
     /// The text of an outcome, for people.
@@ -86,6 +85,61 @@ extension StoredRecord {
         withBody { (body, bytes) throws(WireError) in
             let head = try OutcomeHead(decoding: &body)
             return String(decoding: bytes.copied(head.detail), as: UTF8.self)
+        }
+    }
+}
+
+extension StoredRecord {
+    /// A record in a frame of its own.
+    init(_ written: (bytes: [UInt8], attachments: [MessagePart]), _ header: FrameHeader) {
+        let frame = ReceivedFrame(
+            header: header, frame: Message(copying: written.bytes), attachments: written.attachments)
+        let record = frame.withBytes(of: 0) { bytes in
+            var reader = ByteReader(bytes)
+            return try? reader.record(attachmentsBefore: 0)
+        }
+        guard let record else { preconditionFailure("a record that was written here cannot be read") }
+        self.init(record, of: frame)
+    }
+
+    /// A copy that does not keep the other records of the frame in memory.
+    /// - Parameter number: replaces that of the function, which is at `offset` in the body.
+    func detached(withFunction number: UInt32? = nil, at offset: Int = 0) -> StoredRecord {
+        var writer = ByteWriter()
+        frame.withBytes(of: 0) { writer.raw($0.extracting(whole)) }
+        if let number { writer.patch(number, at: Record.headerBytes + offset) }
+        let own = (0..<Int(attachments)).map { frame.share(part: 1 + Int(firstAttachment) + $0) }
+        return StoredRecord((writer.take(), own), frame.header)
+    }
+}
+
+extension Record {
+    /// A reader for the body, which cannot read beyond its end.
+    @_lifetime(copy bytes)
+    func reader(_ bytes: RawSpan) -> ByteReader {
+        ByteReader(bytes.extracting(0..<body.upperBound), at: bodyStart)
+    }
+
+    func expectEnd(_ body: borrowing ByteReader, attachments used: Int = 0) throws(WireError) {
+        guard body.remaining == 0 else {
+            throw WireError("\(body.remaining) bytes left over in a record of type \(type)")
+        }
+        guard used == attachments else {
+            throw WireError("a record of type \(type) has \(attachments) attachments, its payloads \(used)")
+        }
+    }
+}
+
+extension ReceivedFrame {
+    /// The size of a payload, whether it is inline or attached.
+    func byteCount(_ payload: PayloadView, firstAttachment: Int) -> Int {
+        (0..<payload.attachments).reduce(payload.inlineCount) { $0 + byteCount(of: 1 + firstAttachment + $1) }
+    }
+
+    /// The size of a record's only payload.
+    func byteCount(_ payload: PayloadView, of record: Record) -> Int {
+        (0..<record.attachments).reduce(payload.inlineCount) {
+            $0 + byteCount(of: 1 + record.firstAttachment + $1)
         }
     }
 }

@@ -134,7 +134,11 @@ struct TaskEntry {
 }
 
 /// A table with the same indices as the core's task table: `TaskHandle.index` is the index here.
-struct TaskSlab: ~Copyable {
+final class TaskSlab {
+    // See `Tables.swift`.
+    #if !DEBUG
+        @safe @exclusivity(unchecked)
+    #endif
     private var rows: [TaskEntry] = []
     /// The number of rows that hold a task.
     private(set) var count = 0
@@ -146,11 +150,11 @@ struct TaskSlab: ~Copyable {
     /// The part of it that attached tasks share with their originals.
     private(set) var copiedBytes = 0
 
-    mutating func insert(_ entry: TaskEntry, at handle: TaskHandle) {
+    func insert(_ entry: TaskEntry, at handle: TaskHandle) {
         let index = Int(handle.index)
-        while rows.count <= index { rows.append(.vacant) }
+        while rows.count < index { rows.append(.vacant) }
         precondition(!holds(handle), "a task handle was used again before `forget`")
-        rows[index] = entry
+        if index == rows.count { rows.append(entry) } else { rows[index] = entry }
         count += 1
     }
 
@@ -165,7 +169,7 @@ struct TaskSlab: ~Copyable {
     }
 
     /// Stores a worker's outcome until the task is removed.
-    mutating func keep(_ outcome: StoredRecord, for handle: TaskHandle, waitedMicroseconds: UInt32) {
+    func keep(_ outcome: StoredRecord, for handle: TaskHandle, waitedMicroseconds: UInt32) {
         let counted = UInt32(clamping: outcome.byteCount)
         outcomeBytes += Int(counted)
         if self[handle].result.contains(.attached) { copiedBytes += Int(counted) }
@@ -178,13 +182,13 @@ struct TaskSlab: ~Copyable {
 
     /// - Parameter payload: the outcome of the dependency that failed, whose exception is sent with this
     ///   outcome.
-    mutating func make(_ outcome: MadeOutcome, payload: StoredRecord?, for handle: TaskHandle) {
+    func make(_ outcome: MadeOutcome, payload: StoredRecord?, for handle: TaskHandle) {
         made[handle.index] = outcome
         self[handle].take(outcome: payload)
         self[handle].isMade = true
     }
 
-    mutating func remove(_ handle: TaskHandle) {
+    func remove(_ handle: TaskHandle) {
         guard holds(handle) else { return }
         let index = Int(handle.index)
         outcomeBytes -= Int(rows[index].outcomeBytes)

@@ -30,33 +30,22 @@ package struct AlertEvent: Hashable, Sendable {
 
 extension SchedulerControl {
     package func sample() async throws(ControlError) -> ClusterSample {
-        try await askAnyRole { loop in
-            var backends: [(name: String, snapshot: BackendSnapshot)] = []
-            for backend in loop.core.backendSnapshots() {
-                backends.append((loop.backends.name(backend.backend), backend))
-            }
-            return .success(
-                ClusterSample(
-                    status: loop.clusterStatus(), isLeader: loop.isLeader,
-                    durability: loop.state.store.durability, stateBytes: loop.state.store.storedBytes,
-                    workers: loop.workerNodes(), backends: loop.isLeader ? backends : []))
-        }
+        try await askAnyRole { .success($0.inspector.sample()) }
     }
 
     /// What has happened to tasks since the last call. There may be only one caller.
     package func taskNews() async throws(ControlError) -> TaskNews {
-        try await askAnyRole { loop in
+        try await askAnyRole { desk in
             // A standby only repeats what its leader has counted.
-            guard loop.isLeader else { return .success(TaskNews()) }
-            let feed = loop.feed ?? TaskFeed(of: loop)
-            loop.feed = feed
-            for worker in loop.peers.allWorkers() { feed.note(worker, isLost: false) }
-            return .success(feed.take(loop.core))
+            guard desk.leadership.isLeader else { return .success(TaskNews()) }
+            let feed = desk.telemetry.openFeed()
+            for worker in desk.peers.allWorkers() { feed.note(worker, isLost: false) }
+            return .success(feed.take(desk.core))
         }
     }
 
     package func publish(_ alert: AlertEvent) async throws(ControlError) {
-        try await askAnyRole { loop in .success(loop.publish(.alert(alert))) }
+        try await askAnyRole { desk in .success(desk.telemetry.publish(.alert(alert))) }
     }
 
     /// The answer of a service to `list`. It waits until earlier changes are stored. A host that nobody has
@@ -71,24 +60,5 @@ extension SchedulerControl {
         await guest.close()
         guard case .array(let rows)? = reply?.value else { throw .standby }
         return rows
-    }
-}
-
-extension TaskFeed {
-    /// Begins with the tasks that the scheduler has already.
-    convenience init(of loop: borrowing SchedulerLoop) {
-        self.init()
-        var (next, page) = (UInt32?.some(0), [TaskSnapshot]())
-        while let row = next {
-            next = loop.core.tasks(from: row, limit: Limits.listedRowsMax, into: &page)
-            for task in page where loop.tasks.holds(task.task) && !task.isConversion {
-                opened(task.task, named: loop.displayName(of: loop.tasks[task.task]))
-                guard task.started, let handle = task.worker, let worker = loop.peers.worker(handle) else {
-                    continue
-                }
-                let attempt = AttemptID(task: task.id, number: task.attempt)
-                started(task.task, attempt, on: worker.about.session, at: task.since)
-            }
-        }
     }
 }

@@ -10,12 +10,13 @@ package struct Standing: Sendable {
 
 extension SchedulerControl {
     package func standing(of processTokens: Set<UInt64>) async throws(ControlError) -> Standing {
-        try await askAnyRole { loop in
-            var standing = Standing(epoch: loop.isLeader ? UInt64(loop.leadership.epoch.rawValue) : 0)
-            for worker in processTokens.isEmpty ? [] : loop.peers.allWorkers() {
+        try await askAnyRole { desk in
+            var standing = Standing(
+                epoch: desk.leadership.isLeader ? UInt64(desk.leadership.epoch.rawValue) : 0)
+            for worker in processTokens.isEmpty ? [] : desk.peers.allWorkers() {
                 guard let token = worker.processToken, processTokens.contains(token) else { continue }
                 // A worker that has rejoined has two sessions for a while.
-                let isSilent = loop.now - worker.lastHeard > Limits.heartbeatInterval * 2
+                let isSilent = desk.now - worker.lastHeard > Limits.heartbeatInterval * 2
                 standing.isSilent[token] = isSilent && standing.isSilent[token] != false
             }
             return .success(standing)

@@ -2,6 +2,8 @@
 
 import Logging
 package import SchedulerCore
+import SessionTransport
+import StateStore
 import TaskModel
 import Wire
 
@@ -13,45 +15,75 @@ extension Limits {
     static let workingCpuSecondsMin = 3.0
 }
 
-struct WorkerWatch {
-    /// Process tokens. They also apply to workers that join later.
-    fileprivate var suspects: Set<UInt64> = []
-    var output = LiveOutput()
-    var outages = Outages()
+final class WorkerWatch: Part {
+    let tables: Tables
+    private let acceptor: Acceptor
+    private let state: StateLog
+    private let leadership: Leadership
 
-    static func take(report fields: [Field], of worker: WorkerPeer, in loop: inout SchedulerLoop)
-        throws(WireError)
-    {
+    /// Process tokens. They also apply to workers that join later.
+    private var suspects: Set<UInt64> = []
+    /// The peers that the acceptor spares while the network is in doubt; see `OutageWatch`.
+    private var overdue: Set<TransportHandle> = []
+
+    init(_ tables: Tables, _ acceptor: Acceptor, _ state: StateLog, _ leadership: Leadership) {
+        (self.tables, self.acceptor, self.state, self.leadership) = (tables, acceptor, state, leadership)
+    }
+
+    /// Gives spared workers no new tasks, and tells the store who is heard. Call it after a turn's input.
+    func followOutages() {
+        if state.isDurable {
+            let (near, far) = (acceptor.reception.nearAt, acceptor.reception.farAt)
+            state.store.note(Audience(nearAt: near, farAt: far, asOf: now))
+        }
+        if self.overdue.isEmpty, acceptor.reception.overdue.isEmpty { return }
+        let (before, overdue) = (self.overdue, acceptor.reception.overdue)
+        guard leadership.isLeader, overdue != before else { return }
+        self.overdue = overdue
+        if before.isEmpty {
+            logger.warning(
+                "the network may be down: silent peers keep what they hold, for up to --outage-max")
+        } else if overdue.isEmpty {
+            logger.notice("no peer is kept beyond its lease any more")
+        }
+        for transport in overdue.symmetricDifference(before) {
+            guard case .worker(let worker) = peers[transport] else { continue }
+            set(.silent, to: overdue.contains(transport), of: worker)
+        }
+    }
+
+    func suspect(_ processTokens: Set<UInt64>) {
+        suspects = processTokens
+        for worker in peers.allWorkers() { applySuspicion(to: worker) }
+    }
+
+    func take(report fields: [Field], of worker: WorkerPeer) throws(WireError) {
         guard let usage = try NodeUsage(fields) else { return }
         let isShort = fields["short_of_memory"]?.flag == true
-        set(.shortOfMemory, to: isShort, of: worker, in: &loop)
+        set(.shortOfMemory, to: isShort, of: worker)
         worker.usage = usage
         // A report covers a second.
         worker.quiet.cpuSeconds += usage.executors.map(\.cpu).max() ?? 0
         if !isShort || worker.quiet.cpuSeconds >= Limits.workingCpuSecondsMin {
-            worker.quiet = (loop.now, 0)
-        } else if loop.now - worker.quiet.since >= Limits.stalledWorkerDelay {
-            worker.quiet = (loop.now, 0)
-            loop.absorb(.pause(worker.handle, .stalled))
+            worker.quiet = (now, 0)
+        } else if now - worker.quiet.since >= Limits.stalledWorkerDelay {
+            worker.quiet = (now, 0)
+            absorb(.pause(worker.handle, .stalled))
         }
     }
 
-    static func applySuspicion(to worker: WorkerPeer, in loop: inout SchedulerLoop) {
+    func applySuspicion(to worker: WorkerPeer) {
         guard let token = worker.processToken else { return }
-        set(.suspected, to: loop.watch.suspects.contains(token), of: worker, in: &loop)
+        set(.suspected, to: suspects.contains(token), of: worker)
     }
 
-    static func set(
-        _ reason: PauseReasons, to holds: Bool, of worker: WorkerPeer, in loop: inout SchedulerLoop
-    ) {
-        guard !worker.isDraining, loop.core.pauses(of: worker.handle).contains(reason) != holds else {
-            return
-        }
-        loop.absorb(.pause(worker.handle, holds ? .began(reason) : .ended(reason)))
+    private func set(_ reason: PauseReasons, to holds: Bool, of worker: WorkerPeer) {
+        guard !worker.isDraining, core.pauses(of: worker.handle).contains(reason) != holds else { return }
+        absorb(.pause(worker.handle, holds ? .began(reason) : .ended(reason)))
         let why = reason.texts.joined()
-        loop.logger.log(
+        logger.log(
             level: holds ? .warning : .info, holds ? "worker paused: \(why)" : "worker no longer \(why)",
-            metadata: loop.metadata(worker.about))
+            metadata: worker.about.metadata)
     }
 }
 
@@ -75,10 +107,6 @@ extension PauseReasons {
 extension SchedulerControl {
     /// Pauses the workers with these process tokens, and resumes those that were suspected before.
     package func suspect(processTokens: Set<UInt64>) async throws(ControlError) {
-        try await askAnyRole { loop in
-            loop.watch.suspects = processTokens
-            for worker in loop.peers.allWorkers() { WorkerWatch.applySuspicion(to: worker, in: &loop) }
-            return .success(())
-        }
+        try await askAnyRole { .success($0.watch.suspect(processTokens)) }
     }
 }
