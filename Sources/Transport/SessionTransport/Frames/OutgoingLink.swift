@@ -11,6 +11,35 @@ package protocol RecordObserver: AnyObject {
     func wrote(_ record: [UInt8], _ attachments: [MessagePart], to session: SessionID)
 }
 
+/// The frame that is being written, without its bytes. It is one value, because each access to a field of a
+/// class is checked at run time, and every record needs all of these.
+private struct OpenFrame {
+    var records: UInt32 = 0
+    var attachments: [MessagePart] = []
+    var attachedBytes = 0
+    var recordStart: Int?
+    var attachmentsBefore = 0
+
+    var isFull: Bool {
+        records >= Limits.recordsPerFrameMax || attachments.count >= Limits.attachmentsPerRecordMax
+            || attachedBytes >= Limits.attachedBytesPerFrame
+    }
+
+    mutating func beginRecord(at start: Int) {
+        precondition(recordStart == nil, "the record before is still open")
+        (recordStart, attachmentsBefore) = (start, attachments.count)
+    }
+
+    mutating func endRecord(in writer: inout ByteWriter) -> (header: Int, isFull: Bool) {
+        guard let start = recordStart.take() else { preconditionFailure("no record is open") }
+        let attached = attachments.count - attachmentsBefore
+        precondition(attached <= Limits.attachmentsPerRecordMax, "too many attachments in one record")
+        writer.endRecord(start, attachments: attached)
+        records += 1
+        return (start - Record.headerBytes, isFull || writer.count >= Limits.frameBytesMax)
+    }
+}
+
 /// The sending half of a session. Records are written directly into a frame, which is sent at the end of the
 /// loop's turn (`flush` of the connector or acceptor):
 ///
@@ -46,11 +75,7 @@ package final class OutgoingLink {
     /// The last record of a link without a peer, with its header.
     package private(set) var lastRecord: (bytes: [UInt8], attachments: [MessagePart]) = ([], [])
 
-    private var records: UInt32 = 0
-    private var attachments: [MessagePart] = []
-    private var attachedBytes = 0
-    private var recordStart: Int?
-    private var attachmentsBefore = 0
+    private var open = OpenFrame()
 
     private static let emptyHeader = [UInt8](repeating: 0, count: FrameHeader.bytes)
 
@@ -76,38 +101,25 @@ package final class OutgoingLink {
     }
 
     package func beginRecord(_ type: RecordType, flags: UInt8 = 0) {
-        precondition(recordStart == nil, "the record before is still open")
-        recordStart = writer.beginRecord(type, flags: flags)
-        attachmentsBefore = attachments.count
+        open.beginRecord(at: writer.beginRecord(type, flags: flags))
     }
 
     /// Ends the record, and fills in its length and its number of attachments.
     package func endRecord() {
-        guard let start = recordStart else { preconditionFailure("no record is open") }
-        let attached = attachments.count - attachmentsBefore
-        precondition(attached <= Limits.attachmentsPerRecordMax, "too many attachments in one record")
-        writer.endRecord(start, attachments: attached)
+        let (header, isFull) = open.endRecord(in: &writer)
         if let observer {
-            let record = Array(writer.bytes[(start - Record.headerBytes)...])
-            observer.wrote(record, Array(attachments[attachmentsBefore...]), to: session.id)
+            let own = Array(open.attachments[open.attachmentsBefore...])
+            observer.wrote(Array(writer.bytes[header...]), own, to: session.id)
         }
-        recordStart = nil
         if hasNoPeer {
-            lastRecord = (Array(writer.bytes[(start - Record.headerBytes)...]), attachments)
-            writer.removeAll()
-            attachments.removeAll()
-            attachedBytes = 0
-            return
+            lastRecord = (Array(writer.bytes[header...]), open.attachments)
+            open = OpenFrame()
+            return writer.removeAll()
         }
-        records += 1
         if !isTouched {
             isTouched = true
             touched.places.append(place)
         }
-        let isFull =
-            writer.count >= Limits.frameBytesMax || records >= Limits.recordsPerFrameMax
-            || attachments.count >= Limits.attachmentsPerRecordMax
-            || attachedBytes >= Limits.attachedBytesPerFrame
         if isFull { closeFrame() }
     }
 
@@ -122,9 +134,9 @@ package final class OutgoingLink {
     }
 
     package func attach(_ part: MessagePart) {
-        precondition(recordStart != nil, "an attachment belongs to an open record")
-        attachments.append(part)
-        attachedBytes += part.message.count
+        precondition(open.recordStart != nil, "an attachment belongs to an open record")
+        open.attachments.append(part)
+        open.attachedBytes += part.message.count
     }
 
     /// Writes a payload: inline if it is smaller than `Limits.inlineBytesMax`, otherwise as an attachment.
@@ -167,25 +179,25 @@ package final class OutgoingLink {
     }
 
     /// Whether nothing is waiting to be sent or acknowledged.
-    package var isDrained: Bool { records == 0 && closed.isEmpty && session.unacknowledged == 0 }
+    package var isDrained: Bool { open.records == 0 && closed.isEmpty && session.unacknowledged == 0 }
 
     /// The number of the frame with the last record so far.
     package var lastWritten: UInt64 {
-        acknowledged + UInt64(session.unacknowledged + closed.count + (records > 0 ? 1 : 0))
+        acknowledged + UInt64(session.unacknowledged + closed.count + (open.records > 0 ? 1 : 0))
     }
 
     /// Closes the current frame, if it contains any records.
     func closeFrame() {
-        precondition(recordStart == nil, "a record is still open at the end of the turn")
-        guard records > 0 else { return }
+        precondition(open.recordStart == nil, "a record is still open at the end of the turn")
+        guard open.records > 0 else { return }
         let message = Message(copying: writer.bytes)
         closed.append(
-            KeptFrame(message, records: records, attachments: attachments, attachedBytes: attachedBytes))
+            KeptFrame(
+                message, records: open.records, attachments: open.attachments,
+                attachedBytes: open.attachedBytes))
         writer.removeAll()
         writer.raw(Self.emptyHeader)
-        records = 0
-        attachments.removeAll()
-        attachedBytes = 0
+        open = OpenFrame()
     }
 
     /// Drops everything that was written and not acknowledged.
