@@ -45,24 +45,16 @@ struct Graph {
     }
 }
 
-/// Random numbers from a seed (SplitMix64), which are the same on every machine.
+/// Random numbers from a seed, which are the same on every machine.
 struct Draw {
-    private var state: UInt64
+    private var bits: SplitMix64
 
-    init(seed: UInt64) { state = seed }
-
-    private mutating func next() -> UInt64 {
-        state &+= 0x9e37_79b9_7f4a_7c15
-        var bits = state
-        bits = (bits ^ (bits >> 30)) &* 0xbf58_476d_1ce4_e5b9
-        bits = (bits ^ (bits >> 27)) &* 0x94d0_49bb_1331_11eb
-        return bits ^ (bits >> 31)
-    }
+    init(seed: UInt64) { bits = SplitMix64(seed: seed) }
 
     /// Between 0 and 1, both excluded.
-    private mutating func uniform() -> Double { (Double(next() >> 11) + 0.5) / Double(UInt64(1) << 53) }
+    private mutating func uniform() -> Double { (Double(bits.next() >> 11) + 0.5) / Double(UInt64(1) << 53) }
 
-    mutating func below(_ limit: Int) -> Int { Int(next() % UInt64(limit)) }
+    mutating func below(_ limit: Int) -> Int { Int(bits.next() % UInt64(limit)) }
 
     /// The sum of twelve uniform numbers is close enough to a normal distribution, and the same on every
     /// machine.

@@ -81,13 +81,9 @@ extension Graph {
         var sources = Array(0..<Int32(nodeCount))
         if let samples, samples < nodeCount {
             guard samples > 0 else { throw GraphError("samples must be at least 1, not \(samples)") }
-            // SplitMix64. The sample of a seed must not change with the standard library.
-            var state = UInt64(truncatingIfNeeded: seed)
+            var chance = Chance(seed: seed)
             for place in 0..<samples {
-                state &+= 0x9E37_79B9_7F4A_7C15
-                var bits = (state ^ (state >> 30)) &* 0xBF58_476D_1CE4_E5B9
-                bits = (bits ^ (bits >> 27)) &* 0x94D0_49BB_1331_11EB
-                sources.swapAt(place, place + Int((bits ^ (bits >> 31)) % UInt64(nodeCount - place)))
+                sources.swapAt(place, place + Int(chance.next() % UInt64(nodeCount - place)))
             }
             sources = sources.prefix(samples).sorted()
         }

@@ -41,7 +41,7 @@ package struct Gossip: Sendable {
 
     let policy: GossipPolicy
     let ownRow: Int
-    var dice: Dice
+    var dice: SplitMix64
     var now: Instant
     var probing = Probing()
     var suspicions: [Suspicion] = []
@@ -57,7 +57,7 @@ package struct Gossip: Sendable {
         var table = table
         ownRow = table.row(of: id) ?? table.add(Member(Claim(id, .alive, incarnation: 0), profile), now: now)
         (self.id, self.table, self.policy, self.now) = (id, table, policy, now)
-        dice = Dice(seed: seed)
+        dice = SplitMix64(seed: mix(seed))
         // Members that start together should not act in step.
         let phase = Double(dice.below(1_000)) / 1_000
         roundAt = now + policy.round.scaled(phase)

@@ -76,7 +76,7 @@ package struct MemberTable: Sendable {
 
     private mutating func toggleInDigest(_ row: Int) {
         if claim(row).state.isGone { return }
-        digest ^= Dice.mix(Dice.mix(claim(row).member) &+ UInt64(profiles[row].revision))
+        digest ^= mix(mix(claim(row).member) &+ UInt64(profiles[row].revision))
     }
 }
 

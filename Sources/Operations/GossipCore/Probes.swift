@@ -34,7 +34,7 @@ struct Probing {
 
     /// Visits each place once before any is repeated, which bounds the time until a death is noticed. A
     /// random step without a divisor in common with the count does that without a shuffled list.
-    mutating func nextPlace(of count: Int, _ dice: inout Dice) -> Int {
+    mutating func nextPlace(of count: Int, _ dice: inout SplitMix64) -> Int {
         while walk.left == 0 || walk.count != count {
             let step = 1 + dice.below(count)
             var (divisor, rest) = (count, step)

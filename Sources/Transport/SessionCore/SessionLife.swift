@@ -91,7 +91,7 @@ extension Session {
         let delay = min(doubled, search.isQuick ? Limits.searchDelayMax : policy.reconnectDelayMax)
         // Choose between half and all of the delay, so that a thousand workers do not reconnect at the same
         // time.
-        let share = Int64(mixed(id.rawValue &+ reconnects) & 1_023)
+        let share = Int64(mix(id.rawValue &+ reconnects) & 1_023)
         reconnects += 1
         phase = .waiting(until: now + Interval(nanoseconds: delay.nanoseconds / 2 / 1_023 * (1_023 + share)))
     }
@@ -190,11 +190,4 @@ extension Session {
         acknowledged = lastNumber
         actions.append(.ended(ending))
     }
-}
-
-/// Distributes similar numbers over all bits (the finaliser of SplitMix64).
-private func mixed(_ number: UInt64) -> UInt64 {
-    var bits = (number ^ (number >> 30)) &* 0xbf58_476d_1ce4_e5b9
-    bits = (bits ^ (bits >> 27)) &* 0x94d0_49bb_1331_11eb
-    return bits ^ (bits >> 31)
 }

@@ -4,17 +4,7 @@
 import CacheCore
 import TaskModel
 
-/// SplitMix64 (Steele, Lea and Flood, 2014).
-struct Dice: RandomNumberGenerator {
-    var state: UInt64
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9e37_79b9_7f4a_7c15
-        var mixed = (state ^ state >> 30) &* 0xbf58_476d_1ce4_e5b9
-        mixed = (mixed ^ mixed >> 27) &* 0x94d0_49bb_1331_11eb
-        return mixed ^ mixed >> 31
-    }
-
+extension SplitMix64 {
     mutating func chance(_ probability: Double) -> Bool {
         Double.random(in: 0..<1, using: &self) < probability
     }
@@ -48,7 +38,7 @@ final class Machine {
     let origin: Double
     let skew: Double
 
-    init(_ dice: inout Dice) {
+    init(_ dice: inout SplitMix64) {
         id = dice.next() | 1
         var description = Peer(id: id, bytesMax: 1 << 30)
         description.host = "\(id)"
@@ -63,7 +53,7 @@ final class Machine {
 final class World {
     static let cache: CacheID = 7
 
-    var dice: Dice
+    var dice: SplitMix64
     let settings: CacheSettings
     let without: Safeguard?
     private(set) var now = 0.0
@@ -82,7 +72,7 @@ final class World {
     private var events: [(at: Double, run: () -> Void)] = []
 
     init(seed: UInt64, _ settings: CacheSettings, without: Safeguard?) {
-        dice = Dice(state: seed)
+        dice = SplitMix64(seed: seed)
         self.settings = settings
         self.without = without
         stored = CacheMap(id: Self.cache, name: "simulated", settings: settings)

@@ -22,7 +22,7 @@ package struct GossipNetwork {
     package var partition = 0
 
     private let policy: GossipPolicy
-    private var dice: Dice
+    private var dice: SplitMix64
     private var conditions: [Condition] = []
     private var impaired: Set<MemberID> = []
     private var wakeUps: [Instant] = []
@@ -33,7 +33,7 @@ package struct GossipNetwork {
 
     /// So many members that know each other.
     package init(_ count: Int, policy: GossipPolicy = GossipPolicy(), seed: UInt64) {
-        (self.policy, dice) = (policy, Dice(seed: seed))
+        (self.policy, dice) = (policy, SplitMix64(seed: mix(seed)))
         let table = MemberTable(
             (0..<count).map { Member(Claim(Self.id($0), .alive, incarnation: 0), Self.profile($0)) })
         for _ in 0..<count { add(knowing: table) }

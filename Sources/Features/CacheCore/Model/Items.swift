@@ -116,10 +116,3 @@ package struct Item: Sendable {
         return item
     }
 }
-
-/// The finaliser of SplitMix64 (Steele, Lea and Flood, 2014).
-func mix(_ number: UInt64) -> UInt64 {
-    var mixed = (number ^ number >> 30) &* 0xbf58_476d_1ce4_e5b9
-    mixed = (mixed ^ mixed >> 27) &* 0x94d0_49bb_1331_11eb
-    return mixed ^ mixed >> 31
-}

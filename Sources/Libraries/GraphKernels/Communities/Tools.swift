@@ -1,28 +1,5 @@
 // What the algorithms for communities share.
 
-/// The order in which nodes are visited, and the choice among ties. The generator is SplitMix64. Those of
-/// the standard library, and its ways to draw from a range, may change between releases.
-struct Chance {
-    private var state: UInt64
-
-    init(seed: Int) { state = UInt64(truncatingIfNeeded: seed) }
-
-    /// A number in `0..<bound`.
-    mutating func below(_ bound: Int) -> Int {
-        state &+= 0x9E37_79B9_7F4A_7C15
-        var bits = (state ^ (state >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        bits = (bits ^ (bits >> 27)) &* 0x94D0_49BB_1331_11EB
-        return Int((bits ^ (bits >> 31)).multipliedFullWidth(by: UInt64(bound)).high)
-    }
-
-    /// The numbers `0..<count` in a random order.
-    mutating func order(_ count: Int) -> [Int32] {
-        var order = Array(0..<Int32(count))
-        for index in order.indices.dropFirst() { order.swapAt(index, below(index + 1)) }
-        return order
-    }
-}
-
 /// Adds up weights by label, in a time that depends only on how many are added.
 struct Tally: ~Copyable, ~Escapable {
     private var sums: MutableSpan<Double>

@@ -7,14 +7,8 @@ struct RandomNumbers {
     private var state: (UInt64, UInt64, UInt64, UInt64)
 
     init(seed: UInt64) {
-        var mixer = seed
-        func draw() -> UInt64 {
-            mixer &+= 0x9e37_79b9_7f4a_7c15
-            var bits = (mixer ^ (mixer >> 30)) &* 0xbf58_476d_1ce4_e5b9
-            bits = (bits ^ (bits >> 27)) &* 0x94d0_49bb_1331_11eb
-            return bits ^ (bits >> 31)
-        }
-        state = (draw(), draw(), draw(), draw())
+        var seeds = SplitMix64(seed: seed)
+        state = (seeds.next(), seeds.next(), seeds.next(), seeds.next())
     }
 
     mutating func next() -> UInt64 {

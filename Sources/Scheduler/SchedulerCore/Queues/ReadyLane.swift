@@ -110,10 +110,7 @@ extension TaskTable {
 
     /// Each node has at least the weight of its children.
     private func weight(_ task: TaskRow) -> UInt64 {
-        var hash = self[task].sequence &+ UInt64(task.rawValue) &* 0x9E37_79B9_7F4A_7C15
-        hash = (hash ^ (hash >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        hash = (hash ^ (hash >> 27)) &* 0x94D0_49BB_1331_11EB
-        return hash ^ (hash >> 31)
+        mix(self[task].sequence &+ UInt64(task.rawValue) &* SplitMix64.step)
     }
 
     /// A link to a subtree: the root of the tree, or one of the two links of a task.

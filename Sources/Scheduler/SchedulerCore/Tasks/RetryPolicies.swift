@@ -25,16 +25,9 @@ struct RetryPolicy: Hashable, BitwiseCopyable {
         let doublings = min(retry > 0 ? retry - 1 : 0, 31)
         let longest = min(first * (1 << Int64(doublings)), .milliseconds(Int64(maxMilliseconds)))
         let half = longest.nanoseconds / 2
-        let seed = task.session.rawValue &+ Self.mixed(task.sequence) &+ UInt64(retry)
-        return Interval(nanoseconds: longest.nanoseconds - Int64(Self.mixed(seed) % UInt64(half + 1)))
-    }
-
-    /// SplitMix64 (Steele, Lea, Flood 2014).
-    private static func mixed(_ seed: UInt64) -> UInt64 {
-        var word = seed &+ 0x9e37_79b9_7f4a_7c15
-        word = (word ^ (word >> 30)) &* 0xbf58_476d_1ce4_e5b9
-        word = (word ^ (word >> 27)) &* 0x94d0_49bb_1331_11eb
-        return word ^ (word >> 31)
+        let seed = task.session.rawValue &+ mix(task.sequence &+ SplitMix64.step) &+ UInt64(retry)
+        let jitter = Int64(mix(seed &+ SplitMix64.step) % UInt64(half + 1))
+        return Interval(nanoseconds: longest.nanoseconds - jitter)
     }
 }
 

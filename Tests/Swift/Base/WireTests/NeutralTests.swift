@@ -54,7 +54,7 @@ import Wire
 
     /// The seeds are fixed, so a failure can be repeated.
     @Test(arguments: 0..<8) func `Random values survive, random bytes do no harm`(seed: UInt64) throws {
-        var random = SplitMix(state: seed)
+        var random = SplitMix64(seed: seed)
         for _ in 0..<500 {
             let value = randomValue(&random, depth: 0)
             let bytes = try value.encoded()
@@ -73,7 +73,7 @@ import Wire
         }
     }
 
-    private func randomValue(_ random: inout SplitMix, depth: Int) -> NeutralValue {
+    private func randomValue(_ random: inout SplitMix64, depth: Int) -> NeutralValue {
         switch random.next() % (depth > 4 ? 8 : 10) {
         case 0: return .null
         case 1: return .bool(random.next() % 2 == 0)
@@ -94,18 +94,6 @@ import Wire
                     return NeutralPair(key, randomValue(&random, depth: depth + 1))
                 })
         }
-    }
-}
-
-struct SplitMix {
-    var state: UInt64
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9e37_79b9_7f4a_7c15
-        var mixed = state
-        mixed = (mixed ^ (mixed >> 30)) &* 0xbf58_476d_1ce4_e5b9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94d0_49bb_1331_11eb
-        return mixed ^ (mixed >> 31)
     }
 }
 

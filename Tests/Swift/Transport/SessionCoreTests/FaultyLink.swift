@@ -1,17 +1,7 @@
 import SessionCore
 import TaskModel
 
-/// The random numbers of the test, which depend only on the seed.
-struct SplitMix64: RandomNumberGenerator {
-    var state: UInt64
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9e37_79b9_7f4a_7c15
-        var bits = (state ^ (state >> 30)) &* 0xbf58_476d_1ce4_e5b9
-        bits = (bits ^ (bits >> 27)) &* 0x94d0_49bb_1331_11eb
-        return bits ^ (bits >> 31)
-    }
-
+extension SplitMix64 {
     mutating func happens(_ probability: Double) -> Bool {
         Double(next() >> 11) / Double(1 << 53) < probability
     }
@@ -47,7 +37,7 @@ struct FaultyLink {
 
     init(faults: Faults, seed: UInt64) {
         self.faults = faults
-        generator = SplitMix64(state: seed)
+        generator = SplitMix64(seed: seed)
     }
 
     mutating func send(
