@@ -123,13 +123,7 @@ extension Interval {
 
     /// Reads a number with a unit. Without one, it means seconds.
     package init?(typed text: String) {
-        let units: [Substring: Double] = [
-            "": 1, "ms": 0.001, "s": 1, "m": 60, "min": 60, "h": 3_600, "d": 86_400,
-        ]
-        let digits = text.prefix { $0.isNumber || $0 == "." }
-        guard let count = Double(digits), let unit = units[text.dropFirst(digits.count).drop { $0 == " " }],
-            count * unit <= 366 * 86_400
-        else { return nil }
-        self.init(nanoseconds: Int64((count * unit * 1e9).rounded()))
+        guard let seconds = typedSeconds(text), (0...366 * 86_400).contains(seconds) else { return nil }
+        self.init(nanoseconds: Int64((seconds * 1e9).rounded()))
     }
 }

@@ -30,11 +30,3 @@ package struct StoreSettings: Hashable, Sendable {
         self.spillMax = spillMax ?? ((try? Machine.freeBytes(in: spillFolder)) ?? .max) / 2
     }
 }
-
-/// A size for messages, for example "1.5 GiB".
-package func sizeText(_ bytes: Int) -> String {
-    let units = [(30, "GiB"), (20, "MiB"), (10, "KiB")]
-    guard let (shift, unit) = units.first(where: { bytes >> $0.0 > 0 }) else { return "\(bytes) bytes" }
-    let tenths = (bytes >> (shift - 10)) * 10 / 1_024
-    return "\(decimal(thousandths: UInt64(tenths) * 100)) \(unit)"
-}

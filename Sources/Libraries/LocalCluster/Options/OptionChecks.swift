@@ -69,21 +69,9 @@ package enum OptionChecks {
 /// Parses durations: a number of seconds, or a number with a unit.
 package enum Seconds {
     static let forms = "as a number or with a unit, like 250ms, 30s, 5m, 2h or 1d"
-    /// In milliseconds. Settings files have the same units.
-    private static let units: [String: Double] = [
-        "": 1_000, "ms": 1, "s": 1_000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000,
-    ]
-
-    static func count(_ text: String) -> Double? {
-        let unit = String(text.reversed().prefix(while: \.isLetter).reversed())
-        var number = text.dropLast(unit.count)
-        while number.last == " " { number.removeLast() }
-        guard let count = Double(number), let milliseconds = units[unit] else { return nil }
-        return count * milliseconds / 1_000
-    }
 
     package static func parse(_ text: String, least: Double, most: Double = 1e9) throws -> Interval {
-        guard let seconds = count(text), seconds >= least, seconds <= most else {
+        guard let seconds = typedSeconds(text), seconds >= least, seconds <= most else {
             throw ValidationError("give from \(decimal(least)) to \(decimal(most)) seconds, \(forms)")
         }
         return .milliseconds(Int64((seconds * 1_000).rounded()))
@@ -117,7 +105,7 @@ package struct Grace {
 
     package static func parse(_ text: String) throws -> Grace {
         if text == "never" { return Grace(interval: nil) }
-        if Seconds.count(text) == 0 { return Grace(interval: .zero) }
+        if typedSeconds(text) == 0 { return Grace(interval: .zero) }
         guard let interval = try? Seconds.positive(text) else {
             throw ValidationError("give 0 or never, or from 0.001 to 1000000000 seconds, \(Seconds.forms)")
         }

@@ -1,4 +1,5 @@
 internal import LocalCluster
+internal import TaskModel
 
 /// Formats quantities for people.
 enum Pretty {
@@ -15,16 +16,7 @@ enum Pretty {
         return "\(seconds / 86_400) d \(seconds / 3_600 % 24) h"
     }
 
-    /// For example "512 B" or "1.4 MB". Units are powers of ten, as is usual for disks and networks.
-    static func bytes(_ count: UInt64) -> String {
-        if count < 1_000 { return "\(count) B" }
-        var tenths = count / 100
-        for unit in ["kB", "MB", "GB"] {
-            if tenths < 10_000 { return "\(tenths / 10).\(tenths % 10) \(unit)" }
-            tenths /= 1_000
-        }
-        return "\(tenths / 10).\(tenths % 10) TB"
-    }
+    static func bytes(_ count: UInt64) -> String { sizeText(count, .table) }
 
     /// For example "40%". Only nothing at all is "0%".
     static func percent(_ share: Double) -> String {
