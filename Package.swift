@@ -106,6 +106,8 @@ let package = Package(
     ]
 )
 
+let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
+let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let coreMetrics = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
 let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
@@ -142,7 +144,7 @@ folder(
         .systemLibrary(name: "CZeroMQ", providers: [.apt(["libzmq3-dev"])]),
         ours("ZeroMQ", ["CZeroMQ", "Posix"]),
         inlined("SessionCore", ["TaskModel"]),
-        ours("SessionTransport", ["SessionCore", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
+        ours("SessionTransport", ["SessionCore", "Wire", "TaskModel", "ZeroMQ", "Posix", deque]),
     ])
 
 folder(
@@ -161,7 +163,7 @@ folder(
     "Sources/Scheduler",
     [
         ours("SchedulerCore", ["TaskModel"]),
-        ours("Services", ["Wire", "TaskModel", .product(name: "DequeModule", package: "swift-collections")]),
+        ours("Services", ["Wire", "TaskModel", deque]),
         ours(
             "SchedulerServer",
             [
@@ -192,13 +194,7 @@ folder(
 folder(
     "Sources/Features",
     [
-        ours(
-            "Broker",
-            [
-                "Services", "Wire", "TaskModel",
-                .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "HeapModule", package: "swift-collections"),
-            ]),
+        ours("Broker", ["Services", "Wire", "TaskModel", deque, heap]),
         ours("CacheCore", ["TaskModel"]),
         ours("CacheWire", ["CacheCore", "Wire", "TaskModel", "Posix"]),
         ours("CacheService", ["CacheCore", "CacheWire", "Services", "Wire", "TaskModel"]),
@@ -340,7 +336,7 @@ folder(
     [
         .target(name: "TestSupport", swiftSettings: settings),
         .target(
-            name: "VirtualCluster", dependencies: ["SchedulerCore", "ObjectCore", "TaskModel"],
+            name: "VirtualCluster", dependencies: ["SchedulerCore", "ObjectCore", "TaskModel", heap],
             swiftSettings: settings),
         .target(
             name: "VirtualCloud", dependencies: ["ScalingCore", "TaskModel"],

@@ -4,6 +4,7 @@
 // Nothing fails here, and no guarantees are checked; `Simulation` does that. This kit shows how good the
 // decisions are: how long graphs take, how much time each session gets, and where tasks run.
 
+import HeapModule
 import ObjectCore
 package import SchedulerCore
 package import TaskModel
@@ -144,14 +145,14 @@ package struct VirtualCluster: ~Copyable {
     }
 
     private var nextInstant: Instant? {
-        guard let wakeUp = scheduler.wakeUp else { return events.first?.at }
-        return max(now, min(wakeUp, events.first?.at ?? wakeUp))
+        guard let wakeUp = scheduler.wakeUp else { return events.min?.at }
+        return max(now, min(wakeUp, events.min?.at ?? wakeUp))
     }
 
     private mutating func advance(to instant: Instant) {
         now = instant
-        while let event = events.first, event.at <= now {
-            _ = events.popFirst()
+        while let event = events.min, event.at <= now {
+            events.removeMin()
             handle(event)
         }
         decide()
@@ -161,7 +162,7 @@ package struct VirtualCluster: ~Copyable {
         _ kind: VirtualEvent.Kind, of attempt: VirtualAttempt, on worker: Int, at: Instant
     ) {
         planned += 1
-        events.push(VirtualEvent(at: at, number: planned, kind: kind, attempt: attempt, worker: worker))
+        events.insert(VirtualEvent(at: at, number: planned, kind: kind, attempt: attempt, worker: worker))
     }
 
     // MARK: The scheduler

@@ -1,3 +1,4 @@
+internal import DequeModule
 package import Posix
 internal import SessionCore
 package import TaskModel
@@ -15,7 +16,7 @@ package final class Acceptor {
     var isStandby = false
     let listeners: [Listener]
     var table = SessionTable()
-    var events = EventQueue<AcceptorEvent>()
+    var events = Deque<AcceptorEvent>()
     var sender = FrameSender()
     var actions: [SessionAction] = []
     var tally = AcceptorCounters()
@@ -121,7 +122,7 @@ package final class Acceptor {
     package func next(now: Instant) -> AcceptorEvent? {
         noticeStall(now)
         while true {
-            if let event = events.take() { return event }
+            if let event = events.popFirst() { return event }
             if let event = receive(now) { return event }
             if events.isEmpty { return nil }
         }
@@ -196,7 +197,7 @@ package final class Acceptor {
             flush(entry, now)
             refuse(entry.handle, .standby, field: "", message: Self.standbyText, now: now)
         }
-        events = EventQueue()
+        events = Deque()
     }
 
     static let standbyText = "this scheduler is a standby; give the addresses of all schedulers"

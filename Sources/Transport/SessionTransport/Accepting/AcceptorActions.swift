@@ -1,3 +1,4 @@
+internal import DequeModule
 import Posix
 internal import SessionCore
 import TaskModel

@@ -1,3 +1,4 @@
+internal import DequeModule
 import TaskModel
 internal import ZeroMQ
 
@@ -7,7 +8,7 @@ final class LocalChannel: Channel {
     private let inbox: Mailbox<LocalMessage>
     /// The number of a connecting end; nil for the listening end.
     private let number: UInt32?
-    private var taken = EventQueue<LocalMessage>()
+    private var taken = Deque<LocalMessage>()
     /// Scratch space for `receive`.
     private var messages: [LocalMessage] = []
 
@@ -41,7 +42,7 @@ final class LocalChannel: Channel {
             for message in messages { taken.append(message) }
             messages.removeAll(keepingCapacity: true)
         }
-        while let message = taken.take() {
+        while let message = taken.popFirst() {
             if let raw = message.frame.open(from: message.peer) { return raw }
         }
         return nil

@@ -1,3 +1,4 @@
+internal import DequeModule
 import Posix
 internal import SessionCore
 package import TaskModel
@@ -62,7 +63,7 @@ package final class Connector {
     private var connection: Connection?
     private var sender = FrameSender()
     private var actions: [SessionAction] = []
-    private var events = EventQueue<ConnectorEvent>()
+    private var events = Deque<ConnectorEvent>()
     private var welcome = Welcome(epoch: Epoch(0), fields: [])
     private var refusal: Refusal?
     private var turn = TurnBudget()
@@ -127,7 +128,7 @@ package final class Connector {
     /// up; then `wakeUp` is in the past.
     package func next(now: Instant) -> ConnectorEvent? {
         while true {
-            if let event = events.take() { return event }
+            if let event = events.popFirst() { return event }
             if readReport(now) { continue }
             guard turn.hasRoom, let connection,
                 let raw = connection.channel.receive()

@@ -1,3 +1,4 @@
+internal import DequeModule
 import Posix
 import TaskModel
 internal import ZeroMQ
@@ -26,8 +27,7 @@ final class UnixAcceptingChannel: Channel {
     private var lostClients: [UInt32: Int32] = [:]
 
     /// Connections that had not completed their handshake when last checked, and their deadlines.
-    private var greeting = EventQueue<(peer: UInt32, deadline: Instant)>()
-    private var nextGreeting: (peer: UInt32, deadline: Instant)?
+    private var greeting = Deque<(peer: UInt32, deadline: Instant)>()
     /// Connections with pending data, and when to check if their peers read it.
     private var blocked: [UInt32] = []
     private var stallCheck = Instant.distantFuture
@@ -55,7 +55,7 @@ final class UnixAcceptingChannel: Channel {
     // The descriptor stays readable until everything has been read.
     var hasInput: Bool { current != nil || done < ready.count }
 
-    var wakeUp: Instant { min(nextGreeting?.deadline ?? .distantFuture, stallCheck, acceptResumes) }
+    var wakeUp: Instant { min(greeting.first?.deadline ?? .distantFuture, stallCheck, acceptResumes) }
 
     private var connectionsMax: Int { configuration.sessionsMax * Limits.connectionsPerSessionMax }
 
@@ -172,8 +172,7 @@ final class UnixAcceptingChannel: Channel {
         let stream = UnixStream(descriptor, as: .router, messageBytesMax: Limits.messageBytesMax)
         stream.process = process
         streams[lastPeer] = stream
-        let entry = (peer: lastPeer, deadline: MonotonicClock.now + configuration.handshakeTimeout)
-        if nextGreeting == nil { nextGreeting = entry } else { greeting.append(entry) }
+        greeting.append((lastPeer, MonotonicClock.now + configuration.handshakeTimeout))
     }
 
     private func close(_ peer: UInt32) {
@@ -220,12 +219,12 @@ final class UnixAcceptingChannel: Channel {
 
     func endTurn(now: Instant) {
         wasPolled = false
-        while let (peer, deadline) = nextGreeting {
+        while let (peer, deadline) = greeting.first {
             if let stream = streams[peer], !stream.isReady {
                 guard now >= deadline else { break }
                 close(peer)
             }
-            nextGreeting = greeting.take()
+            greeting.removeFirst()
         }
         if now >= stallCheck { closeStalled(now) }
         if now >= acceptResumes {
