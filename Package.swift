@@ -386,7 +386,9 @@ folder(
     "Tests/Swift/Transport",
     [
         tests("ZeroMQTests", ["ZeroMQ", "Posix", "TaskModel", "TestSupport"]),
-        tests("SessionCoreTests", ["SessionCore", "TaskModel"], exclude: ["Scenarios"], computes: true),
+        tests(
+            "SessionCoreTests", ["SessionCore", "TaskModel", "TestSupport"], exclude: ["Scenarios"],
+            computes: true),
         tests(
             "SessionTransportTests", ["SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"],
             computes: true),
@@ -405,7 +407,8 @@ folder(
     "Tests/Swift/Scheduler",
     [
         tests(
-            "SchedulerCoreTests", ["SchedulerCore", "TaskModel", "VirtualCluster"], exclude: ["Scenarios"]),
+            "SchedulerCoreTests", ["SchedulerCore", "TaskModel", "VirtualCluster", "TestSupport"],
+            exclude: ["Scenarios"]),
         tests(
             "SchedulerServerTests",
             [
@@ -418,7 +421,7 @@ folder(
 folder(
     "Tests/Swift/Worker",
     [
-        tests("WorkerCoreTests", ["WorkerCore", "TaskModel"], exclude: ["Scenarios"]),
+        tests("WorkerCoreTests", ["WorkerCore", "TaskModel", "TestSupport"], exclude: ["Scenarios"]),
         tests(
             "WorkerServerTests",
             [

@@ -1,10 +1,5 @@
 import TaskModel
-
-struct ScenarioError: Error, CustomStringConvertible {
-    let description: String
-
-    init(_ description: String) { self.description = description }
-}
+import TestSupport
 
 /// One line of a scenario: a verb, words, and `key=value` pairs.
 struct Command {

@@ -1,5 +1,6 @@
 import SchedulerCore
 import TaskModel
+import TestSupport
 import Testing
 
 /// What happens to tasks when their scheduler is lost and another one is restored from its facts.

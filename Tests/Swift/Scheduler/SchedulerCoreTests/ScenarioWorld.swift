@@ -1,5 +1,6 @@
 import SchedulerCore
 import TaskModel
+import TestSupport
 
 /// Runs a scheduler with text commands and describes its actions as text. This is the language of
 /// `Scenarios`.

@@ -8,18 +8,10 @@ struct SessionScript: ~Copyable {
     private var session: Session
     private var now = Instant.origin
     private var actions: [SessionAction] = []
-    private var transcript = ""
-
-    static func run(_ commands: String) throws -> String {
-        let lines = commands.split(separator: "\n").map(String.init).filter { !$0.hasPrefix("#") }
-        guard let first = lines.first else { throw Unreadable(line: commands) }
-        var script = try SessionScript(first)
-        for line in lines.dropFirst() { try script.perform(line) }
-        return script.transcript
-    }
+    private var transcript: [String] = []
 
     /// `session connecting|accepting`, with limits that differ from the defaults.
-    private init(_ line: String) throws {
+    init(_ line: String) throws {
         let words = ScriptLine(line)
         guard words.verb == "session" else { throw Unreadable(line: line) }
         var policy = SessionPolicy()
@@ -32,8 +24,8 @@ struct SessionScript: ~Copyable {
             SessionID(1), side: side, epoch: Epoch(side == .accepting ? 1 : 0), policy: policy, now: .origin)
     }
 
-    private mutating func perform(_ line: String) throws {
-        transcript += line + "\n"
+    mutating func perform(_ line: String) throws -> [String] {
+        transcript = [line]
         let words = ScriptLine(line)
         if words.verb == "wait" {
             wait(until: now + .milliseconds(Int64(words.number ?? 0)))
@@ -41,6 +33,7 @@ struct SessionScript: ~Copyable {
             session.absorb(try event(words), now: now, into: &actions)
             note()
         }
+        return transcript
     }
 
     private mutating func wait(until end: Instant) {
@@ -53,7 +46,7 @@ struct SessionScript: ~Copyable {
     }
 
     private mutating func note() {
-        for action in actions { transcript += "  \(action.words)\n" }
+        transcript += actions.map { "  \($0.words)" }
         actions.removeAll()
         session.checkInvariants()
     }

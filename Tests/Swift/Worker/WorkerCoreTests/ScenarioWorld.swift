@@ -1,11 +1,6 @@
 import TaskModel
+import TestSupport
 import WorkerCore
-
-struct ScenarioError: Error, CustomStringConvertible {
-    let description: String
-
-    init(_ description: String) { self.description = description }
-}
 
 /// Runs a worker with text commands and describes its actions as text. This is the language of `Scenarios`:
 ///
