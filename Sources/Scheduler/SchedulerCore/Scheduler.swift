@@ -42,46 +42,26 @@ package struct Scheduler: ~Copyable {
     var lacks: [Lack: [(worker: SessionID, at: Instant)]] = [:]
     /// Records that the store has not confirmed.
     var log: RecordLog
-    /// Whether the store has not yet confirmed that this scheduler continues from a previous one. Nothing is
-    /// placed until then. Otherwise, after another restart, the next scheduler would use the same attempt
-    /// numbers again.
-    var awaitsRestart = false
-    /// See `Handover.swift`.
-    var isHandingOver = false
-    /// Whether workers of the previous scheduler may still return; see `Adoption.swift`.
-    var awaitsWorkers = false
+    var takeover = Takeover()
     /// Orphans and attached tasks. An entry means nothing once its task has ended.
     var pauses: [TaskHandle: Pause] = [:]
-    /// For tasks whose current attempt was adopted, the number after which their next attempts continue.
-    var attemptsBeforeAdoption: [TaskHandle: UInt32] = [:]
     /// Tasks that workers have, and that a follower may be sent for; see `Chains.swift`.
     var chainEnds: [TaskHandle] = []
     /// Attempts that wait for other tasks while, as far as is known here, they still follow another attempt;
     /// see `BlockedTasks.swift`.
     var blockedEarly: [BlockedAttempt] = []
-    /// The number of workers where tasks run inside others; see `InnerTasks.swift`.
-    var crowded = 0
     var gates = Gates()
 
     // Queues
     var queues = ReadyQueues()
     var unserved = UnservedRequirements()
-    /// The number of placements since the last one of an aged task.
-    var agedTurn = 0
 
     // Sessions
     var sessions = SessionTable()
-    /// Closed sessions that still have tasks, in the order in which they were closed.
-    var closing: [SessionRow] = []
-    /// Sessions that are due to get an `accept`.
-    var dirtySessions: [SessionRow] = []
 
     // Workers
     var workers = WorkerTable()
-    var expectedWorkers: [ExpectedWorker] = []
     var blames = Blames()
-    /// The number of attempts that workers hold, by priority level.
-    var heldOfLevel = [UInt32](repeating: 0, count: ReadyQueues.levels)
 
     // Values
     var heldValues = HeldValues()
@@ -184,13 +164,13 @@ package struct Scheduler: ~Copyable {
         reuseRows()
         scratch.now = now
         if !blockedEarly.isEmpty { blockEarly(into: &actions) }
-        if !closing.isEmpty { dropClosed(into: &actions) }
+        if !sessions.closing.isEmpty { dropClosed(into: &actions) }
         if backends.isInUse { tendBackends(now: now) }
         let isOnTime = fireTimers(now: now, into: &actions)
         if backends.isInUse { fallBack(now: now, into: &actions) }
         // While expired deadlines are left to be handled, nothing is started, because it could be one of the
         // expired tasks.
-        if isOnTime, mayPlace {
+        if isOnTime, takeover.mayPlace {
             if !shared.dirty.isEmpty { tendGroups(now: now, into: &actions) }
             if !placement.reservations.isEmpty { dropReservations() }
             place(now: now, into: &actions)
@@ -204,7 +184,7 @@ package struct Scheduler: ~Copyable {
             growChains(now: now, into: &actions)
         }
         refuseUnserved(now: now, into: &actions)
-        flushAccepts(into: &actions)
+        sessions.flushAccepts(into: &actions)
     }
 
     /// No row is used again while an action that refers to it may be pending.
@@ -217,7 +197,7 @@ package struct Scheduler: ~Copyable {
     /// When `decide` must run even if there is no event. Leases are handled by the session, and execution
     /// timeouts by the worker.
     package var wakeUp: Instant? {
-        if !closing.isEmpty || !shared.dirty.isEmpty && mayPlace { return .origin }
+        if !sessions.closing.isEmpty || !shared.dirty.isEmpty && takeover.mayPlace { return .origin }
         let wakeUp = min(unservedWakeUp, timers.heap.first?.at ?? .distantFuture, backends.wakeUp)
         return wakeUp == .distantFuture ? nil : wakeUp
     }

@@ -58,7 +58,7 @@ extension Scheduler {
             return false
         }
         pauses[survivor.task] = nil
-        attemptsBeforeAdoption[survivor.task] = row.attempt
+        takeover.adopt(survivor.task, insteadOf: row.attempt)
         tasks[task].attempt = survivor.attempt
         if hasLargeValues(row) { tasks[task].flags.insert(.needsLargeValues) }
         sessions[row.session].remember(worker: worker)
@@ -93,7 +93,7 @@ extension Scheduler {
 
     /// No further worker returns. O(tasks).
     mutating func releaseOrphans(now: Instant, into actions: inout [Action]) {
-        awaitsWorkers = false
+        takeover.workersReturned()
         shared.markAll()
         for task in waitingTasks() where pause(of: task) == .forWorker {
             pauses[tasks.handle(task)] = nil

@@ -49,12 +49,12 @@ extension Scheduler {
 
     private func undispatched(_ task: TaskHandle) -> UInt32 {
         guard !tasks[task.row].flags.contains(.idempotent), dispatched(task) == 0 else { return 0 }
-        return attemptsBeforeAdoption[task] ?? tasks[task.row].attempt
+        return takeover.attemptsBeforeAdoption[task] ?? tasks[task.row].attempt
     }
 
     private func dispatched(_ task: TaskHandle) -> UInt32 {
         let row = tasks[task.row]
-        let attempt = attemptsBeforeAdoption[task] ?? row.attempt
+        let attempt = takeover.attemptsBeforeAdoption[task] ?? row.attempt
         if row.flags.contains(.idempotent) { return attempt - attempt % Limits.attemptsPerEpoch }
         switch row.phase {
         case .recording, .assigned, .inside: return attempt

@@ -8,7 +8,7 @@ extension Scheduler {
     /// - Returns: the workers to which an attempt that must not start twice may still be on its way; nil
     ///   while a dispatch waits for the store.
     package mutating func handOver() -> [WorkerHandle]? {
-        isHandingOver = true
+        takeover.handOver()
         var receivers: [WorkerHandle] = []
         for number in workers.rows.indices where workers.rows[number].isOpen {
             var isAwaited = false
@@ -23,6 +23,4 @@ extension Scheduler {
         }
         return receivers
     }
-
-    var mayPlace: Bool { !awaitsRestart && !isHandingOver }
 }

@@ -40,8 +40,7 @@ extension Scheduler {
             sessions[SessionRow(session)].accepted = sessions.rows[session].watermark
         }
         keep(.restarted, .restarted, into: &actions)
-        awaitsRestart = true
-        self.awaitsWorkers = awaitsWorkers
+        takeover.begin(awaitsWorkers: awaitsWorkers)
         skipAttemptNumbers()
         let waiting = waitingTasks().filter { pause(of: $0) == nil }
         unserved.restored = Set(waiting.map { tasks[$0].requirement })
@@ -88,7 +87,7 @@ extension Scheduler {
         case .sessionClosed(let id):
             guard let session = sessions.find(id) else { return }
             startClosing(session)
-            while !closing.isEmpty { dropClosed(into: &actions) }
+            while !sessions.closing.isEmpty { dropClosed(into: &actions) }
         case .submitted(let submission):
             replay(submission, dependencies: stored.dependencies)
         case .dispatched(let id, let attempt):
@@ -186,7 +185,7 @@ extension Scheduler {
         let mayHaveLeft = flags.contains(.idempotent) ? hasValues : flags.contains(.started)
         if flags.contains(.cancelled) {
             conclude(task, .cancelled, .clientRequest, now: now, into: &actions)
-        } else if mayHaveLeft, hasValues, awaitsWorkers {
+        } else if mayHaveLeft, hasValues, takeover.awaitsWorkers {
             pause(task, .forWorker)
         } else if mayHaveLeft {
             startAgain(task, now: now, into: &actions)

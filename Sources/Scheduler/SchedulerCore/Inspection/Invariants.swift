@@ -42,7 +42,7 @@ extension Scheduler {
             counts[Int(row.phase.name.rawValue)] += 1
             if row.phase.name == .vacant { continue }
             if !sessions[row.session].isOpen {
-                if closing.contains(row.session) { continue }
+                if sessions.closing.contains(row.session) { continue }
                 return InvariantViolation(rule: "a task's session is open", row: task)
             }
             if row.phase.holding == nil, row.phase.name != .following,
@@ -223,7 +223,7 @@ extension Scheduler {
             held += Int(count)
         }
         let (recording, assigned) = (TaskPhase.recording.rawValue, TaskPhase.assigned.rawValue)
-        if held != heldOfLevel.reduce(0, { $0 + Int($1) }) {
+        if held != workers.heldOfLevel.reduce(0, { $0 + Int($1) }) {
             return InvariantViolation(rule: "held tasks are counted by priority", row: 0)
         }
         held += workers.rows.reduce(0) { $0 + Int($1.guests.count) }

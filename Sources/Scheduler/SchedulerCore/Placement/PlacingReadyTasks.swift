@@ -52,7 +52,7 @@ extension Scheduler {
             if candidate < entry {
                 scratch.candidates.replaceFirst(entry)
             } else if placeOne(queues.frontLane(entry.queue), now: now, into: &actions) {
-                agedTurn = min(agedTurn + 1, Limits.agedPlacementEvery)
+                queues.agedTurn = min(queues.agedTurn + 1, Limits.agedPlacementEvery)
             } else {
                 _ = scratch.candidates.popFirst()
             }
@@ -96,8 +96,8 @@ extension Scheduler {
             return .freeSlot
         }
         let own = ReadyQueues.level(task.priority)
-        if sessions[task.session].held > 0, heldOfLevel[own] > 0 { return .ahead }
-        for held in heldOfLevel[(own + 1)...] where held > 0 { return .ahead }
+        if sessions[task.session].held > 0, workers.heldOfLevel[own] > 0 { return .ahead }
+        for held in workers.heldOfLevel[(own + 1)...] where held > 0 { return .ahead }
         return .full
     }
 
@@ -156,11 +156,7 @@ extension Scheduler {
     /// Starts a new attempt. For idempotent tasks, most attempts are not recorded, so the store only knows
     /// their approximate number; see `skipAttemptNumbers`.
     mutating func beginAttempt(_ task: TaskRow, into actions: inout [Action]) {
-        if !attemptsBeforeAdoption.isEmpty,
-            let last = attemptsBeforeAdoption.removeValue(forKey: tasks.handle(task))
-        {
-            tasks[task].attempt = last
-        }
+        if let last = takeover.endAdoption(of: tasks.handle(task)) { tasks[task].attempt = last }
         tasks[task].attempt += 1
         let attempt = tasks[task].attempt
         guard attempt % Limits.attemptsPerEpoch == 0 else { return }
@@ -175,7 +171,7 @@ extension Scheduler {
         let worker = holding.worker
         if shared.isHost(task) { noteHeld(host: task) }
         sessions[tasks[task].session].held += 1
-        heldOfLevel[ReadyQueues.level(tasks[task].priority)] += 1
+        workers.heldOfLevel[ReadyQueues.level(tasks[task].priority)] += 1
         tasks.append(task, to: &workers[worker].held)
         workers[worker].load += holding.weight
         workers[worker].expected += UInt64(holding.charged)

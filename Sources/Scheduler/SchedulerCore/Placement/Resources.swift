@@ -10,8 +10,6 @@ package struct Resources: Hashable, Sendable, BitwiseCopyable {
     package static let cpu = 0
     package static let memory = 1
     package static let gpu = 2
-    /// Kinds from here on have custom names.
-    package static let firstCustom = 3
 
     /// What a task takes if it asks for nothing: one cpu.
     package static let plain = Resources(cpu: 1_000)

@@ -35,7 +35,7 @@ extension Scheduler {
         for worker in workers.rows.indices where workers.rows[worker].isOpen {
             if let offer = placement.offers[worker] { inUse.add(offer.resources, offer.labels) }
         }
-        for worker in expectedWorkers { inUse.add(worker.resources, worker.labels) }
+        for worker in unserved.expected { inUse.add(worker.resources, worker.labels) }
         if !inUse.retired.isEmpty { retire(Set(inUse.retired)) }
         return inUse
     }

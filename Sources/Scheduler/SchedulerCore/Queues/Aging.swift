@@ -64,7 +64,7 @@ extension Scheduler {
 
     /// Places an aged task if it is the turn of one.
     mutating func placeAged(now: Instant, into actions: inout [Action]) {
-        guard agedTurn >= Limits.agedPlacementEvery, !scratch.aged.isEmpty, let top = topLevel() else {
+        guard queues.agedTurn >= Limits.agedPlacementEvery, !scratch.aged.isEmpty, let top = topLevel() else {
             return
         }
         while let lane = scratch.aged.first {
@@ -73,7 +73,7 @@ extension Scheduler {
                 continue
             }
             counters.aged += 1
-            agedTurn = 0
+            queues.agedTurn = 0
             if hasAged(lane, top: top, now: now) { scratch.aged.append(lane) }
             return
         }

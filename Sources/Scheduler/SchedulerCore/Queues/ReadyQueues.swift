@@ -61,6 +61,8 @@ struct ReadyQueues: ~Copyable {
     /// For each level, from the least to the most urgent, one of the queues that have tasks.
     private(set) var turns = [QueueRow](repeating: .none, count: levels)
     private(set) var tasksReady = 0
+    /// The number of placements since the last one of an aged task.
+    var agedTurn = 0
 
     private struct LaneKey: Hashable {
         var queue: QueueRow

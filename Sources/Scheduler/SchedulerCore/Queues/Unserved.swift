@@ -22,6 +22,7 @@ struct UnservedRequirements: ~Copyable {
     }
 
     var entries: [Entry] = []
+    var expected: [ExpectedWorker] = []
     private var isListed: [Bool] = []
     /// The requirements of the tasks that an earlier scheduler had accepted. Their grace period does not
     /// begin before `restoredUntil`, because their workers may be starting again too.
@@ -71,13 +72,13 @@ package struct ExpectedWorker: Hashable, Sendable {
 extension Scheduler {
     /// A worker will join that offers this.
     package mutating func expect(_ worker: ExpectedWorker) {
-        if !expectedWorkers.contains(worker) { expectedWorkers.append(worker) }
+        if !unserved.expected.contains(worker) { unserved.expected.append(worker) }
     }
 
     /// Whether an expected worker could run tasks with this requirement.
     func isExpected(_ requirement: RequirementID) -> Bool {
         let base = demands.base(requirement)
-        for expected in expectedWorkers {
+        for expected in unserved.expected {
             let offer = Offer(provides: [base], resources: expected.resources, labels: expected.labels)
             if offer.serves(requirement, demands), !hasMember(expected) { return true }
         }
@@ -86,7 +87,7 @@ extension Scheduler {
 
     /// Whether it is known what the cluster offers or will offer.
     private var isClusterKnown: Bool {
-        (placement.workerCount > 0 || !expectedWorkers.isEmpty) && !awaitsWorkers
+        (placement.workerCount > 0 || !unserved.expected.isEmpty) && !takeover.awaitsWorkers
     }
 
     /// Whether a task with this requirement is refused when it is submitted.

@@ -23,20 +23,19 @@ extension Scheduler {
             }
         }
         startClosing(session)
-        if closing.count == 1 { dropClosed(into: &actions) }
+        if sessions.closing.count == 1 { dropClosed(into: &actions) }
     }
 
     mutating func startClosing(_ session: SessionRow) {
         queues.dropLanes(session: session, firstOfSession: &sessions[session].firstLane)
         sessions.startClosing(session)
-        closing.append(session)
         shared.markAll()
     }
 
     /// Continues to remove the rows of closed sessions.
     mutating func dropClosed(into actions: inout [Action]) {
         var steps = settings.dropsPerTurnMax
-        while steps > 0, let session = closing.first {
+        while steps > 0, let session = sessions.closing.first {
             while steps > 0, sessions[session].closingCursor != .none {
                 let task = sessions[session].closingCursor
                 steps -= 1
@@ -49,8 +48,7 @@ extension Scheduler {
                 dropClosed(sessions[session].firstTask, into: &actions)
             }
             guard sessions[session].firstTask == .none else { return }
-            sessions.finishClosing(session)
-            closing.removeFirst()
+            sessions.finishClosing()
         }
     }
 

@@ -26,7 +26,7 @@ struct SessionRecord {
     /// session.
     var isNested = false
     /// Whether the session is in the list of those that are due to get an `accept`.
-    var isDirty = false
+    fileprivate var isDirty = false
     var firstTask = TaskRow.none
     var firstLane = LaneRow.none
     /// While the session is being closed: the first task that may still have edges.
@@ -53,15 +53,17 @@ struct SessionTable: ~Copyable {
     /// Rows that may not be used yet.
     private var vacated: [SessionRow] = []
     private var rowOf: [SessionID: SessionRow] = [:]
-    /// The number of rows that are neither open nor free.
-    private(set) var closingCount = 0
+    /// Closed sessions that still have tasks, in the order in which they were closed.
+    private(set) var closing: [SessionRow] = []
+    /// Sessions that are due to get an `accept`.
+    private var dirty: [SessionRow] = []
 
     subscript(row: SessionRow) -> SessionRecord {
         @inline(__always) _read { yield rows[row] }
         @inline(__always) _modify { yield &rows[row] }
     }
 
-    var openCount: Int { rows.count - free.count - vacated.count - closingCount }
+    var openCount: Int { rows.count - free.count - vacated.count - closing.count }
 
     func handle(_ row: SessionRow) -> SessionHandle {
         SessionHandle(row, generation: rows[row].generation)
@@ -90,16 +92,35 @@ struct SessionTable: ~Copyable {
         return row
     }
 
+    /// If the store has confirmed all submissions, everything up to the watermark is accepted.
+    mutating func markAccepted(_ row: SessionRow) {
+        if rows[row].unrecorded == 0 { rows[row].accepted = rows[row].watermark }
+        if !rows[row].isDirty {
+            rows[row].isDirty = true
+            dirty.append(row)
+        }
+    }
+
+    mutating func flushAccepts(into actions: inout [Action]) {
+        for row in dirty {
+            rows[row].isDirty = false
+            guard rows[row].isOpen, rows[row].accepted > 0 else { continue }
+            actions.append(.accept(handle(row), upTo: rows[row].accepted))
+        }
+        dirty.removeAll(keepingCapacity: true)
+    }
+
     /// Makes the session's handle and id invalid. The row is kept until its tasks are gone.
     mutating func startClosing(_ row: SessionRow) {
         rowOf[rows[row].id] = nil
         rows[row].isOpen = false
         rows[row].closingCursor = rows[row].firstTask
-        closingCount += 1
+        closing.append(row)
     }
 
-    mutating func finishClosing(_ row: SessionRow) {
-        closingCount -= 1
+    /// The first of `closing` has no tasks left.
+    mutating func finishClosing() {
+        let row = closing.removeFirst()
         let generation = rows[row].generation
         let isDirty = rows[row].isDirty
         rows[row] = SessionRecord()

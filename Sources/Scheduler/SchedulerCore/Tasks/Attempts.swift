@@ -311,7 +311,7 @@ extension Scheduler {
         if flags.contains(.blocked) { takeSlotBack(of: task, on: holding.worker) }
         tasks[task].flags.subtract(.ofAttempt)
         sessions[tasks[task].session].held -= 1
-        heldOfLevel[ReadyQueues.level(tasks[task].priority)] -= 1
+        workers.heldOfLevel[ReadyQueues.level(tasks[task].priority)] -= 1
         releaseRoom(of: task, on: holding.worker)
         refresh(holding.worker)
     }

@@ -81,7 +81,7 @@ extension Scheduler {
         let wasCrowded = isCrowded(worker)
         workers[worker].slots += 1
         workers[worker].lent += 1
-        if !wasCrowded, isCrowded(worker) { crowded += 1 }
+        if !wasCrowded, isCrowded(worker) { workers.crowded += 1 }
         placement.lend(cpu(of: task), on: worker)
     }
 
@@ -90,7 +90,7 @@ extension Scheduler {
         let wasCrowded = isCrowded(worker)
         workers[worker].slots -= 1
         workers[worker].lent -= 1
-        if wasCrowded, !isCrowded(worker) { crowded -= 1 }
+        if wasCrowded, !isCrowded(worker) { workers.crowded -= 1 }
         placement.takeBack(cpu(of: task), on: worker)
     }
 

@@ -250,7 +250,7 @@ extension Scheduler {
         if !loadFailures.isEmpty, shared.isPoolHost(task) { loadFailures[taskID(task)] = nil }
         if shared.isInUse { shared.leave(task) }
         if !pauses.isEmpty { pauses[tasks.handle(task)] = nil }
-        if !attemptsBeforeAdoption.isEmpty { attemptsBeforeAdoption[tasks.handle(task)] = nil }
+        _ = takeover.endAdoption(of: tasks.handle(task))
         let row = tasks[task]
         voidDeadline(task)
         policies.release(row.policy)

@@ -185,5 +185,7 @@ extension Scheduler {
 
     /// Whether the task should stay here until a slot is free, so that the task that waits for it can run it
     /// itself.
-    func isKeptForParent(_ task: TaskRecord) -> Bool { crowded > 0 && sessions[task.session].isNested }
+    func isKeptForParent(_ task: TaskRecord) -> Bool {
+        workers.crowded > 0 && sessions[task.session].isNested
+    }
 }

@@ -20,7 +20,7 @@ extension Scheduler {
         if let repeated = useUp(session, sequence) { return repeated }
         if let refusal = refusal(session.row, requirement, dependencies, now: now) {
             counters.refused += 1
-            markAccepted(session.row)
+            sessions.markAccepted(session.row)
             return .refused(refusal)
         }
 
@@ -62,7 +62,7 @@ extension Scheduler {
         if let repeated = useUp(session, sequence) { return repeated }
         if tasks.known >= Limits.tasksMax {
             counters.refused += 1
-            markAccepted(session.row)
+            sessions.markAccepted(session.row)
             return .refused(.tasks)
         }
         let task = makeTask(session.row, function, requirement, TaskOptions(), now: now)
@@ -106,7 +106,7 @@ extension Scheduler {
     package mutating func refuse(_ session: SessionHandle, sequence: UInt64) -> Admission? {
         if let repeated = useUp(session, sequence) { return repeated }
         counters.refused += 1
-        markAccepted(session.row)
+        sessions.markAccepted(session.row)
         return nil
     }
 
@@ -255,24 +255,6 @@ extension Scheduler {
 
     // MARK: Acceptance
 
-    /// If the store has confirmed all submissions, everything up to the watermark is accepted.
-    mutating func markAccepted(_ session: SessionRow) {
-        if sessions[session].unrecorded == 0 { sessions[session].accepted = sessions[session].watermark }
-        if !sessions[session].isDirty {
-            sessions[session].isDirty = true
-            dirtySessions.append(session)
-        }
-    }
-
-    mutating func flushAccepts(into actions: inout [Action]) {
-        for session in dirtySessions {
-            sessions[session].isDirty = false
-            guard sessions[session].isOpen, sessions[session].accepted > 0 else { continue }
-            actions.append(.accept(sessions.handle(session), upTo: sessions[session].accepted))
-        }
-        dirtySessions.removeAll(keepingCapacity: true)
-    }
-
     mutating func recorded(upTo number: UInt64, now: Instant, into actions: inout [Action]) {
         while let pending = log.popFirst(upTo: number) {
             switch pending.entry {
@@ -281,7 +263,7 @@ extension Scheduler {
                 let session = tasks[handle.row].session
                 sessions[session].unrecorded -= 1
                 sessions[session].accepted = tasks[handle.row].sequence
-                markAccepted(session)
+                sessions.markAccepted(session)
             case .dispatched(let handle):
                 dispatchRecorded(handle, pending.attempt, now: now, into: &actions)
             case .ended(let handle):
@@ -292,11 +274,11 @@ extension Scheduler {
                 actions.append(.deliver(handle))
                 forgetIfUnneeded(handle.row, into: &actions)
             case .restarted:
-                awaitsRestart = false
+                takeover.restartRecorded()
             case .sessionOpened, .sessionClosed, .cancelled, .released:
                 break
             }
         }
-        flushAccepts(into: &actions)
+        sessions.flushAccepts(into: &actions)
     }
 }

@@ -128,7 +128,7 @@ extension Scheduler {
     /// Starts the recomputations that are needed, and places them.
     mutating func recomputeNeeded(now: Instant, into actions: inout [Action]) {
         if !unserved.entries.isEmpty, relaxUnserved(now: now) { place(now: now, into: &actions) }
-        while !stored.needed.isEmpty, !awaitsWorkers {
+        while !stored.needed.isEmpty, !takeover.awaitsWorkers {
             while let task = stored.needed.popLast() {
                 guard isLive(task), let value = stored.rows[task.row], value.state == .absent else {
                     continue

@@ -35,7 +35,7 @@ extension Scheduler {
     private func isSingleAttemptUnsent(_ task: TaskRow, to worker: WorkerRow) -> Bool {
         let row = tasks[task]
         guard !row.flags.contains(.idempotent), !row.isGuest, !shared.isHost(task),
-            attemptsBeforeAdoption[tasks.handle(task)] == nil, let holding = row.phase.holding
+            takeover.attemptsBeforeAdoption[tasks.handle(task)] == nil, let holding = row.phase.holding
         else { return false }
         // Within one turn, the order of the two is not known.
         return holding.since > workers[worker].cutOffAt

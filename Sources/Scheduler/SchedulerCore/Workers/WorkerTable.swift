@@ -50,6 +50,10 @@ struct WorkerTable: ~Copyable {
     /// Rows that may not be used yet.
     private var vacated: [WorkerRow] = []
     private var rowOf: [SessionID: WorkerRow] = [:]
+    /// The number of attempts that workers hold, by priority level.
+    var heldOfLevel = [UInt32](repeating: 0, count: ReadyQueues.levels)
+    /// The number of workers where tasks run inside others; see `InnerTasks.swift`.
+    var crowded = 0
 
     subscript(row: WorkerRow) -> WorkerRecord {
         @inline(__always) get { rows[row] }
