@@ -45,6 +45,8 @@ package struct StreamBar: Hashable, Sendable {
 
 /// The lanes of one worker.
 package final class WorkerLanes {
+    package typealias ShownLane = (ended: [StreamBar], running: [StreamBar])
+
     /// Outcomes arrive in groups, so a bar may seem to begin so long before its slot was free.
     private static let delayMax: Microseconds = 100_000
 
@@ -75,17 +77,29 @@ package final class WorkerLanes {
     /// - Parameter running: bars that have not ended. Each is returned beside the bars of a lane.
     package func bars(
         in window: ClosedRange<Microseconds>, resolution: Microseconds, running: [StreamBar] = []
-    ) -> [(ended: [StreamBar], running: [StreamBar])] {
-        var found = lanes.map { lane in
-            let visible = lane.lazy.filter { $0.end >= window.lowerBound && $0.start <= window.upperBound }
-            return (ended: merged(visible) { _ in resolution }, running: [StreamBar]())
+    ) -> [ShownLane] {
+        let visible = lanes.map {
+            $0.lazy.filter { $0.end >= window.lowerBound && $0.start <= window.upperBound }
         }
-        var ends = ends
-        for var bar in running.sorted(by: { $0.start < $1.start }) where bar.start <= window.upperBound {
+        let open = running.filter { $0.start <= window.upperBound }.map { ($0, isRunning: true) }
+        let found = adding(open, to: visible.map { (merged($0) { _ in resolution }, []) }, after: ends)
+        guard found.count > slots else { return found }
+        // A bar is added when it ends, so a short one that seemed to begin early may have taken the lane of a
+        // long one. That cannot happen in the order of their starts.
+        let packed = adding(visible.joined().map { ($0, isRunning: false) } + open, to: [], after: [])
+        return packed.count < found.count ? packed.map { (merged($0) { _ in resolution }, $1) } : found
+    }
+
+    private func adding(
+        _ bars: [(StreamBar, isRunning: Bool)], to lanes: [ShownLane], after ends: [Microseconds]
+    ) -> [ShownLane] {
+        var (found, ends) = (lanes, ends)
+        for (var bar, isRunning) in bars.sorted(by: { $0.0.start < $1.0.start }) {
             let (lane, start) = place(bar.start, after: ends, mayAdd: true)
             if lane == ends.count { (ends, found) = (ends + [0], found + [([], [])]) }
-            (bar.start, bar.end, ends[lane]) = (start, max(start, bar.end), .max)
-            found[lane].running.append(bar)
+            (bar.start, bar.end) = (start, isRunning ? max(start, bar.end) : start + bar.end - bar.start)
+            ends[lane] = isRunning ? .max : max(ends[lane], bar.end)
+            if isRunning { found[lane].running.append(bar) } else { found[lane].ended.append(bar) }
         }
         while found.count > slots, let spare = found.lastIndex(where: { $0.isEmpty && $1.isEmpty }) {
             found.remove(at: spare)

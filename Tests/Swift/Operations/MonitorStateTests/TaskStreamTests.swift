@@ -48,6 +48,18 @@ private func bar(_ sequence: Int64, end: Microseconds, ran: Microseconds, hasFai
             ])
     }
 
+    @Test(arguments: [false, true]) func aLateOutcomeBesideALongTaskAddsNoLane(hasEnded: Bool) {
+        var stream = TaskStream()
+        let worker = stream.lanes(of: SessionID(1))
+        worker.slots = 2
+        stream.add(bar(1, end: 2 * .second + 50, ran: .second), to: worker)
+        stream.add(bar(2, end: 3 * .second, ran: .second), to: worker)
+        let long = bar(3, end: 4 * .second, ran: 3 * .second)
+        if hasEnded { stream.add(long, to: worker) }
+        let lanes = worker.bars(in: 0...Microseconds.hour, resolution: 0, running: hasEnded ? [] : [long])
+        #expect(lanes.map { ($0.ended + $0.running).map(\.task.sequence) } == [[3], [1, 2]])
+    }
+
     @Test func aSpareLaneIsNotShownAsAnIdleSlot() {
         var stream = TaskStream()
         let worker = stream.lanes(of: SessionID(1))
