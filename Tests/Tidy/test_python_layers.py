@@ -24,7 +24,7 @@ LAYERS = {
     "many calls": "_completion_async _map _graph",
     "features": "_code _services metrics _streams _actors _cache _redis_broker _netcdf _places",
     "client": "_methods _cached_tasks _client client _current_client swift_bindings",
-    "libraries": "graph viz __init__ ml celery hooks otel",
+    "libraries": "_native graph viz __init__ ml celery hooks otel",
     "entry points": "_doctor _hosting _backend_worker backend_worker _for_bridge __main__",
 }
 ORDER = [part for parts in LAYERS.values() for part in parts.split()]
@@ -116,6 +116,10 @@ def test_each_module_is_in_a_layer() -> None:
 def test_a_part_imports_only_earlier_ones(edges: set[tuple[str, str]]) -> None:
     rank = {module: ORDER.index(part_of(module)) for module in OF_CLIENT}
     assert [edge for edge in edges if OF_CLIENT.issuperset(edge) and rank[edge[0]] < rank[edge[1]]] == []
+
+
+def test_viz_imports_only_public_names_of_graph(edges: set[tuple[str, str]]) -> None:
+    assert [edge for edge in edges if part_of(edge[0]) == "viz" and ".graph." in edge[1]] == []
 
 
 def test_one_module_of_the_bridge_loads_the_client(edges: set[tuple[str, str]]) -> None:

@@ -1,5 +1,5 @@
 // The calling convention of the kernel library, and all of its unsafe code. The other side is
-// python/src/isthmus/graph/_kernels/library.py.
+// python/src/isthmus/_native/kernels.py.
 //
 // Every entry point is `void isthmus_NAME(int64_t *frame)`. A frame begins with the words of `Header`. The
 // arguments follow, and then the results, each as three words: a kind, a value or an address, and a count.

@@ -11,10 +11,10 @@ import networkx as nx
 import numpy as np
 import pytest
 
+from isthmus._native.kernels import reporting
 from isthmus.graph._data import GraphData
 from isthmus.graph._kernels import communities
 from isthmus.graph._kernels.building import build
-from isthmus.graph._kernels.library import reporting
 
 SEEDS = range(60)
 METHODS = [communities.leiden, communities.louvain, communities.label_propagation]

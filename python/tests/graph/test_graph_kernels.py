@@ -15,8 +15,9 @@ import pytest
 from numpy.testing import assert_allclose
 
 import isthmus
+from isthmus._native.kernels import reporting
 from isthmus.graph._data import Csr, GraphData
-from isthmus.graph._kernels import blocks, building, centrality, cohesion, library, paths
+from isthmus.graph._kernels import blocks, building, centrality, cohesion, paths
 
 #: A longer campaign: ISTHMUS_GRAPH_SEEDS=2000 pytest python/tests/graph/test_graph_kernels.py
 SEEDS = range(int(os.environ.get("ISTHMUS_GRAPH_SEEDS", "48")))
@@ -298,13 +299,13 @@ def test_an_exception_stops_a_kernel_that_shows_progress():
         if rounds:
             raise TimeoutError
 
-    with pytest.raises(TimeoutError), library.reporting(stop):
+    with pytest.raises(TimeoutError), reporting(stop):
         centrality.pagerank(named(1), tolerance=0, rounds=2**62)
     assert "isthmus-kernel" not in {thread.name for thread in threading.enumerate()}
 
 
 def test_a_missing_library_is_explained(tmp_path):
-    program = "from isthmus.graph._kernels.library import load; load()"
+    program = "from isthmus._native.kernels import load; load()"
     environment = {**os.environ, "ISTHMUS_KERNELS": str(tmp_path / "none.so")}
     done = subprocess.run([sys.executable, "-c", program], env=environment, capture_output=True, check=False)
     assert b"the graph kernels are missing" in done.stderr
@@ -322,7 +323,7 @@ def test_tasks_run_kernels_on_the_stored_arrays_and_can_be_stopped(tmp_path):
                 told.append(pipe.write_text("running"))
 
         told = []
-        with library.reporting(tell):
+        with reporting(tell):
             centrality.pagerank(graph, tolerance=0, rounds=2**62)
 
     ends = np.random.default_rng(1).integers(0, 5001, (2, 100_001))

@@ -11,10 +11,10 @@ import numpy as np
 import pytest
 from scipy import spatial
 
+from isthmus._native.kernels import reporting
 from isthmus.graph._data import GraphData
 from isthmus.graph._kernels.building import build
 from isthmus.graph._kernels.layout import layout
-from isthmus.graph._kernels.library import reporting
 
 
 def data_of(graph):

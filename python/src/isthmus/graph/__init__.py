@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from isthmus_bridge import cures, oldest
 
 if TYPE_CHECKING:
+    from ._data import GraphData as GraphData  # the type of `Graph.data`, for annotations
     from ._files.errors import GraphFileError
     from ._files.frames import from_edges
     from ._files.reading import read
@@ -46,6 +47,7 @@ __all__ = [
 #: The public names with their modules. A task imports only what it needs, and so starts faster.
 _MODULES = {
     "Graph": "graph",
+    "GraphData": "_data",
     "GraphFileError": "_files.errors",
     "GraphInputWarning": "_notes",
     "Hypergraph": "hypergraph",

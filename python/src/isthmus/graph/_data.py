@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from numpy.typing import NDArray
 
+from .._native.kernels import floats
+
 if TYPE_CHECKING:
     import pyarrow as pa
 
@@ -40,6 +42,10 @@ class Csr:
         return (
             self.offsets.nbytes + self.targets.nbytes + (0 if self.weights is None else self.weights.nbytes)
         )
+
+    def arrays(self) -> tuple[Counts, Nodes, Floats]:
+        """What a kernel gets."""
+        return self.offsets, self.targets, floats(self.weights)
 
     def row(self, node: int) -> slice:
         """The positions of a node's edges in `targets` and `weights`."""

@@ -13,15 +13,10 @@ import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
 
+from .._native.columns import column
+
 #: A binary search takes about as long as this many entries of a dict take to make.
 _SEARCH_COST: Final = 32
-
-
-def column(values: NDArray[Any], valid: NDArray[np.bool_] | None = None) -> pa.Array:
-    """Numbers as an Arrow array, without a copy. `pyarrow.array` would first import pandas."""
-    bits = None if valid is None or valid.all() else pa.py_buffer(np.packbits(valid, bitorder="little"))
-    buffer = pa.py_buffer(np.ascontiguousarray(values))
-    return pa.Array.from_buffers(pa.from_numpy_dtype(values.dtype), len(values), [bits, buffer])
 
 
 def _as_objects(nodes: Any) -> list[Any]:

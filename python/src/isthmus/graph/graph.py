@@ -10,12 +10,13 @@ from typing import Any, Literal
 import numpy as np
 import pyarrow as pa
 
+from .._native import checks
+from .._native.columns import column
 from ..client import Client
 from ..future import Future
-from . import _checks as checks
+from . import _checks
 from ._attributes import columns_of
 from ._data import GraphData, Nodes
-from ._ids import column
 from ._kernels import building, cohesion, communities, layout, paths
 from ._kernels.building import Direction, Repeats
 from ._nodes import NodeView, map_nodes
@@ -216,7 +217,7 @@ class Graph:
         """
         checks.choice("direction", direction, "out", "in")
         depth = None if depth is None else checks.integer("depth", depth)
-        job, starts = Job("bfs", backwards=direction == "in"), checks.sources(self.stored.ids, sources)
+        job, starts = Job("bfs", backwards=direction == "in"), _checks.sources(self.stored.ids, sources)
         hops = self.stored.run(job, paths.bfs, starts, depth=depth)
         return self._result("distance", column(hops, hops >= 0))
 
@@ -227,7 +228,7 @@ class Graph:
         checks.choice("direction", direction, "out", "in")
         cutoff = None if cutoff is None else checks.number("cutoff", cutoff)
         job = Job("shortest_paths", backwards=direction == "in")
-        found = self.stored.run(job, work.distances, checks.sources(self.stored.ids, sources), cutoff)
+        found = self.stored.run(job, work.distances, _checks.sources(self.stored.ids, sources), cutoff)
         return self._result("distance", column(found, np.isfinite(found)))
 
     def shortest_path(self, source: Any, target: Any, *, weighted: bool = True) -> list[Any] | None:
@@ -271,7 +272,7 @@ class Graph:
         }
         vectors = {}
         if personalization is not None:
-            vectors["personalization"] = checks.restarts(self.stored.ids, personalization)
+            vectors["personalization"] = _checks.restarts(self.stored.ids, personalization)
         job = Job("pagerank", checks.flag("weighted", weighted), progress=progress, unit="iterations")
         ranks = self.stored.run(job, work.pagerank, vectors, **options)
         if tolerance and self.node_count and not ranks.change < tolerance:
@@ -415,7 +416,7 @@ class Graph:
         """The modularity of a result such as that of `leiden`, of another mapping, or of sets of nodes."""
         job, labels = (
             Job("modularity", checks.flag("weighted", weighted)),
-            checks.partition(self.stored.ids, partition),
+            _checks.partition(self.stored.ids, partition),
         )
         resolution = checks.number("resolution", resolution)
         return self.stored.run(job, communities.modularity, labels, resolution=resolution)

@@ -16,9 +16,10 @@ from numpy.typing import NDArray
 from isthmus_bridge.files.names import shown, text_of
 
 from .._current_client import resolve
+from .._native import checks
+from .._native.columns import column
 from .._places.finding import locate, write
 from ..client import Client
-from . import _checks as checks
 from ._files.assembly import check_repeats
 from ._files.layout import Options
 from ._files.loading import stopping
@@ -27,7 +28,6 @@ from ._files.typed import BadValue
 from ._hypergraphs import data, files, hif, tables, work
 from ._hypergraphs.data import Direction, HypergraphData, Kind
 from ._hypergraphs.stored import StoredHypergraph
-from ._ids import column
 from ._kernels.building import Repeats
 from ._notes import announced
 from ._results import Result

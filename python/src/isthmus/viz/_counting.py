@@ -20,7 +20,7 @@ import numpy as np
 
 from isthmus_bridge.runtime import machine
 
-from ..graph._kernels import library
+from .._native import kernels
 from . import _limits as limits
 from ._grids import Grid, add, cell_bytes, count
 from ._layers import Bounds, Layer
@@ -125,7 +125,7 @@ def grid_of(
     grid_bytes = cells * cell_bytes(layer.style, separate=separate)
     if not places:
         return counter([])
-    if layer.is_local and (client is None or library.is_installed()):
+    if layer.is_local and (client is None or kernels.is_installed()):
         return _in_threads(layer, places, counter, cells, grid_bytes)
     view = view_of(client, "count")
     assert client is not None

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
 
 from isthmus_bridge.runtime import machine
 
-from ..graph._data import GraphData
-from ..graph.graph import Graph
 from . import _limits as limits
 from ._counting import stopping, view_of
 from ._layers import Extent, Layer, Part, Style
+
+if TYPE_CHECKING:
+    from ..graph import Graph, GraphData
 
 #: The entries of the graph's rows that become one partition.
 PART_ENTRIES: Final = 4 * limits.PART_ROWS // limits.STEPS_PER_LINE

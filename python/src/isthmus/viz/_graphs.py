@@ -11,10 +11,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from ..graph import _checks as checks
-from ..graph._results import Result
-from ..graph.graph import Graph
-from ..graph.hypergraph import Hypergraph
+from .._native import checks
+from ..graph import Graph, Hypergraph, Result
 from . import _colors
 from ._arrays import layer_of
 from ._edges import layer_of_edges

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from ..graph._kernels.library import Out, call, floats
+from .._native.kernels import Out, call, floats
 from . import _limits as limits
 from . import _sizes
 from ._layers import Bounds, Part, Style, Unread, loaded

@@ -10,10 +10,8 @@ import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
 
-from ..graph._ids import column
-from ..graph._results import Result
-from ..graph.graph import Graph
-from ..graph.hypergraph import Hypergraph
+from .._native.columns import column
+from ..graph import Graph, Hypergraph, Result
 from ._layers import Floats
 
 Of = Literal["nodes", "edges"]

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from PIL import Image
 
-from ..graph._kernels import library
+from .._native import kernels
 from . import _legend, _shading
 from ._axes import Axes, Box
 from ._colors import Rgba
@@ -62,7 +62,7 @@ class Picture:
             scales.append(_shading.fit([grid], layer.style, self._area(box)))
             coat = grid, scales[-1], layer.style
             # Only discs need a kernel.
-            if (scales[-1].radius or layer.style.sizes) and self.client and not library.is_installed():
+            if (scales[-1].radius or layer.style.sizes) and self.client and not kernels.is_installed():
                 images.append(view_of(self.client, "shade").submit(_shading.shade, *coat).result())
             else:
                 images.append(_shading.shade(*coat))

@@ -12,7 +12,7 @@ import numpy as np
 from numpy.typing import NDArray
 from PIL import Image as Pillow
 
-from ..graph._kernels.library import Out, call
+from .._native.kernels import Out, call
 from . import _colors, _sizes
 from . import _limits as limits
 from ._colors import LEVELS, Rgba

@@ -14,7 +14,7 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from ..graph._kernels.library import Out, call
+from .._native.kernels import Out, call
 from ._layers import Bounds, Floats, Part, Style
 
 #: The discs would cover this share of the scene, if none overlapped.

@@ -15,8 +15,8 @@ from numpy.typing import NDArray
 from isthmus_bridge.files.names import text_of
 
 from .._current_client import has_client, resolve
+from .._native import kernels
 from ..future import Future
-from ..graph._kernels import library
 from . import _limits as limits
 from . import _tables as tables
 from ._counting import stopping, view_of
@@ -108,7 +108,7 @@ def _needs_cluster(pieces: Sequence[Piece], client: Client | None) -> bool:
     if any(isinstance(piece.source, Future) for piece in pieces):
         return True
     in_files: int = sum(piece.source.size for piece in pieces if piece.is_file)
-    if not library.is_installed():
+    if not kernels.is_installed():
         return has_client(client)
     return in_files > (0 if has_client(client) else limits.LOCAL_FILE_ROWS_MAX)
 

@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 import numpy as np
 import pyarrow as pa
 
+from ..._native.columns import column
 from .._data import Floats
-from .._ids import column
 from .._notes import Note
 from .columns import Columns, listed, positions, shown
 from .layout import Layout, Options

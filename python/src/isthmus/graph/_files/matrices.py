@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 import numpy as np
 import pyarrow as pa
 
-from .._ids import column
+from ..._native.columns import column
 from .._notes import Note
 from .columns import INDEX, known_ends, listed, shown
 from .converted import declared_ids, layout_of_rows

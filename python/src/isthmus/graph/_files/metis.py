@@ -10,8 +10,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
+from ..._native.columns import column
 from .._data import Counts, Floats
-from .._ids import column
 from .columns import shown
 from .layout import NUMBER, Layout
 from .numbering import Rows, values_of

@@ -10,7 +10,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from .._ids import column
+from ..._native.columns import column
 from .._notes import Note
 from .columns import INDEX, listed, position_of, shown, untyped
 from .limits import SAMPLE_BYTES

@@ -11,8 +11,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
+from ..._native.columns import column
 from .._data import Floats, Nodes, Span
-from .._ids import column
 from .._kernels.library import NODES_MAX
 from .limits import LOOKUP_RUN, TABLE_ENTRIES_PER_ID
 

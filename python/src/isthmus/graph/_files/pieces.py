@@ -12,7 +12,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from .._ids import column
+from ..._native.columns import column
 from .._notes import Note
 from .cells import Cells, careful_cells, quick_cells, unclosed, without_attributes
 from .errors import BadLine, CutInQuotes

@@ -14,8 +14,8 @@ import pyarrow as pa
 from isthmus_bridge.files.listing import Found, files_of
 from isthmus_bridge.files.names import is_url, text_of
 
+from ..._native.columns import column
 from ..._places.finding import Source
-from .._ids import column
 from .columns import known_ends, shown
 from .formats import layout_of
 from .layout import Layout, Options

@@ -12,8 +12,8 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ..._native.columns import column
 from .._data import Counts
-from .._ids import column
 from .._notes import Note
 from .columns import INDEX, shown, untyped
 from .layout import MISSING, Layout

@@ -9,7 +9,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from .._ids import column
+from ..._native.columns import column
 from .._notes import Note
 from .columns import shown
 from .layout import MARKS

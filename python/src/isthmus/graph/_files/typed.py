@@ -10,8 +10,8 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ..._native.columns import column
 from .._data import Floats
-from .._ids import column
 from .columns import shown
 from .limits import EXACT_FLOAT_MAX
 from .numbering import Rows, is_text, values_of

@@ -13,8 +13,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
+from ..._native.columns import column
 from .._data import Floats
-from .._ids import column
 from .columns import shown
 from .layout import MISSING, RESPELLED, Layout
 from .limits import EXACT_FLOAT_MAX, ROUNDED_DIGITS, SPREADSHEET_EXPONENT_MIN

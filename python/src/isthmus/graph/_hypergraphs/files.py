@@ -11,6 +11,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ..._native.columns import column
 from .._files.columns import Wanted
 from .._files.layout import INTEGER, MARKS, NUMBER, Layout, Options
 from .._files.limits import SAMPLE_ROWS, TITLE_ROWS_MAX
@@ -21,7 +22,6 @@ from .._files.sources import File, unpacked
 from .._files.tables import layout_of_table
 from .._files.typed import BadValue
 from .._files.words import ids_in, weights_in
-from .._ids import column
 from . import hif, tables
 from .data import HypergraphData, assemble
 from .tables import INTEGER_MARK, NAMES, Roles

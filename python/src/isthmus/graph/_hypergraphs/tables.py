@@ -15,6 +15,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
+from ..._native.columns import column
 from .._data import Floats
 from .._files.columns import Wanted, positions, shown
 from .._files.limits import EXACT_FLOAT_MAX
@@ -22,7 +23,6 @@ from .._files.shapes import first_values
 from .._files.strays import stray_notes
 from .._files.typed import BadValue, first_true, weights_of
 from .._files.unused import unused_columns
-from .._ids import column
 from .._notes import Note
 from .data import DIRECTIONS, NETWORK_TYPES, Details, HypergraphData, Mentions, mentions
 from .hif import as_json, encoded

@@ -10,9 +10,10 @@ from typing import Any
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
+from ..._native.kernels import Out, floats
 from .._data import Counts, Floats, Nodes
 from .building import edge_arrays
-from .library import Out, call, floats, nodes
+from .library import call, nodes
 
 
 def _out(vector: NDArray[Any], dtype: str) -> Out:

@@ -7,8 +7,9 @@ from typing import Any, Literal
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
+from ..._native.kernels import Out, floats
 from .._data import Counts, Csr, Floats, GraphData, Nodes
-from .library import NODES_MAX, Out, call, floats, nodes
+from .library import NODES_MAX, call, nodes
 
 Repeats = Literal["sum", "min", "max", "first", "last"]
 Direction = Literal["out", "in", "all"]

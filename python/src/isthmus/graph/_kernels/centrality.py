@@ -7,8 +7,9 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import ArrayLike
 
+from ..._native.kernels import Out, floats
 from .._data import Counts, Floats, GraphData
-from .library import Out, call, floats, nodes
+from .library import call, nodes
 
 
 class Ranks(NamedTuple):

@@ -13,10 +13,10 @@ import numpy as np
 import pyarrow as pa
 
 from ..._current_client import resolve
+from ..._native import checks
+from ..._native.columns import column
 from ...client import Client
-from .. import _checks
 from .._data import Floats
-from .._ids import column
 from .._kernels.building import Repeats
 from .._notes import GraphInputWarning
 from ..graph import Graph
@@ -44,7 +44,7 @@ def from_networkx(
     if callable(weight) or isinstance(weight, bool):
         raise TypeError(f"weight is the name of an attribute of the edges or None, not {weight!r}")
     if repeats is not None:
-        _checks.choice("repeats", repeats, "sum", "min", "max", "first", "last")
+        checks.choice("repeats", repeats, "sum", "min", "max", "first", "last")
     nodes, ids = _ordered(list(graph))
     edges = Edges(graph, nodes, weight)
     weights = _weights(edges)

@@ -10,9 +10,11 @@ import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
 
-from .. import _checks as checks
+from ..._native import checks
+from ..._native.columns import column
+from .. import _checks
 from .._files.loading import stopping, wait_for
-from .._ids import Ids, column
+from .._ids import Ids
 from .._kernels import blocks
 from .._kernels.library import EdgeError
 from .._results import Result
@@ -144,7 +146,7 @@ class StreamedGraph:
         iterations, weighted = checks.integer("iterations", iterations, 1), checks.flag("weighted", weighted)
         restarts: Any = None
         if personalization is not None:
-            restarts = np.bincount(*checks.restarts(self._ids, personalization), minlength=self.node_count)
+            restarts = np.bincount(*_checks.restarts(self._ids, personalization), minlength=self.node_count)
             restarts = restarts / restarts.sum()
         leaving = self._sums(
             "pagerank", "out", weighted and self.weighted, progress and None, loops_twice=False

@@ -10,9 +10,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
+from ..._native.columns import column
 from .._data import Counts, Csr, Floats, Nodes, Span
 from .._files.numbering import Edges, is_text, number, values_of
-from .._ids import column
 from .._kernels import blocks, building
 from .._kernels.library import EdgeError
 from .limits import SAMPLE_EDGES

@@ -14,10 +14,10 @@ from typing import Any, TypeVar
 from isthmus_bridge import cures
 
 from ..._current_client import get_client
+from ..._native.kernels import reporting
 from ...client import Client
 from ...errors import IsthmusError
 from ...future import Future
-from .._kernels.library import reporting
 from . import limits
 
 T = TypeVar("T")
