@@ -73,6 +73,7 @@ ROWS: dict[str, list[Row]] = {
             "Client.nodes; Client.nodes_async; Client.expects_nodes; Client.expects_nodes_async; NodeInfo*",
             "Client.nodes; Client.expectsNodes; NodeInfo*",
         ),
+        Row("the room on a worker", "NodeInfo.capacity*", "", _INTEGRATION),
         Row("warning of old code", "StaleCodeWarning", "", "A Swift program reloads no modules"),
         Row("name in listings", "Client.name", "Client.name; Client.makeEmbedded(name)"),
         Row(

@@ -7,7 +7,6 @@ import pytest
 from kit.ports import free_port
 
 import isthmus
-from isthmus.ml._capacity import Demand, capacity
 
 
 @pytest.mark.parametrize("expected", [(), ("--expect", "cpu=1")])
@@ -25,4 +24,21 @@ def test_a_client_over_tcp_lists_the_workers(cluster, expected):
         assert node.python == "{}.{}".format(*sys.version_info)
         future = client.submit(abs, -1)
         assert (future.result(), future.outcome.worker) == (1, node.session)
-        assert capacity(client, Demand({"memory": 1 << 30})) == 2
+        assert node.capacity({"memory": "1GiB"}) == 2
+
+
+def test_a_worker_has_capacity_for_what_the_scheduler_accepts():
+    with isthmus.Client(slots=2) as client:
+        client.submit(abs, -1).result()
+        [node] = client.nodes()
+        own = {f"isthmus.worker.{node.session}": "yes"}
+        for options, places in [
+            ({"resources": {"cpu": 1.5}}, 1),
+            ({"resources": {"cpu": 3}}, 0),
+            ({"affinity": own}, 2),
+            ({"anti_affinity": own}, 0),
+        ]:
+            assert node.capacity(**options) == places
+            assert (client.options(**options).submit(abs, -1).exception(30) is None) == bool(places)
+        with pytest.raises(TypeError, match="resources is a dict"):
+            node.capacity(2)

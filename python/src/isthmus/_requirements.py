@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from ._base import limits
@@ -84,6 +84,22 @@ def asked(fields: Mapping[str, FieldValue]) -> Pairs:
     """The resources in these fields, in the units in which users write them."""
     named = {name[len(_PREFIX) :]: int(fields[name]) for name in fields if name.startswith(_PREFIX)}
     return tuple((name, amount / _scale(name)) for name, amount in named.items())
+
+
+def as_given(resources: Pairs) -> dict[str, float]:
+    """The amounts as the option takes them."""
+    return {name: amount if name == "memory" else amount / 1000 for name, amount in resources}
+
+
+def places(resources: Pairs, offers: Mapping[str, float]) -> Iterator[int]:
+    """For each resource that a task needs, how many such tasks a worker's offer is enough for."""
+    for name, amount in ({"cpu": 1000} | dict(resources)).items():
+        total = round(offers.get(name, 0) * _scale(name))
+        if name == "gpu" and 0 < amount < 1000:
+            # The free parts of several gpus are not combined.
+            yield total // 1000 * (1000 // amount)
+        elif amount:
+            yield total // amount
 
 
 def _scale(name: str) -> int:

@@ -14,7 +14,6 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import isthmus
-from isthmus.ml import _capacity
 from isthmus.ml._gangs import gathering, limits, network
 
 
@@ -187,7 +186,7 @@ def test_a_gang_that_can_never_fit_is_refused(client, monkeypatch):
         pytest.raises(isthmus.TaskRefused, match="room for 1 ranks"),
     ):
         other.options(resources={"cpu": 2}).gang(numbers, size=2)
-    monkeypatch.setattr(gathering, "capacity", lambda *_: None)
+    monkeypatch.setattr(gathering, "capacity", lambda *_, **__: None)
     monkeypatch.setattr(limits, "BLIND_START_SECONDS", 0.1)
     with pytest.raises(TimeoutError, match="start_timeout"):
         client.gang(numbers, size=3)
@@ -196,10 +195,10 @@ def test_a_gang_that_can_never_fit_is_refused(client, monkeypatch):
 @pytest.mark.parametrize(
     ("demand", "places"),
     [
-        (({"cpu": 500},), 8),
-        (({"gpu": 1000},), 2),
-        (({"gpu": 400},), 4),
-        (({"licence": 1000},), 0),
+        (({"cpu": 0.5},), 8),
+        (({"gpu": 1},), 2),
+        (({"gpu": 0.4},), 4),
+        (({"licence": 1},), 0),
         (({}, {"zone": "a"}), 8),
         (({}, {"zone": "b"}), 0),
         (({}, {}, {"disk": "ssd"}), 0),
@@ -208,7 +207,7 @@ def test_a_gang_that_can_never_fit_is_refused(client, monkeypatch):
 def test_the_room_on_a_worker(demand, places):
     offers, labels = {"cpu": 8, "gpu": 2}, {"disk": "ssd", "zone": "a"}
     node = isthmus.NodeInfo("", "", "", "connected", "native", 8, 0, offers, labels, "3.12", [])
-    assert _capacity.places_on(node, _capacity.Demand(*demand)) == places
+    assert node.capacity(*demand) == places
 
 
 def test_ranks_on_several_machines_use_the_addresses_of_their_workers():

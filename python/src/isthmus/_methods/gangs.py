@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 
 from .._base.durations import Duration, in_seconds
 from .._owner import AnyView, client_and_options, engine_of
+from .._requirements import as_given
 from .._task import TaskFunction
 from .._ties.functions import resolved_natively
 from .._ties.hosts import on_hosted_workers
@@ -40,7 +41,6 @@ def gang(
             there is no limit if the gang is known to fit, and otherwise one of ten minutes.
         kwargs: further arguments of the function.
     """
-    from ..ml._capacity import Demand
     from ..ml._gangs.gang import Gang
 
     engine, (client, options) = engine_of(self), client_and_options(self)
@@ -56,5 +56,7 @@ def gang(
         )
     options = on_hosted_workers(engine, options)
     given = {name: value for name, value in vars(options).items() if value is not None}
-    demand = Demand(*(dict(given.pop(name, ())) for name in ("resources", "affinity", "anti_affinity")))
+    demand = {name: dict(given.pop(name, ())) or None for name in ("affinity", "anti_affinity")}
+    # An actor keeps its slot only if it asks for cpus.
+    demand["resources"] = {"cpu": 1.0} | as_given(given.pop("resources", ()))
     return Gang(client, demand, given, size, restarts, in_seconds(start_timeout)).run(fn, args, kwargs)

@@ -26,7 +26,7 @@ Answers = dict[str, Future[Any]]
 
 def labels(sessions: Iterable[str]) -> dict[str, str]:
     """Those that only these workers have."""
-    return {f"isthmus.worker.{session}": "yes" for session in sessions if session != ANY}
+    return {nodes.session_label(session): "yes" for session in sessions if session != ANY}
 
 
 class Workers:
@@ -60,10 +60,9 @@ class Workers:
         self.are_here = bool(getattr(client, "control", "")) and not listing.expects_more
 
     def _can(self, node: NodeInfo) -> bool:
-        own = (node.labels | labels([node.session])).items()
         kind = "native", f"{sys.version_info[0]}.{sys.version_info[1]}"
         is_able = (node.backend, node.python) == kind and node.state != "draining"
-        return is_able and self._wanted.items() <= own and not self._avoided.items() & own
+        return is_able and node.capacity({"cpu": 0}, self._wanted, self._avoided) > 0
 
     def named(self, sessions: Iterable[str]) -> str:
         """For a message."""

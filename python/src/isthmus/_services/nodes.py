@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from typing import Any, Final, NamedTuple
 
+from .. import _requirements
 from .._owner import Owner
 from .._protocol.service_records import call_body
 from .call import Call
@@ -37,6 +39,24 @@ class NodeInfo:
     #: Its version of Python, such as "3.12"; None if it has none.
     python: str | None
     swift_functions: list[str]
+
+    def capacity(
+        self,
+        resources: Mapping[str, float | str] | None = None,
+        affinity: Mapping[str, str] | None = None,
+        anti_affinity: Mapping[str, str] | None = None,
+    ) -> int:
+        """How many tasks with these options it could run at once if it were idle, with a slot for each."""
+        places = _requirements.places(_requirements.resources(resources) or (), self.resources)
+        own = (self.labels | {session_label(self.session): "yes"}).items()
+        wanted = set(_requirements.labels("affinity", affinity) or ())
+        avoided = set(_requirements.labels("anti_affinity", anti_affinity) or ())
+        return min([self.slots, *places]) if wanted <= own and not avoided & own else 0
+
+
+def session_label(session: str) -> str:
+    """The key of the label that only this worker has. Listings leave it out."""
+    return f"isthmus.worker.{session}"
 
 
 class Listing(NamedTuple):

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import isthmus
 
-from ._capacity import Demand, capacity
+from ._capacity import capacity
 from ._crews import LOSSES, check_count, dismiss, raise_if_refused
 from ._output import show_output
 from ._views import check_view, client_of, known_slots
@@ -207,7 +207,7 @@ class _Inference:
             raise failure
 
     def _default_size(self) -> int:
-        slots = known_slots(self._view) or capacity(self._client, Demand())
+        slots = known_slots(self._view) or capacity(self._client)
         # One of the stores is the scheduler's own.
         return slots or max(1, len(self._client.memory()) - 1)
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 import isthmus
 from isthmus_bridge.runtime.machine import cores
 
-from ._capacity import Demand, capacity
+from ._capacity import capacity
 
 #: How long a count of slots is used. joblib asks several times for each call.
 COUNT_SECONDS: Final = 2.0
@@ -41,6 +41,6 @@ def estimated_slots(view: Any) -> int:
     until, slots = _counts.get(client, (0.0, 0))
     if time.monotonic() >= until:
         # One of the stores is the scheduler's.
-        slots = capacity(client, Demand()) or max(len(client.memory()) - 1, 1) * cores()
+        slots = capacity(client) or max(len(client.memory()) - 1, 1) * cores()
         _counts[client] = time.monotonic() + COUNT_SECONDS, slots
     return slots

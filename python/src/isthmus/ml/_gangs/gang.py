@@ -7,12 +7,10 @@ import itertools
 import logging
 import math
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from isthmus import Future
 
-from .._capacity import WHOLE, Demand
 from .._crews import LOSSES, check_count
 from . import limits
 from .attempt import Attempt, Checkpoints
@@ -21,7 +19,7 @@ from .gathering import Gathering
 if TYPE_CHECKING:
     from isthmus import Client
 
-#: The options of a view, besides those of `Demand`: for the actors, and for the call of the function.
+#: The options of a view, besides those of its demand: for the actors, and for the call of the function.
 _OF_ACTORS: Final = ("spread", "kind", "priority", "grace")
 _OF_RUNS: Final = ("timeout", "name", "result")
 
@@ -34,7 +32,7 @@ class Gang:
     def __init__(
         self,
         client: Client,
-        demand: Demand,
+        demand: Mapping[str, Any],
         options: Mapping[str, Any],
         size: int,
         restarts: float,
@@ -58,10 +56,8 @@ class Gang:
                     "and again only together, as often as restarts=N allows"
                 )
         self._client, self._size, self._restarts, self._start_timeout = client, size, restarts, start_timeout
-        # An actor keeps its slot only if it asks for cpus.
-        self._demand = demand = replace(demand, resources={"cpu": WHOLE, **demand.resources})
-        of_actors: dict[str, Any] = {"grace": limits.GRACE_SECONDS, "resources": demand.amounts()}
-        of_actors |= {"affinity": demand.affinity or None, "anti_affinity": demand.anti_affinity or None}
+        self._demand = demand
+        of_actors = {"grace": limits.GRACE_SECONDS, **demand}
         self._view = client.options(
             **of_actors | {name: options[name] for name in options if name in _OF_ACTORS}
         )

@@ -10,12 +10,13 @@ from __future__ import annotations
 import logging
 import math
 import time
+from collections.abc import Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import isthmus
 
-from .._capacity import Demand, can_grow, capacity
+from .._capacity import can_grow, capacity
 from .._crews import dismiss, raise_if_refused
 from .._views import known_slots
 from . import limits
@@ -35,7 +36,7 @@ class Gathering:
     """One wait for all slots."""
 
     def __init__(
-        self, client: Client, view: TaskView, demand: Demand, size: int, timeout: float | None
+        self, client: Client, view: TaskView, demand: Mapping[str, Any], size: int, timeout: float | None
     ) -> None:
         self._client, self._view, self._demand, self._size = client, view, demand, size
         self._timeout = timeout
@@ -115,7 +116,7 @@ class Gathering:
                 f"a gang of {self._size} can never start: the cluster has {slots} slots. Make it smaller or "
                 "add slots"
             )
-        places = capacity(self._client, self._demand)
+        places = capacity(self._client, **self._demand)
         self._next_question = math.inf
         if places is not None and places >= self._size:
             self._short_since = None
@@ -128,15 +129,15 @@ class Gathering:
         elif self._client.control or (self._timeout is None and self._short_since is not None):
             raise isthmus.TaskRefused(
                 f"a gang of {self._size} can never start: the workers have room for {places} ranks with "
-                f"{self._demand.amounts()}{' and its labels' * self._has_labels()}. Make it smaller or add "
-                "slots; for workers that join later, give a start_timeout"
+                f"{self._demand['resources']}{' and its labels' * self._has_labels()}. Make it smaller or "
+                "add slots; for workers that join later, give a start_timeout"
             )
         elif self._timeout is None:
             self._short_since = time.monotonic()
             self._next_question = self._short_since + limits.JOIN_SECONDS
 
     def _has_labels(self) -> bool:
-        return bool(self._demand.affinity or self._demand.anti_affinity)
+        return bool(self._demand["affinity"] or self._demand["anti_affinity"])
 
     def _progress(self) -> str:
         return f"a gang has found room for {self._most_placed} of its {self._size} ranks"

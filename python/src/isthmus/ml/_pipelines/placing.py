@@ -11,14 +11,12 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from isthmus import Client, NodeInfo
-from isthmus.options import TaskOptions
 from isthmus_bridge.cached.directory import opened, substitute
 from isthmus_bridge.files.names import is_url, shown
 
 from ..._places import finding
 from ..._places.finding import Search, Source
 from ..._places.workers import ANY, Workers, answers
-from .._capacity import Demand, places_on
 from .hearing import Need, having_all, heard
 from .stamps import paths_in
 from .steps import Step, has_engine, language, option_of
@@ -80,11 +78,10 @@ class Placer:
 
     def _everywhere(self, step: Step) -> Place:
         if not has_engine(step):
-            demand = Demand(dict(TaskOptions(resources=option_of(step, "resources")).resources or ()))
 
             def fits(node: NodeInfo) -> bool:
                 lacks = language(step.function) == "swift" and step.function.name not in node.swift_functions
-                return not lacks and places_on(node, demand) > 0
+                return not lacks and node.capacity(option_of(step, "resources")) > 0
 
             able = Workers(self._client, option_of(step, "affinity"), option_of(step, "anti_affinity"), fits)
             # Other steps may ask for workers that run no Python.
