@@ -132,6 +132,7 @@ ROWS: dict[str, list[Row]] = {
             "Client.current; Client.run; TaskContext.client",
             "Python: that of the innermost `with`, or the only open one; in a task, a client of its cluster",
         ),
+        Row("the client of a library", "choose_client*; Client.client", "", _INTEGRATION),
     ],
     "Submitting": [
         Row("one call", "Client.submit", "Client.submit; Client.submit(keywords)"),

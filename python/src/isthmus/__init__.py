@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING
 from ._base import backend_check as _backend_check  # noqa: F401 - it has to run before the other modules
 from ._batches import Batch
 from ._code.report import RestartReport
-from ._current_client import current, dask_get, get_client
+from ._current_client import choose_client, current, dask_get, get_client
 from ._link.output import show_output
 from ._memory import StoreMemory
 from ._outcomes import Outcome, Output
@@ -171,6 +171,7 @@ __all__ = [
     "WorkerLost",
     "as_completed",
     "as_completed_async",
+    "choose_client",
     "command",
     "current",
     "dask_get",

@@ -1,15 +1,15 @@
-"""Finds the client where none is named: for programs, for a running task, and for `graph` and `viz`."""
+"""Finds the client where none is named: for programs, for a running task, and for libraries."""
 
 from __future__ import annotations
 
 import os
 import threading
-from typing import Any, Final
+from typing import Any, Final, Literal, overload
 
 from . import _current
 from ._running_task import get_task, require_native
 from ._transport.addresses import needs_keys
-from .client import Client
+from .client import AnyClient, Client
 from .errors import ClusterError
 
 #: Set by workers for their executors: the schedulers' addresses.
@@ -18,7 +18,7 @@ _ADDRESS: Final = "ISTHMUS_SCHEDULER"
 _task_clients: Final[list[Client]] = _current.task_clients
 #: Tasks in threads of one executor have to share one client.
 _connecting: Final = threading.RLock()
-#: The client of the cluster that `resolve` has started for a program without one. It ends with the program.
+#: The client that `choose_client` has started for a program without one. It ends with the program.
 _for_libraries: Final[list[Client]] = []
 _starting: Final = threading.Lock()
 
@@ -50,22 +50,30 @@ def dask_get(dsk: Any, keys: Any, **kwargs: Any) -> Any:
     return get_client().get(dsk, keys, **kwargs)
 
 
-def has_client(client: Client | None) -> bool:
-    """Whether the program has given `graph` or `viz` a client, or has one open."""
-    return client is not None or bool(_current.open_clients())
+@overload
+def choose_client(client: AnyClient | None, default: Literal["current", "embedded"] = ...) -> AnyClient: ...
+@overload
+def choose_client(client: AnyClient | None, default: Literal["open"]) -> AnyClient | None: ...
+def choose_client(client: AnyClient | None, default: str = "current") -> AnyClient | None:
+    """For the parameter `client=` of a library: that client or view. Raises `TypeError` for anything else.
 
-
-def resolve(client: Client | None) -> Client:
-    """`client`, or else the current client, or else that of one embedded cluster for the whole program."""
-    if client is not None:
-        if not isinstance(client, Client):
-            raise TypeError(f"client is an isthmus.Client or None, not {client!r}")
+    None means the current client. If there is none, `default` decides: "current" raises `ClusterError`, and
+    "embedded" starts one cluster for the rest of the program. "open" returns None unless the program itself
+    has opened a client, also in a task.
+    """
+    if default not in ("current", "embedded", "open"):
+        raise ValueError(f'default is "current", "embedded" or "open", not {default!r}')
+    if isinstance(client, AnyClient):
         return client
+    if client is not None:
+        raise TypeError(f"client must be an isthmus.Client or a view of one, not {type(client).__name__}")
+    if default == "open" and not _current.open_clients():
+        return None
     try:
         return get_client()
     except ClusterError:
         # Another cluster would hide that the choice is ambiguous, or that a task cannot reach its own.
-        if _current.open_clients() or get_task() is not None:
+        if default != "embedded" or _current.open_clients() or get_task() is not None:
             raise
     with _starting:
         if not _for_libraries or not _for_libraries[0].is_open:

@@ -29,7 +29,7 @@ class AnyView(Owner, Protocol):
     _task_options: TaskOptions
 
     @property
-    def _root(self) -> Any: ...
+    def client(self) -> Any: ...
 
 
 def session_of(owner: Owner) -> Submitter:
@@ -44,4 +44,4 @@ def engine_of(owner: Owner) -> Engine:
 
 def client_and_options(view: AnyView) -> tuple[Any, TaskOptions]:
     """What a view consists of. A client is its own view, without options."""
-    return view._root, view._task_options
+    return view.client, view._task_options

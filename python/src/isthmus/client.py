@@ -63,10 +63,6 @@ class TaskView(View):
         #: The client whose `options` has made this view.
         self.client: Client = client
 
-    @property
-    def _root(self) -> Client:
-        return self.client
-
     def options(self, **changes: Unpack[Options]) -> TaskView:
         """A view with additional options. Options of this view stay in effect unless they are given again."""
         return TaskView(self.client, self._changed(changes))
@@ -195,6 +191,11 @@ class Client(View, Executor):  # type: ignore[misc]
 
     #: Dask reads this attribute of a client that is passed as `scheduler=client`.
     asynchronous = False
+
+    @property
+    def client(self) -> Client:
+        """Itself, so that a library can treat it like a view."""
+        return self
 
     def options(self, **options: Unpack[Options]) -> TaskView:
         """A view of this client whose tasks have these options. An unknown option raises `TypeError`.
@@ -487,3 +488,6 @@ class Client(View, Executor):  # type: ignore[misc]
     job = _services.job
     jobs = _services.jobs
     jobs_async = _services.jobs_async
+
+
+AnyClient = Client | TaskView

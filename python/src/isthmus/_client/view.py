@@ -73,10 +73,11 @@ class View(Calls):
         self._option_set = option_set(options)
         self._time_limits, self._is_plain = options.time_limits, options.is_plain
 
-    @property
-    def _root(self) -> Any:
-        """The client of a view, or the client itself."""
-        return self
+    if TYPE_CHECKING:
+
+        @property
+        def client(self) -> Any:
+            """The client of a view, or the client itself."""
 
     @property
     def _engine(self) -> Engine:

@@ -12,7 +12,7 @@ import pyarrow as pa
 
 from .._native import checks
 from .._native.columns import column
-from ..client import Client
+from ..client import AnyClient, Client
 from ..future import Future
 from . import _checks
 from ._attributes import columns_of
@@ -45,7 +45,7 @@ class Graph:
         self.stored = stored
 
     @classmethod
-    def from_future(cls, client: Client, data: Future[GraphData]) -> Graph:
+    def from_future(cls, client: AnyClient, data: Future[GraphData]) -> Graph:
         """The graph that a task makes. Waits for it, and raises its exception."""
         return cls(Stored(client, data))
 

@@ -15,11 +15,11 @@ from numpy.typing import NDArray
 
 from isthmus_bridge.files.names import shown, text_of
 
-from .._current_client import resolve
+from .._current_client import choose_client
 from .._native import checks
 from .._native.columns import column
 from .._places.finding import locate, write
-from ..client import Client
+from ..client import AnyClient, Client
 from ._files.assembly import check_repeats
 from ._files.layout import Options
 from ._files.loading import stopping
@@ -160,7 +160,7 @@ class Hypergraph:
 
     def dual(self) -> Hypergraph:
         """Nodes become edges, and edges nodes. Each incidence keeps its arrow, so a head becomes a tail."""
-        return Hypergraph(StoredHypergraph(self.client, self._stored.submit("dual", data.dual)))
+        return Hypergraph(StoredHypergraph(self._stored.view, self._stored.submit("dual", data.dual)))
 
     def line_graph(
         self,
@@ -190,7 +190,7 @@ class Hypergraph:
         check_repeats(repeats)
         options = checks.flag("weighted", weighted), repeats if weighted else None
         return Graph.from_future(
-            self.client, self._stored.submit("incidences", work.incidence_graph, *options)
+            self._stored.view, self._stored.submit("incidences", work.incidence_graph, *options)
         )
 
     # Walks along s-adjacent edges.
@@ -225,16 +225,20 @@ class Hypergraph:
         return self.line_graph(s, of=of, progress=progress).closeness(harmonic=harmonic, progress=progress)
 
 
-def _made(client: Client | None, function: Callable[..., HypergraphData], *arguments: Any) -> Hypergraph:
-    client = resolve(client)
+def _made(client: AnyClient | None, function: Callable[..., HypergraphData], *arguments: Any) -> Hypergraph:
+    client = choose_client(client, "embedded")
     return Hypergraph(StoredHypergraph(client, view_for(client, "hypergraph").submit(function, *arguments)))
 
 
 def _read(
-    client: Client | None, reader: Callable[..., HypergraphData], path: Any, encoding: str | None, *rest: Any
+    client: AnyClient | None,
+    reader: Callable[..., HypergraphData],
+    path: Any,
+    encoding: str | None,
+    *rest: Any,
 ) -> Hypergraph:
-    name, client = text_of(path), resolve(client)
-    source = locate(client, "graph.hypergraph", [name])[name]
+    name, client = text_of(path), choose_client(client, "embedded")
+    source = locate(client.client, "graph.hypergraph", [name])[name]
     if len(source.files) > 1:
         cause = f"a hypergraph is read from one file, but these are {len(source.files)}"
         raise IsADirectoryError(errno.EISDIR, cause, source.name)
@@ -249,7 +253,7 @@ def _read(
 
 
 def read_hif(
-    source: str | os.PathLike[str] | Mapping[str, Any], *, client: Client | None = None
+    source: str | os.PathLike[str] | Mapping[str, Any], *, client: AnyClient | None = None
 ) -> Hypergraph:
     """The hypergraph in a file of the Hypergraph Interchange Format, or in such a document as a dict.
 
@@ -272,7 +276,7 @@ def from_incidences(
     weight: str | int | Literal[False] | None = None,
     direction: str | int | Literal[False] | None = None,
     attributes: Sequence[str] | None = None,
-    client: Client | None = None,
+    client: AnyClient | None = None,
     **options: Any,
 ) -> Hypergraph:
     """The hypergraph of a table with a row for each node of each edge.

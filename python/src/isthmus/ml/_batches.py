@@ -19,7 +19,7 @@ import isthmus
 from ._capacity import capacity
 from ._crews import LOSSES, check_count, dismiss, raise_if_refused
 from ._output import show_output
-from ._views import check_view, client_of, known_slots
+from ._views import known_slots
 
 if TYPE_CHECKING:
     from isthmus import Actor, Client, Future, TaskView
@@ -62,7 +62,6 @@ def map_batches(
             worker. Those that get no resources are not waited for.
         client: a client, or a view with options such as `resources`. By default, the current client.
     """
-    check_view(client)
     if isinstance(args, (str, bytes)) or not isinstance(args, Sequence):
         raise TypeError(f"args is a tuple of arguments for the model, such as args=(path,), not {args!r}")
     if not isinstance(method, str):
@@ -72,9 +71,7 @@ def map_batches(
     recipe = (model, tuple(args), dict(kwargs or {}))
     _check_recipe(*recipe)
     batches = _batches_of(items, batch_size)
-    return _Inference(isthmus.current() if client is None else client, method).results(
-        recipe, batches, actors
-    )
+    return _Inference(isthmus.choose_client(client), method).results(recipe, batches, actors)
 
 
 def _check_recipe(model: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
@@ -169,7 +166,7 @@ class _Inference:
 
     def __init__(self, view: Client | TaskView, method: str) -> None:
         self._view, self._method = view, method
-        self._client = client_of(view)
+        self._client = view.client
         self._members: list[_Member] = []
         #: The batches that are read and not yet yielded, and those of them that no actor has.
         self._pending: deque[_Batch] = deque()

@@ -17,17 +17,6 @@ COUNT_SECONDS: Final = 2.0
 _counts: Final[weakref.WeakKeyDictionary[isthmus.Client, tuple[float, int]]] = weakref.WeakKeyDictionary()
 
 
-def check_view(view: object) -> None:
-    """Raise `TypeError` unless `view` is a client, a view or None."""
-    if view is not None and not isinstance(view, (isthmus.Client, isthmus.TaskView)):
-        raise TypeError(f"client must be an isthmus.Client or a view of one, not {type(view).__name__}")
-
-
-def client_of(view: isthmus.Client | isthmus.TaskView) -> isthmus.Client:
-    """The client behind a view."""
-    return view.client if isinstance(view, isthmus.TaskView) else view
-
-
 def known_slots(view: Any) -> int | None:
     """The slots of an embedded cluster. A client is not told those of another one."""
     return getattr(view, "_slots", None)
@@ -37,7 +26,7 @@ def estimated_slots(view: Any) -> int:
     """The slots of a cluster. If they are not known, its workers times the cores of this machine."""
     if known := known_slots(view):
         return known
-    client = client_of(view)
+    client = view.client
     until, slots = _counts.get(client, (0.0, 0))
     if time.monotonic() >= until:
         # One of the stores is the scheduler's.

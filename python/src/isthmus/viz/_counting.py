@@ -21,23 +21,24 @@ import numpy as np
 from isthmus_bridge.runtime import machine
 
 from .._native import kernels
+from .._native.tasks import kernel_view
 from . import _limits as limits
 from ._grids import Grid, add, cell_bytes, count
 from ._layers import Bounds, Layer
 
 if TYPE_CHECKING:
-    from ..client import Client, TaskView
+    from ..client import AnyClient, TaskView
     from ..future import Future
 
 
-def view_of(client: Client | None, title: str) -> TaskView:
-    """Other engines have neither the kernels nor the shared memory."""
-    if client is None or not client.is_open:
+def view_of(client: AnyClient | None, title: str) -> TaskView:
+    """For the tasks of one step."""
+    if client is None or not client.client.is_open:
         raise RuntimeError(
             "the client of this scene has ended, and the data with it: use the scene inside the "
             "`with isthmus.Client():` in which it was made, or make it again"
         )
-    return client.options(name=f"viz.{title}", backend="native")
+    return kernel_view(client, f"viz.{title}")
 
 
 @contextlib.contextmanager
@@ -116,7 +117,7 @@ def _by_worker(layer: Layer, places: list[int], cells: int, room: float) -> list
 
 
 def grid_of(
-    layer: Layer, client: Client | None, bounds: Bounds, width: int, height: int, *, separate: bool = False
+    layer: Layer, client: AnyClient | None, bounds: Bounds, width: int, height: int, *, separate: bool = False
 ) -> Grid:
     """The grid of the whole layer. See `_grids.count`."""
     counter = partial(count, style=layer.style, bounds=bounds, width=width, height=height, separate=separate)
@@ -130,7 +131,9 @@ def grid_of(
     view = view_of(client, "count")
     assert client is not None
     # The scheduler's own store has the session 0. Without a worker, the tasks wait for one.
-    stores = [float(store.memory_max) for store in client.memory() if int(store.session, 16)] or [math.inf]
+    stores = [float(store.memory_max) for store in client.client.memory() if int(store.session, 16)] or [
+        math.inf
+    ]
     shares = _by_worker(layer, places, cells, min(stores) * limits.TASK_STORE_SHARE)
     ahead = int(min(max(sum(stores) * limits.GRIDS_STORE_SHARE / max(grid_bytes, 1), 1), len(shares)))
     with stopping() as futures:

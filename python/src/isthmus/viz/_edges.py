@@ -40,7 +40,7 @@ def extent_of(part: Part) -> Extent:
 
 def layer_of_edges(graph: Graph, nodes: Part, style: Style, categories: Sequence[Any]) -> Layer:
     """`nodes` has the position and perhaps the category of each node."""
-    view, entries = view_of(graph.client, "edges"), graph.stored.facts.entries
+    view, entries = view_of(graph.stored.view, "edges"), graph.stored.facts.entries
     with stopping() as futures:
         if entries <= LOCAL_ENTRIES_MAX:
             futures.append(view.submit(lines, graph.data, nodes, 0, entries))

@@ -7,24 +7,24 @@ from typing import TYPE_CHECKING
 
 from isthmus_bridge.files.listing import files_of
 
-from .._current_client import has_client, resolve
+from .._current_client import choose_client
 from .._places.finding import Source, locate
 from ._counting import stopping, view_of
 from ._parquet import pieces_of
 from ._pieces import Columns, Piece
 
 if TYPE_CHECKING:
-    from ..client import Client
+    from ..client import AnyClient
 
 
-def sources_of(names: Sequence[str], client: Client | None) -> dict[str, Source]:
+def sources_of(names: Sequence[str], client: AnyClient | None) -> dict[str, Source]:
     """Without a client, the files can only be here."""
-    if not has_client(client):
+    if (view := choose_client(client, "open")) is None:
         return {name: Source(name, files_of(name)) for name in names}
-    return locate(resolve(client), "viz.read", names)
+    return locate(view.client, "viz.read", names)
 
 
-def pieces_in(source: Source, columns: Columns, rows: int, client: Client | None) -> Iterator[Piece]:
+def pieces_in(source: Source, columns: Columns, rows: int, client: AnyClient | None) -> Iterator[Piece]:
     """Files that some worker lacks are read once, and their tables are kept in the cluster."""
     groups = source.peek(pieces_of, source.files, columns.named, rows)
     if source.is_everywhere:
@@ -37,7 +37,7 @@ def pieces_in(source: Source, columns: Columns, rows: int, client: Client | None
         for one, future in zip(groups, begun, strict=True):
             table = source.settled(future, one.table, *arguments)
             if table is None:
-                table = view_of(resolve(client), "put").put(one.table(*arguments))
+                table = view_of(choose_client(client, "embedded"), "put").put(one.table(*arguments))
             # Waiting bounds what this process holds.
             if (error := table.exception()) is not None:
                 raise error

@@ -266,4 +266,4 @@ def graph(
         style = _edge_style(layers[-1].style, look, edge_opacity, nodes.graph.edge_count)
         layers.insert(0, layer_of_edges(nodes.graph, Part(x, y, category=codes), style, categories))
     is_layout = positions is None or isinstance(positions, Result)
-    return Scene(layers, None, nodes.graph.client, background, same_units=is_layout or None)
+    return Scene(layers, None, nodes.graph.stored.view, background, same_units=is_layout or None)

@@ -18,7 +18,7 @@ from ._counting import grid_of, view_of
 from ._layers import Bounds, Layer
 
 if TYPE_CHECKING:
-    from ..client import Client
+    from ..client import AnyClient
 
 #: Less room than this, in the size of the font, shows nothing of the data.
 _DATA_EMS_MIN = 3
@@ -29,7 +29,7 @@ class Picture:
     """What is to be drawn."""
 
     layers: Sequence[Layer]
-    client: Client | None
+    client: AnyClient | None
     background: Rgba
     size: tuple[int, int]
     frame: Bounds

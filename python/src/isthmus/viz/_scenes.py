@@ -14,7 +14,7 @@ from .scene import Scene, within
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from ..client import Client
+    from ..client import AnyClient
 
 Column = str | int
 
@@ -38,7 +38,7 @@ class Options(TypedDict, total=False):
     same_units: bool | None
     ids: Column | None
     details: Iterable[Column] | None
-    client: Client | None
+    client: AnyClient | None
 
 
 def _columns(coordinates: tuple[Column, ...], options: Mapping[str, Any]) -> tuple[Columns, Reduction]:
@@ -117,7 +117,7 @@ def points(data: Any, x: Column = "x", y: Column = "y", **options: Unpack[Option
         same_units: whether a unit is as long along x as along y. Default: if their ranges are similar.
         ids: a column that a map writes beside single points.
         details: the columns that a click on a map shows. Default: all; of a lazy frame, those named here.
-        client: default: the current client, or else an embedded cluster, if one is needed.
+        client: a client or a view. Default: the current client, or else an embedded cluster if needed.
 
     Raises:
         ValueError: a column is missing, or an option has an impossible value.

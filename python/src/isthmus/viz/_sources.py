@@ -14,7 +14,7 @@ from numpy.typing import NDArray
 
 from isthmus_bridge.files.names import text_of
 
-from .._current_client import has_client, resolve
+from .._current_client import choose_client
 from .._native import kernels
 from ..future import Future
 from . import _limits as limits
@@ -25,7 +25,7 @@ from ._pieces import Columns, Piece, Survey, survey
 from ._times import Time, first
 
 if TYPE_CHECKING:
-    from ..client import Client
+    from ..client import AnyClient
 
 
 class Found(NamedTuple):
@@ -37,7 +37,7 @@ class Found(NamedTuple):
     #: The rows of each category.
     sizes: NDArray[np.int64]
     #: None if the pieces are in this process.
-    client: Client | None
+    client: AnyClient | None
     #: See `Survey`.
     times: tuple[Time | None, ...]
 
@@ -58,7 +58,7 @@ def _flat(data: Any) -> Iterator[Any]:
         yield text_of(data) if isinstance(data, (str, os.PathLike)) else data
 
 
-def _pieces(data: Any, columns: Columns, client: Client | None) -> Iterator[Piece]:
+def _pieces(data: Any, columns: Columns, client: AnyClient | None) -> Iterator[Piece]:
     rows = limits.PART_ROWS // (1 if len(columns.coordinates) == 2 else limits.STEPS_PER_LINE)
     given, sources = list(_flat(data)), None
     for one in given:
@@ -71,7 +71,7 @@ def _pieces(data: Any, columns: Columns, client: Client | None) -> Iterator[Piec
             yield from _of_value(one, columns, rows, client)
 
 
-def _of_value(data: Any, columns: Columns, rows: int, client: Client | None) -> Iterator[Piece]:
+def _of_value(data: Any, columns: Columns, rows: int, client: AnyClient | None) -> Iterator[Piece]:
     if isinstance(data, Future):
         yield Piece(data, columns)
     elif isinstance(data, concurrent.futures.Future):
@@ -79,7 +79,9 @@ def _of_value(data: Any, columns: Columns, rows: int, client: Client | None) -> 
     elif hasattr(type(data), "to_delayed") and hasattr(data, "columns"):
         data = tables.with_index(data, columns.named)
         tables.check_names(columns.named, list(data.columns))
-        futures = view_of(resolve(client), "dask").compute(list(data[columns.named].to_delayed()))
+        futures = view_of(choose_client(client, "embedded"), "dask").compute(
+            list(data[columns.named].to_delayed())
+        )
         yield from (Piece(future, columns) for future in futures)
     elif hasattr(type(data), "collect_schema") and hasattr(type(data), "collect"):
         tables.check_names(columns.named, data.collect_schema().names())
@@ -104,16 +106,16 @@ def _categories(surveys: Sequence[Survey], name: Any) -> tuple[list[Any], NDArra
     return values, np.array([sizes[value] for value in values], np.int64)
 
 
-def _needs_cluster(pieces: Sequence[Piece], client: Client | None) -> bool:
+def _needs_cluster(pieces: Sequence[Piece], client: AnyClient | None) -> bool:
     if any(isinstance(piece.source, Future) for piece in pieces):
         return True
     in_files: int = sum(piece.source.size for piece in pieces if piece.is_file)
-    if not kernels.is_installed():
-        return has_client(client)
-    return in_files > (0 if has_client(client) else limits.LOCAL_FILE_ROWS_MAX)
+    if kernels.is_installed() and not 0 < in_files <= limits.LOCAL_FILE_ROWS_MAX:
+        return in_files > 0
+    return choose_client(client, "open") is not None
 
 
-def _surveyed(pieces: list[Piece], client: Client) -> list[Survey]:
+def _surveyed(pieces: list[Piece], client: AnyClient) -> list[Survey]:
     view = view_of(client, "survey")
     with stopping() as futures:
         futures.extend(view.submit(survey, piece) for piece in pieces)
@@ -128,13 +130,13 @@ def _surveyed(pieces: list[Piece], client: Client) -> list[Survey]:
     return surveys
 
 
-def find(data: Any, columns: Columns, client: Client | None) -> Found:
+def find(data: Any, columns: Columns, client: AnyClient | None) -> Found:
     """Look at all of the data once. Raises what is wrong with it."""
     if client is not None:
-        resolve(client)
+        choose_client(client)
     pieces = list(_pieces(data, columns, client))
     if _needs_cluster(pieces, client):
-        client = resolve(client)
+        client = choose_client(client, "embedded")
         view = view_of(client, "put")
         pieces = [
             one

@@ -25,7 +25,7 @@ from ._styles import range_of
 from ._times import Times, first
 
 if TYPE_CHECKING:
-    from ..client import Client
+    from ..client import AnyClient
     from ._tiles.pyramid import Pyramid
     from ._tiles.server import Map
 
@@ -81,7 +81,7 @@ class Scene:
         self,
         layers: Sequence[Layer],
         bounds: Bounds | None = None,
-        client: Client | None = None,
+        client: AnyClient | None = None,
         background: Any = _colors.BACKGROUND,
         *,
         same_units: bool | None = None,
@@ -89,7 +89,8 @@ class Scene:
         #: In the order in which they are drawn.
         self.layers = tuple(layers)
         #: The client whose cluster has the data. None if that is all in this process.
-        self.client = client
+        self.client = None if client is None else client.client
+        self._cluster = client
         #: As RGBA bytes.
         self.background = _colors.color_of(background, "background")
         self._given = bounds, background, same_units
@@ -118,7 +119,7 @@ class Scene:
         return Scene(
             self.layers + above.layers,
             bounds or above._given[0],
-            self.client or above.client,
+            self._cluster or above._cluster,
             background,
             same_units=same_units or above._given[2],
         )
@@ -177,7 +178,7 @@ class Scene:
             raise IndexError(f"there is no layer {layer} in {self!r}")
         chosen, bounds = self.layers[layer], within(self.bounds, x_range, y_range, self._times)
         _check_size([chosen], width, height, separate=True)
-        grid = grid_of(chosen, self.client, bounds, width, height, separate=True)
+        grid = grid_of(chosen, self._cluster, bounds, width, height, separate=True)
         if chosen.style.reduction == "category":
             return grid
         if chosen.style.reduction == "count":
@@ -218,7 +219,7 @@ class Scene:
         _check_size(self.layers, width, height, separate=False)
         is_exact = x_range is not None or y_range is not None or self._given[0] is not None
         size, same_units = (width, height), bool(self._true_ratio(frame))
-        picture = Picture(self.layers, self.client, self.background, size, frame, is_exact, same_units)
+        picture = Picture(self.layers, self._cluster, self.background, size, frame, is_exact, same_units)
         return picture.drawn(legend, self._axes(axes, size))
 
     def save(
@@ -267,7 +268,7 @@ class Scene:
         if rows not in self._pyramids:
             ratio = None if self._true_ratio(self.frame) else self.ratio()
             square = world.World.around(self.frame, ratio, self._times)
-            self._pyramids[rows] = pyramid.Pyramid(self.layers, square, self.client, self.background, rows)
+            self._pyramids[rows] = pyramid.Pyramid(self.layers, square, self._cluster, self.background, rows)
         return self._pyramids[rows]
 
     def serve(self, *, port: int = 0, title: str = "Map", rows: bool = True) -> Map:

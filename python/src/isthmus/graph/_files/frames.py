@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from ..._current_client import resolve
+from ..._current_client import choose_client
 from .._attributes import attach
 from .._notes import Note, announced
 from .._tasks.stored import view_for
@@ -27,7 +27,7 @@ from .typed import BadValue, check_alike, rows_of
 from .unused import has_numbers, unused_columns
 
 if TYPE_CHECKING:
-    from ...client import Client
+    from ...client import AnyClient
     from .._kernels.building import Repeats
 
 
@@ -134,7 +134,7 @@ def from_edges(
     nodes: Any = None,
     node_id: str | int | None = None,
     repeats: Repeats | None = None,
-    client: Client | None = None,
+    client: AnyClient | None = None,
 ) -> Graph:
     """The graph with these edges. Its ids are all integers or all texts.
 
@@ -154,7 +154,7 @@ def from_edges(
         node_id: the column of that table with the ids. Default: "id", or the one with the ids of the edges.
         repeats: the weight of an edge that is given several times: "sum", "min", "max", "first" or "last".
             By default it is kept once, and different weights are an error. Without weights, "sum" counts.
-        client: default: the current client, or else an embedded cluster that lasts as long as the program.
+        client: a client or a view. Default: the current client, or else an embedded cluster.
 
     Raises:
         ValueError: an id or a weight is missing or of the wrong kind, or the columns are not clear.
@@ -171,7 +171,7 @@ def from_edges(
         check_alike(sources=rows.sources, targets=rows.targets, nodes=further)
     except BadValue as error:
         raise ValueError(str(error)) from None
-    client = resolve(client)
+    client = choose_client(client, "embedded")
     data = view_for(client, "from_edges").submit(
         assemble, [numbered([rows], [further])], bool(directed), repeats
     )

@@ -26,7 +26,7 @@ from .pieces import Piece, edges_in, pieces_of, places_of, read_piece, strays_in
 from .plans import Path, Plan, further_nodes, patterns_of, planned
 
 if TYPE_CHECKING:
-    from ...client import Client
+    from ...client import AnyClient
     from ...future import Future
     from .._kernels.building import Repeats
     from .._kernels.library import RepeatedEdge
@@ -35,13 +35,13 @@ if TYPE_CHECKING:
 class Sources:
     """Where the files of one graph are."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: AnyClient) -> None:
         self.client = client
         self._of_file: dict[str, Source] = {}
 
     def find(self, names: Sequence[str], must_exist: bool) -> list[Source]:
         """See `locate`."""
-        found = list(locate(self.client, "graph.read", names, must_exist=must_exist).values())
+        found = list(locate(self.client.client, "graph.read", names, must_exist=must_exist).values())
         self._of_file = {file.name: one for one in found[::-1] for file in one.files} | self._of_file
         return found
 

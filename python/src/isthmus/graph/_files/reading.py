@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
-from ..._current_client import resolve
+from ..._current_client import choose_client
 from .._attributes import attach
 from .._data import GraphData
 from .._kernels.library import RepeatedEdge
@@ -28,7 +28,7 @@ from .pieces import Piece, read_piece
 from .plans import Path, Plan, check_count, further_nodes
 
 if TYPE_CHECKING:
-    from ...client import Client
+    from ...client import AnyClient
     from .._kernels.building import Repeats
 
 
@@ -79,7 +79,7 @@ def read(
     encoding: str | None = None,
     ids: IdKind | None = None,
     progress: bool | None = None,
-    client: Client | None = None,
+    client: AnyClient | None = None,
 ) -> Graph:
     """The graph in a table, a matrix or a format for graphs, which may be compressed or in a zip archive.
 
@@ -111,7 +111,7 @@ def read(
         ids: "text" keeps all ids as texts; "integer" reads `007` and `7.0` as 7, and refuses other texts.
             Default: integers, if all ids are spelled as such.
         progress: True for a bar, False for none. By default, long work has one in terminals and notebooks.
-        client: default: the current client, or else an embedded cluster that lasts as long as the program.
+        client: a client or a view. Default: the current client, or else an embedded cluster.
 
     Raises:
         GraphFileError: with the file, the line and the cause.
@@ -130,7 +130,7 @@ def read(
         node_id,
     )
     request = Request.of(paths, options, directed, nodes, repeats)
-    sources = Sources(resolve(client))
+    sources = Sources(choose_client(client, "embedded"))
     plan, known = request.plan(sources)
     try:
         stored = _graph(sources, plan, known.table["id"].combine_chunks(), progress).stored

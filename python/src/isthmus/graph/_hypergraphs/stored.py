@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Callable
 from typing import Any, TypeVar, cast
 
-from ...client import Client
+from ...client import AnyClient
 from ...future import Future
 from .._ids import Ids
 from .._tasks.progress import Bar
@@ -31,8 +31,13 @@ class _Ending:
 class StoredHypergraph(Stored):
     """The future of a `HypergraphData`. Its tasks run and stop like those of a graph."""
 
-    def __init__(self, client: Client, data: Future[HypergraphData]) -> None:
-        self.client, self.data, self.labels = client, cast("Future[Any]", data), None
+    def __init__(self, client: AnyClient, data: Future[HypergraphData]) -> None:
+        self.view, self.client, self.data, self.labels = (
+            client,
+            client.client,
+            cast("Future[Any]", data),
+            None,
+        )
         self._views = {}
         self._known: dict[Kind, Ids] = {}
         with self._stopping([data]):
@@ -68,4 +73,4 @@ class StoredHypergraph(Stored):
             for rows, future in zip(ranges, futures, strict=False):
                 bar.result(cast("Future[None]", _Ending(future)))
                 bar.done += len(rows)
-            return Stored(self.client, futures[-1], labels)
+            return Stored(self.view, futures[-1], labels)

@@ -12,10 +12,10 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from ..._current_client import resolve
+from ..._current_client import choose_client
 from ..._native import checks
 from ..._native.columns import column
-from ...client import Client
+from ...client import AnyClient
 from .._data import Floats
 from .._kernels.building import Repeats
 from .._notes import GraphInputWarning
@@ -28,7 +28,7 @@ _EDGES_NAMED = 1000
 
 
 def from_networkx(
-    graph: Any, *, weight: Any = "weight", repeats: Repeats | None = None, client: Client | None = None
+    graph: Any, *, weight: Any = "weight", repeats: Repeats | None = None, client: AnyClient | None = None
 ) -> Graph:
     """A copy of a networkx graph in the cluster. Its nodes may be any hashable objects.
 
@@ -50,7 +50,9 @@ def from_networkx(
     weights = _weights(edges)
     if weights is None and weight is not None and len(edges.sources):
         _report_missing(graph, weight)
-    stored = store(resolve(client), edges, weights, repeats, ids, nodes if ids is None else None)
+    stored = store(
+        choose_client(client, "embedded"), edges, weights, repeats, ids, nodes if ids is None else None
+    )
     if weights is not None:
         stored.weight_name = weight
     columns, others = _attributes(graph, nodes)

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import numpy as np
 
-from ..._current_client import resolve
+from ..._current_client import choose_client
 from .._data import Floats, Nodes
 from .._kernels.building import Repeats
 from .._tasks import work
@@ -93,7 +93,7 @@ class Converted:
 
     def stored(self, weight: Any = None, parallel: Repeats = "min") -> Stored:
         """The graph in the cluster of the current client. `parallel` edges become one with this weight."""
-        client, weights = resolve(None), self._weights if self.has_weights(weight) else None
+        client, weights = choose_client(None, "embedded"), self._weights if self.has_weights(weight) else None
         if not self.has_parallel_edges:
             parallel = "min"
         elif parallel == "sum" and weights is None:

@@ -15,7 +15,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from ...client import Client
+from ...client import AnyClient
 from .._data import Counts, Floats, Nodes
 from .._kernels.building import Repeats
 from .._kernels.library import EdgeError
@@ -150,7 +150,7 @@ def reaches(graph: Any, start: Any, count: float, *, both_ways: bool) -> bool:
 
 
 def store(
-    client: Client,
+    client: AnyClient,
     edges: Edges,
     weights: Floats | None,
     repeats: Repeats | None,

@@ -23,7 +23,7 @@ from .._tasks.stored import view_for
 from . import steps
 
 if TYPE_CHECKING:
-    from ...client import Client, TaskView
+    from ...client import AnyClient, TaskView
     from ...future import Future
     from .._kernels.building import Direction
 
@@ -36,7 +36,7 @@ class StreamedGraph:
 
     def __init__(
         self,
-        client: Client,
+        client: AnyClient,
         ids: Ids,
         stripes: list[Future[steps.Stripe]],
         facts: list[steps.Facts],
@@ -46,7 +46,8 @@ class StreamedGraph:
     ) -> None:
         entries, loops, nbytes = map(sum, zip(*facts, strict=True))
         #: The client whose cluster keeps the graph. The graph ends with it.
-        self.client = client
+        self.client = client.client
+        self._given = client
         #: The number of nodes.
         self.node_count = ids.count
         #: The number of edges. An undirected edge counts once.
@@ -72,7 +73,7 @@ class StreamedGraph:
     def _view(self, title: str) -> TaskView:
         if not self.client.is_open:
             raise RuntimeError("the client of this graph has ended, and the graph with it: scan it again")
-        return view_for(self.client, title)
+        return view_for(self._given, title)
 
     def _result(self, name: str, values: NDArray[Any]) -> Result:
         return Result(pa.Table.from_arrays([self._ids.take(), column(values)], ["id", name]))

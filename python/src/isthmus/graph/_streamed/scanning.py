@@ -8,7 +8,7 @@ import itertools
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
-from ..._current_client import resolve
+from ..._current_client import choose_client
 from .._data import Span
 from .._files.assembly import repeat_notes, stored_ids, with_ids
 from .._files.columns import Wanted, listed
@@ -26,7 +26,7 @@ from .graph import StreamedGraph
 from .sorting import Sorter
 
 if TYPE_CHECKING:
-    from ...client import Client, TaskView
+    from ...client import AnyClient, TaskView
     from ...future import Future
     from .._kernels.building import Repeats
 
@@ -68,8 +68,8 @@ def _sorted(
     return sorter, found, doubts
 
 
-def _scanned(client: Client, request: Request, progress: bool | None) -> tuple[StreamedGraph, list[Note]]:
-    room = min(store.memory_max for store in client.memory() if store.memory_max)
+def _scanned(client: AnyClient, request: Request, progress: bool | None) -> tuple[StreamedGraph, list[Note]]:
+    room = min(store.memory_max for store in client.client.memory() if store.memory_max)
     sources = Sources(client)
     (plan, known), view = request.plan(sources), view_for(client, "scan")
     with contextlib.closing(Bar("read", "pieces", None, progress)) as bar:
@@ -106,7 +106,7 @@ def scan(
     nodes: Any = None,
     repeats: Repeats | None = None,
     progress: bool | None = None,
-    client: Client | None = None,
+    client: AnyClient | None = None,
     **options: Any,
 ) -> StreamedGraph:
     """Like `read`, with all of its arguments, for more edges than an object store holds in memory.
@@ -117,6 +117,6 @@ def scan(
     if unknown := options.keys() - {field.name for field in dataclasses.fields(Options)[1:]}:
         raise TypeError(f"scan() got an unexpected keyword argument {min(unknown)!r}")
     request = Request.of(paths, Options(Wanted(source, target, weight), **options), directed, nodes, repeats)
-    graph, notes = _scanned(resolve(client), request, progress)
+    graph, notes = _scanned(choose_client(client, "embedded"), request, progress)
     graph.notes = announced(notes)
     return graph

@@ -9,7 +9,8 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from typing import Any, NamedTuple, TypeVar
 
-from ...client import Client, TaskView
+from ..._native.tasks import kernel_view
+from ...client import AnyClient, TaskView
 from ...future import Future
 from .._data import GraphData
 from .._ids import Ids
@@ -31,9 +32,9 @@ class Job(NamedTuple):
     unit: str = "steps"
 
 
-def view_for(client: Client, title: str) -> TaskView:
-    """Other engines have neither the kernels nor the shared memory."""
-    return client.options(name=f"graph.{title}", backend="native")
+def view_for(client: AnyClient, title: str) -> TaskView:
+    """For the tasks of one step."""
+    return kernel_view(client, f"graph.{title}")
 
 
 class Stored:
@@ -42,8 +43,10 @@ class Stored:
     Whatever ends a wait, such as Ctrl-C, also stops the tasks that were waited for.
     """
 
-    def __init__(self, client: Client, data: Future[GraphData], labels: Sequence[Any] | None = None) -> None:
-        self.client, self.data, self.labels = client, data, labels
+    def __init__(
+        self, client: AnyClient, data: Future[GraphData], labels: Sequence[Any] | None = None
+    ) -> None:
+        self.view, self.client, self.data, self.labels = client, client.client, data, labels
         #: What the weights were called where they came from. Whoever makes the graph sets it.
         self.weight_name: Any = "weight"
         #: The column `id` and the attributes of the nodes, and what the reader has said. It sets them.
@@ -66,7 +69,7 @@ class Stored:
                 "`with isthmus.Client():` in which it was made, or make it again"
             )
         if title not in self._views:
-            self._views[title] = view_for(self.client, title)
+            self._views[title] = view_for(self.view, title)
         return self._views[title]
 
     def _call(self, job: Job, function: Callable[..., Any]) -> tuple[Any, ...]:
@@ -94,7 +97,7 @@ class Stored:
 
     def derived(self, title: str, function: Callable[..., GraphData], *arguments: Any) -> Stored:
         """The graph that a function makes from this one. It stays in the cluster."""
-        made = Stored(self.client, self._view(title).submit(function, self.data, *arguments), self.labels)
+        made = Stored(self.view, self._view(title).submit(function, self.data, *arguments), self.labels)
         made.weight_name = self.weight_name
         made.attributes = self.attributes
         return made

@@ -12,7 +12,7 @@ from joblib.parallel import AutoBatchingMixin, FallbackToBackend, ParallelBacken
 
 import isthmus
 
-from .._views import check_view, estimated_slots, known_slots
+from .._views import estimated_slots, known_slots
 from . import limits
 from .batch import Initializer
 from .dispatch import Callback, Dispatch
@@ -25,7 +25,7 @@ class IsthmusBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mi
     supports_inner_max_num_threads = True
 
     def __init__(self, client: Any = None, slots: int | None = None, **settings: Any) -> None:
-        check_view(client)
+        client = None if client is None else isthmus.choose_client(client)
         if slots is not None and (type(slots) is not int or slots < 1):
             raise ValueError(f"slots must be a positive integer, not {slots!r}")
         super().__init__(**settings)

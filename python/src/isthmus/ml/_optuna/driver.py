@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import isthmus
 from isthmus_bridge import cures, oldest
 
-from .._views import check_view, estimated_slots
+from .._views import estimated_slots
 
 if TYPE_CHECKING:
     from optuna import Study, Trial
@@ -57,9 +57,8 @@ def optimize(
         raise TypeError(f"objective must be a function of a trial, not {type(objective).__name__}")
     if type(n_jobs) is not int or (n_jobs < 1 and n_jobs != -1):
         raise ValueError(f"n_jobs must be a positive integer, or -1 for all slots, not {n_jobs!r}")
-    check_view(client)
     timeout = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
-    view = client or isthmus.get_client()
+    view = isthmus.choose_client(client)
     jobs = estimated_slots(view) if n_jobs == -1 else n_jobs
     caught = (*(catch if isinstance(catch, Iterable) else [catch]), isthmus.TaskLost)
     with Switchboard(view, objective) as board:

@@ -16,7 +16,6 @@ import optuna
 import isthmus
 
 from .._output import show_output
-from .._views import client_of
 from .messages import pack, pack_error, send_now, unpack
 from .remote import run_trial
 
@@ -32,7 +31,7 @@ class Switchboard:
     """
 
     def __init__(self, view: Any, objective: Callable[[optuna.Trial], Any]) -> None:
-        self._view, self._client = view, client_of(view)
+        self._view, self._client = view, view.client
         self._name = f"isthmus.optuna/{uuid.uuid4().hex}"
         self._inboxes: dict[int, queue.SimpleQueue[Any]] = {}
         self._ending: BaseException | None = None

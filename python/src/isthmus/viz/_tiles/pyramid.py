@@ -9,7 +9,7 @@ import threading
 from collections.abc import Sequence
 from typing import Any
 
-from ...client import Client
+from ...client import AnyClient
 from ...errors import IsthmusError
 from ...future import Future
 from .. import _colors, _shading, _sizes
@@ -44,7 +44,7 @@ class Pyramid:
     """Making this sorts the layers, and waits for that. Its methods may be called from any thread."""
 
     def __init__(
-        self, layers: Sequence[Layer], world: World, client: Client | None, background: Rgba, rows: bool
+        self, layers: Sequence[Layer], world: World, client: AnyClient | None, background: Rgba, rows: bool
     ) -> None:
         self.runner, self.world, self.background = Runner(client), world, _on_white(background)
         self._size = _size_of(layers)
@@ -60,7 +60,7 @@ class Pyramid:
         self._scales: dict[int, list[Future[Scale] | Scale]] = {}
         self._fitting = threading.Lock()
         self._cache = (
-            None if client is None else client.cache(CACHE_NAME, timeout=limits.CACHE_TIMEOUT_SECONDS)
+            None if client is None else client.client.cache(CACHE_NAME, timeout=limits.CACHE_TIMEOUT_SECONDS)
         )
         self._name = secrets.token_hex(8)
 

@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any, TypeVar
 
-from ...client import Client, TaskView
+from ..._native.tasks import kernel_view
+from ...client import AnyClient, TaskView
 from ...future import Future
 from . import limits
 
@@ -21,13 +22,13 @@ class Unwanted(Exception):
 class Runner:
     """Where the steps run. Each gives a future, or its value if there is no client."""
 
-    def __init__(self, client: Client | None) -> None:
+    def __init__(self, client: AnyClient | None) -> None:
         self.client = client
         self._views: dict[str, TaskView] = {}
 
     def check_open(self) -> None:
         """Raise `RuntimeError` if the data is gone."""
-        if self.client is not None and not self.client.is_open:
+        if self.client is not None and not self.client.client.is_open:
             raise RuntimeError(
                 "the client of this scene has ended, and the data with it: use the map inside the "
                 "`with isthmus.Client():` in which the scene was made, or export it there"
@@ -39,8 +40,7 @@ class Runner:
             return function(*arguments)
         self.check_open()
         if title not in self._views:
-            # Other engines have neither the kernels nor the shared memory.
-            self._views[title] = self.client.options(name=f"viz.{title}", backend="native")
+            self._views[title] = kernel_view(self.client, f"viz.{title}")
         future: Future[T] = self._views[title].submit(function, *arguments)
         return future
 
