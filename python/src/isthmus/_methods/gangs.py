@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
-from .._base.durations import Duration, in_seconds
+from .._base.durations import Duration, checked_seconds
 from .._owner import AnyView, client_and_options, engine_of
 from .._requirements import as_given
 from .._task import TaskFunction
@@ -59,4 +59,5 @@ def gang(
     demand = {name: dict(given.pop(name, ())) or None for name in ("affinity", "anti_affinity")}
     # An actor keeps its slot only if it asks for cpus.
     demand["resources"] = {"cpu": 1.0} | as_given(given.pop("resources", ()))
-    return Gang(client, demand, given, size, restarts, in_seconds(start_timeout)).run(fn, args, kwargs)
+    seconds = None if start_timeout is None else checked_seconds("start_timeout", start_timeout)
+    return Gang(client, demand, given, size, restarts, seconds).run(fn, args, kwargs)

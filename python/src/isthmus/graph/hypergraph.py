@@ -18,11 +18,11 @@ from isthmus_bridge.files.names import shown, text_of
 from .._current_client import choose_client
 from .._native import checks
 from .._native.columns import column
+from .._native.tasks import kernel_view, stopping
 from .._places.finding import locate, write
 from ..client import AnyClient, Client
 from ._files.assembly import check_repeats
 from ._files.layout import Options
-from ._files.loading import stopping
 from ._files.sources import examine, open_raw
 from ._files.typed import BadValue
 from ._hypergraphs import data, files, hif, tables, work
@@ -31,7 +31,6 @@ from ._hypergraphs.stored import StoredHypergraph
 from ._kernels.building import Repeats
 from ._notes import announced
 from ._results import Result
-from ._tasks.stored import view_for
 from .graph import Graph
 
 
@@ -227,7 +226,8 @@ class Hypergraph:
 
 def _made(client: AnyClient | None, function: Callable[..., HypergraphData], *arguments: Any) -> Hypergraph:
     client = choose_client(client, "embedded")
-    return Hypergraph(StoredHypergraph(client, view_for(client, "hypergraph").submit(function, *arguments)))
+    future = kernel_view(client, "graph.hypergraph").submit(function, *arguments)
+    return Hypergraph(StoredHypergraph(client, future))
 
 
 def _read(

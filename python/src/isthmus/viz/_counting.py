@@ -6,29 +6,27 @@ points. Grids are added in a fixed order, so a task that runs again changes no s
 
 from __future__ import annotations
 
-import contextlib
 import itertools
 import math
 import threading
-from collections import defaultdict, deque
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from isthmus_bridge.runtime import machine
 
 from .._native import kernels
-from .._native.tasks import kernel_view
+from .._native.tasks import kernel_view, stopping
 from . import _limits as limits
 from ._grids import Grid, add, cell_bytes, count
 from ._layers import Bounds, Layer
 
 if TYPE_CHECKING:
     from ..client import AnyClient, TaskView
-    from ..future import Future
 
 
 def view_of(client: AnyClient | None, title: str) -> TaskView:
@@ -39,18 +37,6 @@ def view_of(client: AnyClient | None, title: str) -> TaskView:
             "`with isthmus.Client():` in which it was made, or make it again"
         )
     return kernel_view(client, f"viz.{title}")
-
-
-@contextlib.contextmanager
-def stopping() -> Iterator[deque[Future[Any]]]:
-    """Whatever ends the block early, such as Ctrl-C, also stops the tasks in the queue."""
-    futures: deque[Future[Any]] = deque()
-    try:
-        yield futures
-    except BaseException:
-        for future in reversed(futures):
-            future.cancel(running=True)
-        raise
 
 
 def _shares(layer: Layer, places: Sequence[int], slots: int, cells: int, room: float) -> list[list[int]]:
@@ -129,11 +115,8 @@ def grid_of(
     if layer.is_local and (client is None or kernels.is_installed()):
         return _in_threads(layer, places, counter, cells, grid_bytes)
     view = view_of(client, "count")
-    assert client is not None
     # The scheduler's own store has the session 0. Without a worker, the tasks wait for one.
-    stores = [float(store.memory_max) for store in client.client.memory() if int(store.session, 16)] or [
-        math.inf
-    ]
+    stores = [float(one.memory_max) for one in view.client.memory() if int(one.session, 16)] or [math.inf]
     shares = _by_worker(layer, places, cells, min(stores) * limits.TASK_STORE_SHARE)
     ahead = int(min(max(sum(stores) * limits.GRIDS_STORE_SHARE / max(grid_bytes, 1), 1), len(shares)))
     with stopping() as futures:

@@ -9,8 +9,9 @@ import numpy as np
 
 from isthmus_bridge.runtime import machine
 
+from .._native.tasks import stopping
 from . import _limits as limits
-from ._counting import stopping, view_of
+from ._counting import view_of
 from ._layers import Extent, Layer, Part, Style
 
 if TYPE_CHECKING:

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 from isthmus_bridge.files.listing import files_of
 
 from .._current_client import choose_client
+from .._native.tasks import stopping
 from .._places.finding import Source, locate
-from ._counting import stopping, view_of
+from ._counting import view_of
 from ._parquet import pieces_of
 from ._pieces import Columns, Piece
 

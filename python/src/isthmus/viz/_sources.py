@@ -16,10 +16,11 @@ from isthmus_bridge.files.names import text_of
 
 from .._current_client import choose_client
 from .._native import kernels
+from .._native.tasks import stopping
 from ..future import Future
 from . import _limits as limits
 from . import _tables as tables
-from ._counting import stopping, view_of
+from ._counting import view_of
 from ._layers import Extent
 from ._pieces import Columns, Piece, Survey, survey
 from ._times import Time, first
@@ -79,9 +80,8 @@ def _of_value(data: Any, columns: Columns, rows: int, client: AnyClient | None) 
     elif hasattr(type(data), "to_delayed") and hasattr(data, "columns"):
         data = tables.with_index(data, columns.named)
         tables.check_names(columns.named, list(data.columns))
-        futures = view_of(choose_client(client, "embedded"), "dask").compute(
-            list(data[columns.named].to_delayed())
-        )
+        view = view_of(choose_client(client, "embedded"), "dask")
+        futures = view.compute(list(data[columns.named].to_delayed()))
         yield from (Piece(future, columns) for future in futures)
     elif hasattr(type(data), "collect_schema") and hasattr(type(data), "collect"):
         tables.check_names(columns.named, data.collect_schema().names())

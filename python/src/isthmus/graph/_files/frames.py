@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from ..._current_client import choose_client
+from ..._native.tasks import kernel_view
 from .._attributes import attach
 from .._notes import Note, announced
-from .._tasks.stored import view_for
 from ..graph import Graph
 from .assembly import assemble, check_repeats, repeat_notes
 from .columns import Columns, Wanted, choose, known_ends, listed, positions, weight_name
@@ -172,7 +172,7 @@ def from_edges(
     except BadValue as error:
         raise ValueError(str(error)) from None
     client = choose_client(client, "embedded")
-    data = view_for(client, "from_edges").submit(
+    data = kernel_view(client, "graph.from_edges").submit(
         assemble, [numbered([rows], [further])], bool(directed), repeats
     )
     stored = Graph.from_future(client, data).stored

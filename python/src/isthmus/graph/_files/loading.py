@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections import deque
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
+from ..._native.tasks import kernel_view, stopping
 from ..._places.finding import Source, locate
 from .._data import Span
 from .._notes import Note
 from .._tasks.progress import Bar
-from .._tasks.stored import view_for
 from .assembly import check_repeats
 from .errors import CutInQuotes, FileNotShared, GraphFileError
 from .layout import Layout, Options
@@ -85,34 +86,6 @@ class Request:
         return planned(self.patterns, self.options, self.directed, self.nodes, self.repeats, sources.find)
 
 
-@contextlib.contextmanager
-def stopping() -> Iterator[list[Future[Any]]]:
-    """A list of futures whose tasks are stopped if the block fails or is interrupted."""
-    futures: list[Future[Any]] = []
-    try:
-        yield futures
-    except BaseException:
-        for future in reversed(futures):
-            future.cancel(running=True)
-        raise
-
-
-class _Ending:
-    """The end of a task, as a future whose result is nothing."""
-
-    def __init__(self, future: Future[Any]) -> None:
-        self.done, self.exception = future.done, future.exception
-
-    def result(self, timeout: float | None = None) -> None:
-        if (error := self.exception(timeout)) is not None:
-            raise error
-
-
-def wait_for(future: Future[Any], bar: Bar) -> None:
-    """Wait for a task and raise its exception, but leave its value in the cluster."""
-    bar.result(cast("Future[None]", _Ending(future)))
-
-
 @dataclass
 class Loader:
     """Puts the edges of files into the cluster, in parts of about `size` bytes of text or so many `rows`."""
@@ -123,7 +96,7 @@ class Loader:
     #: Whether parts must not be larger. A file that cannot be cut is then read by this process, if it can.
     is_bounded: bool
     bar: Bar
-    _futures: list[Future[Any]] = field(default_factory=list)
+    _futures: deque[Future[Any]] = field(default_factory=deque)
 
     def load(self, plan: Plan) -> list[list[Future[Edges]]]:
         """The parts of each file, when all have been read. The first fault in the files is raised."""
@@ -153,16 +126,16 @@ class Loader:
         for edges in edges_in(piece, self.rows):
             parts.append(self.sources.client.put(edges))
             # Waiting bounds what this process holds.
-            wait_for(parts[-1], self.bar)
+            self.bar.wait(parts[-1])
         return parts
 
     def _parts(self, piece: Piece, future: Future[Edges] | None) -> list[Future[Edges]]:
         if future is not None:
             with contextlib.suppress(FileNotShared):
-                wait_for(future, self.bar)
+                self.bar.wait(future)
         if (future := self.sources.of(piece.layout).settled(future, read_piece, piece)) is None:
             return self._read_here(piece)
-        wait_for(future, self.bar)
+        self.bar.wait(future)
         return [future]
 
     def _finish(self, layout: Layout, tasks: list[tuple[Piece, Future[Edges] | None]]) -> list[Future[Edges]]:
@@ -192,7 +165,7 @@ def load_nodes(sources: Sources, plan: Plan, nodes: pa.Array) -> Future[Edges] |
         if future is not None and (error := future.exception()) is not None:
             raise error
         parts.append(read_piece(piece) if future is None else future)
-    view = view_for(sources.client, "read")
+    view = kernel_view(sources.client, "graph.read")
     further: Future[Edges] = view.submit(further_nodes, plan.without_content(), nodes, parts)
     return further
 

@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 
 from ..._current_client import choose_client
+from ..._native.tasks import kernel_view
 from .._attributes import attach
 from .._data import GraphData
 from .._kernels.library import RepeatedEdge
 from .._notes import announced
 from .._tasks import work
 from .._tasks.progress import Bar
-from .._tasks.stored import Job, view_for
+from .._tasks.stored import Job
 from ..graph import Graph
 from . import limits
 from .assembly import assemble, repeat_notes
@@ -47,7 +48,7 @@ def of_small_file(plan: Plan, nodes: pa.Array) -> GraphData:
 
 def _graph(sources: Sources, plan: Plan, nodes: pa.Array, progress: bool | None) -> Graph:
     client = sources.client
-    view, sizes = view_for(client, "read"), (limits.PIECE_BYTES, limits.PIECE_ROWS)
+    view, sizes = kernel_view(client, "graph.read"), (limits.PIECE_BYTES, limits.PIECE_ROWS)
     count = sum(len(sources.pieces(layout, *sizes)) for layout in plan.layouts)
     is_shared = all(sources.of(layout).is_everywhere for layout in (*plan.layouts, *plan.node_files))
     with contextlib.closing(Bar("read", "pieces", count, progress)) as bar:

@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Callable
 from typing import Any, TypeVar, cast
 
+from ..._native.tasks import stopping
 from ...client import AnyClient
 from ...future import Future
 from .._ids import Ids
@@ -17,30 +18,14 @@ from .data import HypergraphData, Kind
 T = TypeVar("T")
 
 
-class _Ending:
-    """Lets a bar wait for a task without fetching its value."""
-
-    def __init__(self, future: Future[Any]) -> None:
-        self.done, self.exception = future.done, future.exception
-
-    def result(self, timeout: float | None = None) -> None:
-        if (error := self.exception(timeout)) is not None:
-            raise error
-
-
 class StoredHypergraph(Stored):
     """The future of a `HypergraphData`. Its tasks run and stop like those of a graph."""
 
     def __init__(self, client: AnyClient, data: Future[HypergraphData]) -> None:
-        self.view, self.client, self.data, self.labels = (
-            client,
-            client.client,
-            cast("Future[Any]", data),
-            None,
-        )
-        self._views = {}
+        self.view, self.client, self._views = client, client.client, {}
+        self.data, self.labels = cast("Future[Any]", data), None
         self._known: dict[Kind, Ids] = {}
-        with self._stopping([data]):
+        with stopping(data):
             self.sizes = self.call("facts", work.facts)
 
     def call(self, title: str, function: Callable[..., T], *arguments: Any) -> T:
@@ -63,14 +48,14 @@ class StoredHypergraph(Stored):
         labels = self.ids_of(kind).labels if kind in self.sizes.labelled else None
         options = kind, s, weights
         ranges = self.call("line_graph", work.ranges, *options)
-        bar, futures = Bar("line_graph", kind, ranges[-1].stop, progress), list[Future[Any]]()
-        with contextlib.closing(bar), self._stopping(futures):
+        bar = Bar("line_graph", kind, ranges[-1].stop, progress)
+        with contextlib.closing(bar), stopping() as futures:
             if len(ranges) == 1:
                 futures.append(self.submit("line_graph", work.line_graph, *options, ranges[0]))
             else:
                 futures.extend(self.submit("line_graph", work.line_rows, *options, rows) for rows in ranges)
                 futures.append(self.submit("line_graph", work.joined, kind, *futures))
             for rows, future in zip(ranges, futures, strict=False):
-                bar.result(cast("Future[None]", _Ending(future)))
+                bar.wait(future)
                 bar.done += len(rows)
             return Stored(self.view, futures[-1], labels)

@@ -50,9 +50,8 @@ def from_networkx(
     weights = _weights(edges)
     if weights is None and weight is not None and len(edges.sources):
         _report_missing(graph, weight)
-    stored = store(
-        choose_client(client, "embedded"), edges, weights, repeats, ids, nodes if ids is None else None
-    )
+    client = choose_client(client, "embedded")
+    stored = store(client, edges, weights, repeats, ids, nodes if ids is None else None)
     if weights is not None:
         stored.weight_name = weight
     columns, others = _attributes(graph, nodes)

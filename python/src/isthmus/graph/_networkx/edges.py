@@ -15,12 +15,13 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
+from ..._native.tasks import kernel_view
 from ...client import AnyClient
 from .._data import Counts, Floats, Nodes
 from .._kernels.building import Repeats
 from .._kernels.library import EdgeError
 from .._tasks import work
-from .._tasks.stored import Stored, view_for
+from .._tasks.stored import Stored
 
 _values = operator.methodcaller("values")
 
@@ -159,7 +160,7 @@ def store(
 ) -> Stored:
     """Build the graph in the cluster."""
     arguments = (edges.sources, edges.targets, weights), len(edges.nodes), ids
-    view = view_for(client, "from_networkx")
+    view = kernel_view(client, "graph.from_networkx")
     data = view.submit(work.assemble, *arguments, directed=edges.directed, repeats=repeats)
     try:
         return Stored(client, data, labels)

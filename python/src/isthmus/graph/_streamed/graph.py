@@ -12,14 +12,13 @@ from numpy.typing import NDArray
 
 from ..._native import checks
 from ..._native.columns import column
+from ..._native.tasks import kernel_view, stopping
 from .. import _checks
-from .._files.loading import stopping, wait_for
 from .._ids import Ids
 from .._kernels import blocks
 from .._kernels.library import EdgeError
 from .._results import Result
 from .._tasks.progress import Bar
-from .._tasks.stored import view_for
 from . import steps
 
 if TYPE_CHECKING:
@@ -73,7 +72,7 @@ class StreamedGraph:
     def _view(self, title: str) -> TaskView:
         if not self.client.is_open:
             raise RuntimeError("the client of this graph has ended, and the graph with it: scan it again")
-        return view_for(self._given, title)
+        return kernel_view(self._given, f"graph.{title}")
 
     def _result(self, name: str, values: NDArray[Any]) -> Result:
         return Result(pa.Table.from_arrays([self._ids.take(), column(values)], ["id", name]))
@@ -86,7 +85,7 @@ class StreamedGraph:
                 futures.append(vector := view.submit(step, vector, stripe))
                 # Two tasks keep a slot busy, and the vectors of earlier ones can be freed.
                 if len(futures) > 2:
-                    wait_for(futures[0], bar)
+                    bar.wait(futures[0])
                     del futures[0]
                 bar.done += 1
             return bar.result(vector)

@@ -5,22 +5,23 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import itertools
+from collections import deque
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from ..._current_client import choose_client
+from ..._native.tasks import kernel_view, stopping
 from .._data import Span
 from .._files.assembly import repeat_notes, stored_ids, with_ids
 from .._files.columns import Wanted, listed
 from .._files.layout import Options
-from .._files.loading import Loader, Request, Sources, doubt_notes, load_nodes, located, stopping
+from .._files.loading import Loader, Request, Sources, doubt_notes, load_nodes, located
 from .._files.numbering import Edges
 from .._files.plans import Path, Plan, check_count
 from .._ids import Ids
 from .._kernels.library import EdgeError, RepeatedEdge
 from .._notes import Note, announced
 from .._tasks.progress import Bar
-from .._tasks.stored import view_for
 from . import limits, steps
 from .graph import StreamedGraph
 from .sorting import Sorter
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
     from .._kernels.building import Repeats
 
 
-def _census(view: TaskView, parts: list[Future[Edges]], doubts: list[Future[Any]]) -> Future[steps.Census]:
+def _census(view: TaskView, parts: list[Future[Edges]], doubts: deque[Future[Any]]) -> Future[steps.Census]:
     """Joins the ids pairwise, so that each is handled only a logarithmic number of times."""
     half = len(parts) // 2
     future: Future[steps.Census] = (
@@ -49,7 +50,7 @@ def _sorted(
     sources: Sources, plan: Plan, nodes: Any, room: int, bar: Bar
 ) -> tuple[Sorter, steps.Census, list[Span]]:
     """A sorter with all edges, the ids, and the doubts. The parts of files are freed when this returns."""
-    view = view_for(sources.client, "scan")
+    view = kernel_view(sources.client, "graph.scan")
     size = min(room // limits.BLOCKS_PER_STORE, limits.BLOCK_BYTES_MAX)
     # A line of text takes about as much room as its edge does in one direction.
     text = size // 2 if plan.is_symmetric else size
@@ -58,7 +59,7 @@ def _sorted(
     with stopping() as futures:
         futures.append(census := _census(view, parts, futures))
         ids, counts = found = bar.result(census)
-        doubts = [span for future in futures[:-1] for span in bar.result(future)]
+        doubts = [span for future in list(futures)[:-1] for span in bar.result(future)]
     remaining = iter(counts)
     for layout, file in zip(plan.layouts, files, strict=True):
         check_count(layout, sum(itertools.islice(remaining, len(file))))
@@ -71,7 +72,7 @@ def _sorted(
 def _scanned(client: AnyClient, request: Request, progress: bool | None) -> tuple[StreamedGraph, list[Note]]:
     room = min(store.memory_max for store in client.client.memory() if store.memory_max)
     sources = Sources(client)
-    (plan, known), view = request.plan(sources), view_for(client, "scan")
+    (plan, known), view = request.plan(sources), kernel_view(client, "graph.scan")
     with contextlib.closing(Bar("read", "pieces", None, progress)) as bar:
         sorter, (ids, counts), doubts = _sorted(sources, plan, known.table["id"].combine_chunks(), room, bar)
     try:

@@ -60,15 +60,23 @@ class Bar:
 
     def result(self, future: Future[T]) -> T:
         """The result of a future. The bar is drawn during the wait."""
+        return self._drawing(future, future.result)
+
+    def wait(self, future: Future[Any]) -> None:
+        """Like `result`, but the value stays in the cluster."""
+        if (error := self._drawing(future, future.exception)) is not None:
+            raise error
+
+    def _drawing(self, future: Future[Any], get: Callable[[float | None], T]) -> T:
         while self.is_wanted:
             self._draw()
             try:
-                return future.result(limits.PROGRESS_TICK_SECONDS)
+                return get(limits.PROGRESS_TICK_SECONDS)
             except FutureTimeoutError as error:
                 # A user's function may raise this too.
                 if future.done() and future.exception() is error:
                     raise
-        return future.result()
+        return get(None)
 
     def _draw(self) -> None:
         if self._tqdm is None:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from typing import Any, NamedTuple, TypeVar
 
-from ..._native.tasks import kernel_view
+from ..._native.tasks import kernel_view, stopping
 from ...client import AnyClient, TaskView
 from ...future import Future
 from .._data import GraphData
@@ -32,11 +32,6 @@ class Job(NamedTuple):
     unit: str = "steps"
 
 
-def view_for(client: AnyClient, title: str) -> TaskView:
-    """For the tasks of one step."""
-    return kernel_view(client, f"graph.{title}")
-
-
 class Stored:
     """The future of a `GraphData`, with what is known about it here. Creating this waits for the graph.
 
@@ -53,7 +48,7 @@ class Stored:
         self.attributes: Any = None
         self.notes: tuple[str, ...] = ()
         self._views: dict[str, TaskView] = {}
-        with self._stopping([data]):
+        with stopping(data):
             self.facts: work.Facts = self.run(Job("facts", progress=False), work.facts)
 
     @cached_property
@@ -69,26 +64,16 @@ class Stored:
                 "`with isthmus.Client():` in which it was made, or make it again"
             )
         if title not in self._views:
-            self._views[title] = view_for(self.view, title)
+            self._views[title] = kernel_view(self.view, f"graph.{title}")
         return self._views[title]
 
     def _call(self, job: Job, function: Callable[..., Any]) -> tuple[Any, ...]:
         return work.on_view, function, self.data, (job.weighted, job.backwards)
 
     @contextlib.contextmanager
-    def _stopping(self, futures: Sequence[Future[Any]]) -> Iterator[None]:
-        try:
-            yield
-        except BaseException:
-            for future in reversed(futures):
-                future.cancel(running=True)
-            raise
-
-    @contextlib.contextmanager
     def _running(self, job: Job, bar: Bar) -> Iterator[deque[Future[Any]]]:
-        futures: deque[Future[Any]] = deque()
         try:
-            with contextlib.closing(bar), self._stopping(futures):
+            with contextlib.closing(bar), stopping() as futures:
                 yield futures
         except EdgeError as error:
             ends = [end if self.labels is None else self.labels[end] for end in (error.source, error.target)]

@@ -41,11 +41,8 @@ class Gang:
         check_count("size", size, 1, limits.RANKS_MAX)
         if restarts != math.inf:
             check_count("restarts", restarts, 0)
-        if start_timeout is not None:
-            if isinstance(start_timeout, bool) or not isinstance(start_timeout, (int, float)):
-                raise TypeError(f"start_timeout is a number of seconds or a timedelta, not {start_timeout!r}")
-            if not start_timeout > 0:
-                raise ValueError(f"start_timeout is more than 0 seconds, not {start_timeout!r}")
+        if start_timeout is not None and not start_timeout > 0:
+            raise ValueError(f"start_timeout is more than 0 seconds, not {start_timeout!r}")
         for name, value in options.items():
             if name not in _OF_ACTORS + _OF_RUNS and (name, value) not in (
                 ("backend", "native"),
