@@ -35,12 +35,6 @@ package struct Csr: ~Escapable {
     /// The weight of the edge at a position.
     @inline(__always)
     package func weight(at position: Int) -> Double { weights.isEmpty ? 1 : weights[position] }
-
-    /// The same edges, each of which counts as 1.
-    @_lifetime(copy self)
-    package func unweighted() -> Csr {
-        Csr(offsets: offsets, targets: targets, weights: weights.extracting(first: 0))
-    }
 }
 
 /// Compressed sparse rows that own their memory.
