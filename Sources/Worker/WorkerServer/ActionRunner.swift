@@ -30,17 +30,17 @@ extension WorkerLoop {
             ask(.stop, handle, executor, flags: timedOut ? 1 : 0)
         case .probe(let handle, let executor):
             guard let process = processes[executor.int] else { break }
-            core.absorb(.probed(handle, executor, process.activity), now: now, into: &actions)
+            absorb(.probed(handle, executor, process.activity))
         case .kill(let executor, let cause): kill(executor, cause)
         case .reportReturned(let handle):
-            writeAttempt(.returned, attempt(handle))
+            link.giveBack(attempt(handle))
             release(handle)
-        case .reportStarted(let handle): writeAttempt(.workerStarted, attempt(handle))
+        case .reportStarted(let handle): link.reportStarted(CollectionOfOne(attempt(handle)))
         case .conclude(let handle, let status, let reason, let executor):
             conclude(handle, status, reason, executor)
             release(handle)
         case .forget(let handle): release(handle)
-        case .leave: if case .serving = stage { stage = .handingOver }
+        case .leave: if case .draining(let deadline) = stage { stage = .handingOver(deadline: deadline) }
         }
     }
 
@@ -139,34 +139,6 @@ extension WorkerLoop {
 
     // MARK: To the scheduler
 
-    func writeAttempt(_ type: RecordType, _ attempt: AttemptID, flags: UInt8 = 0) {
-        guard let link = connector?.link else { return }
-        link.beginRecord(type, flags: flags)
-        link.writer.uint32(1)
-        link.writer.uint32(0)
-        link.writer.attempt(attempt)
-        link.endRecord()
-    }
-
-    func writeOutcome(
-        _ attempt: AttemptID, _ status: OutcomeStatus, _ reason: OutcomeReason, _ detail: String,
-        parts: [(kind: OutcomePart, bytes: [UInt8])]
-    ) {
-        guard let connector else { return }
-        let link = connector.link
-        link.beginRecord(.workerFinished)
-        link.writer.outcomeHead(
-            OutcomeHead(
-                attempt: attempt, status: status, reason: reason, parts: parts.count,
-                worker: connector.session, detailCount: detail.utf8.count))
-        link.writer.text(detail)
-        for part in parts {
-            link.writer.outcomePartHead(part.kind)
-            link.writer.inlinePayload(part.kind == .exceptionSummary ? .neutral : .raw, part.bytes)
-        }
-        link.endRecord()
-    }
-
     private func conclude(
         _ handle: AttemptHandle, _ status: OutcomeStatus, _ reason: OutcomeReason, _ executor: ExecutorIndex?
     ) {
@@ -174,9 +146,7 @@ extension WorkerLoop {
         let process = executor.flatMap { processes[$0.int] }
         var parts: [(kind: OutcomePart, bytes: [UInt8])] = []
         if let process, reason != .unservable {
-            if let link = connector?.link {
-                selfWatch.output.finish(attempt, of: process, at: process.index.int, over: link)
-            }
+            selfWatch.output.finish(attempt, of: process, at: process.index.int, over: link)
             let tail = process.outputTail(bytesMax: Limits.outputBytesPerTaskMax / 2)
             if !tail.standardOutput.isEmpty { parts.append((.standardOutput, tail.standardOutput)) }
             if !tail.standardError.isEmpty { parts.append((.standardError, tail.standardError)) }
@@ -187,7 +157,7 @@ extension WorkerLoop {
                 attempt.task.session, core.kind(of: executor), because: detail)
         }
         finishedCounter.increment()
-        writeOutcome(attempt, status, reason, detail, parts: parts)
+        link.conclude(attempt, status, reason, detail, parts: parts)
     }
 
     func describe(

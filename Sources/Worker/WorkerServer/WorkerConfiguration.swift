@@ -8,8 +8,9 @@ package struct WorkerConfiguration: Sendable {
     /// The address of the scheduler: `ipc://…`, `tcp://…`, or `inproc://…` within one process. The
     /// addresses of a leader and its standbys are separated by commas.
     package var scheduler: String
-    /// For a worker that gossips: what replaces `scheduler`, and its id as a member.
+    /// For a worker that gossips: what replaces `scheduler`.
     package var schedulerList: SchedulerList?
+    /// By which a scheduler recognises a worker that rejoins: its id as a member, or nil for a random one.
     package var processToken: UInt64?
     /// The scheduler's address for clients, used by tasks that submit tasks; nil: the same as `scheduler`.
     package var clientAddress: String?

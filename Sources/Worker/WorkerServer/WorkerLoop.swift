@@ -50,11 +50,27 @@ final class WorkerLoop {
         /// Executors are being started. The worker has not contacted the scheduler yet.
         case warming
         case serving
+        /// Finishes the attempts that run. They are killed at the deadline.
+        case draining(deadline: Instant)
         /// Drained: waits until the scheduler has confirmed that, and other stores keep its objects.
-        case handingOver
+        case handingOver(deadline: Instant, isWaitLogged: Bool = false)
         /// Drained: waits until everything sent is acknowledged and the executors have ended by themselves.
         case leaving(deadline: Instant)
-        case ended
+        case ended(wasDraining: Bool)
+
+        var isDraining: Bool {
+            switch self {
+            case .warming, .serving, .ended(wasDraining: false): false
+            case .draining, .handingOver, .leaving, .ended(wasDraining: true): true
+            }
+        }
+
+        var deadline: Instant {
+            switch self {
+            case .draining(let deadline), .handingOver(let deadline, _), .leaving(let deadline): deadline
+            case .warming, .serving, .ended: .distantFuture
+            }
+        }
     }
 
     let configuration: WorkerConfiguration
@@ -66,11 +82,10 @@ final class WorkerLoop {
     var core: WorkerStateMachine
     var poller: Poller
     var connector: Connector?
+    let link = SchedulerLink()
     var commandLines: [ExecutorKind: ExecutorCommandLine] = [:]
     var processes: [ExecutorProcess?]
     var generations: UInt32 = 0
-    /// Identifies this process across sessions, so that the scheduler recognises a worker that rejoins.
-    let processToken: UInt64
     var payloads: [AttemptPayload] = []
     var definitions: Definitions
     var keptDefinitions = KeptDefinitions()
@@ -78,8 +93,6 @@ final class WorkerLoop {
     var removals: [Definitions.Removal] = []
     var heldValues = HeldValues()
     let store: LocalStore
-    /// Whether the scheduler takes references to objects.
-    var storesValues = false
     /// Begins at random, so that two workers that run the same task name their results differently.
     var lastObjectNumber = UInt32(truncatingIfNeeded: randomUInt64())
     var waiting: [ClaimID: WaitingAttempt] = [:]
@@ -91,25 +104,6 @@ final class WorkerLoop {
     var stage = Stage.warming
     var failure: WorkerError?
     var isPaused = false
-    var isWelcome = false
-    /// Whether the scheduler has said that it sends no more attempts in this session.
-    var isDrainConfirmed = false
-    var isWaitForStoreLogged = false
-    /// The epoch of the last welcome, and that of the last scheduler which knew all attempts that are here.
-    var epoch = Epoch(0)
-    var adoptedIn = Epoch(0)
-    /// Whether the scheduler has not yet answered which attempts of an earlier one it adopts.
-    var awaitsAdoption = false
-    /// The attempts that it has not adopted. Their outcomes are not repeated for the next one.
-    var disowned: Set<AttemptID> = []
-    /// The last reason for a missing connection that was logged.
-    var loggedTrouble: String?
-    var troubleLogAt = Instant.origin
-    var isDraining = false
-    var drainDeadline = Instant.distantFuture
-    var restartAt = Instant.distantFuture
-    var giveUpAt = Instant.distantFuture
-    var reportAt = Instant.distantFuture
     var memoryAt = Instant.distantFuture
     let selfWatch: SelfWatch
     let parts: RunningParts
@@ -144,7 +138,6 @@ final class WorkerLoop {
         self.logger = logger
         self.mailbox = mailbox
         self.joined = joined
-        processToken = configuration.processToken ?? randomUInt64()
         selfWatch = SelfWatch(configuration, logger: logger)
         parts = RunningParts(configuration.parts, mailbox: mailbox)
         core = WorkerStateMachine(configuration.shape)
@@ -167,7 +160,7 @@ final class WorkerLoop {
         try listenForTransfers()
         for part in configuration.parts { try part.openPorts(host: parts.host) }
         try prepareExecutors()
-        core.absorb(.workerStarted, now: now, into: &actions)
+        absorb(.workerStarted)
         runActions()
         flushExecutors()
         while true {
@@ -190,7 +183,6 @@ final class WorkerLoop {
         for event in ready { take(event) }
         takeCommands()
         takeSchedulerEvents()
-        noteTrouble()
         runPeriodicChecks()
         if now >= store.wakeUp { tendStore() }
         writeRemovals()
@@ -204,12 +196,13 @@ final class WorkerLoop {
         endWhenLeft()
     }
 
+    func absorb(_ event: Event) { core.absorb(event, now: now, into: &actions) }
+
     private func wakeUp() -> Instant {
-        var wakeUp = min(min(core.wakeUp, restartAt), min(reportAt, drainDeadline), giveUpAt, store.wakeUp)
+        var wakeUp = min(min(core.wakeUp, link.wakeUp), min(link.reportAt, stage.deadline), store.wakeUp)
         if core.attemptCount > 0 { wakeUp = min(wakeUp, min(memoryAt, selfWatch.output.dueAt)) }
         if let connector { wakeUp = min(wakeUp, connector.wakeUp) }
         for case let process? in processes { wakeUp = min(wakeUp, process.closeDeadline) }
-        if case .leaving(let deadline) = stage { wakeUp = min(wakeUp, deadline) }
         return min(wakeUp, packages.wakeUp)
     }
 
@@ -237,13 +230,10 @@ final class WorkerLoop {
             case .drain:
                 logger.info("draining", metadata: ["attempts": "\(core.attemptCount)"])
                 drain()
-                if case .warming = stage { leave() }
             case .stop:
-                connector?.close(now: now)
-                connector?.flush(now: now)
-                stage = .ended
+                end()
             case .send(let message):
-                if isWelcome, parts.isExpected(message) { connector?.link.write(message) }
+                if link.isWelcome, parts.isExpected(message) { link.outgoing.write(message) }
             }
         }
         commands.removeAll(keepingCapacity: true)
@@ -253,20 +243,26 @@ final class WorkerLoop {
 
     private static let leaveTimeout = Interval.seconds(2)
 
+    var isLeaving: Bool { if case .leaving = stage { true } else { false } }
+
     func drain(withTimeout: Bool = true) {
-        isDraining = true
+        let deadline = withTimeout ? now + configuration.drainTimeout : stage.deadline
+        switch stage {
+        case .warming: leave()
+        case .serving, .draining: stage = .draining(deadline: deadline)
+        case .handingOver(_, let isLogged): stage = .handingOver(deadline: deadline, isWaitLogged: isLogged)
+        case .leaving, .ended: break
+        }
         parts.drain()
-        if withTimeout { drainDeadline = now + configuration.drainTimeout }
-        core.absorb(.drainRequested, now: now, into: &actions)
-        for attempt in dropAllWaiting() { writeAttempt(.returned, attempt) }
+        absorb(.drainRequested)
+        for attempt in dropAllWaiting() { link.giveBack(attempt) }
         // The report tells the scheduler that other workers have to take over.
-        if isWelcome { reportAt = now }
+        link.reportSoon(now: now)
     }
 
     /// Asks all executors to end by themselves, so that exit handlers of their libraries run.
-    func leave() {
+    private func leave() {
         stage = .leaving(deadline: now + Self.leaveTimeout)
-        drainDeadline = .distantFuture
         for case let process? in processes where !process.isClosed {
             let body = process.output.tail.beginRecord(.shutdown)
             process.output.tail.endRecord(body)
@@ -274,25 +270,36 @@ final class WorkerLoop {
     }
 
     private func endWhenLeft() {
-        if case .handingOver = stage, !isWelcome || (isDrainConfirmed && !store.keepsObjects && parts.mayStop)
+        if case .handingOver(let deadline, let isWaitLogged) = stage,
+            !link.isWelcome || (link.isDrainConfirmed && !store.keepsObjects && parts.mayStop)
         {
-            if !waitsForStore() { leave() }
+            // It may have to repeat outcomes to the next scheduler.
+            if !link.outgoing.retains(.workerFinished) {
+                leave()
+            } else if !link.isWelcome, !isWaitLogged {
+                logger.notice("waiting for a scheduler, because outcomes are not stored yet")
+                stage = .handingOver(deadline: deadline, isWaitLogged: true)
+            }
         }
-        if now >= drainDeadline {
+        if !isLeaving, now >= stage.deadline {
             logger.warning(
                 "running attempts are killed and objects are dropped: the drain has timed out",
                 metadata: ["option": "--drain-timeout"]
             )
             leave()
         }
-        guard case .leaving(let deadline) = stage else { return }
+        guard isLeaving else { return }
         // Attempts may also follow a welcome that is still on its way.
-        let isDrained = connector.map { $0.link.isDrained && (isDrainConfirmed || $0.trouble != nil) } ?? true
+        let isDrained =
+            connector.map { $0.link.isDrained && (link.isDrainConfirmed || $0.trouble != nil) } ?? true
         let isAlone = !processes.contains { $0 != nil && $0?.status == nil }
-        guard now >= deadline || (isDrained && isAlone) else { return }
+        if now >= stage.deadline || (isDrained && isAlone) { end() }
+    }
+
+    private func end() {
         connector?.close(now: now)
         connector?.flush(now: now)
-        stage = .ended
+        stage = .ended(wasDraining: stage.isDraining)
     }
 
     /// Makes sure that no executor, and no process started by one, outlives the loop.

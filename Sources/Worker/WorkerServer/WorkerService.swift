@@ -76,6 +76,7 @@ package final class WorkerService: Service {
     private func startThread(_ mailbox: Mailbox<WorkerCommand>) throws -> OSThread {
         try OSThread(name: "isthmus worker") { [configuration, context, logger, end, join] in
             var configuration = configuration
+            configuration.processToken = configuration.processToken ?? randomUInt64()
             if let learnt = configuration.schedulerList?.current { configuration.scheduler = learnt }
             let result: Result<Void, WorkerError>
             do throws(WorkerError) {

@@ -33,20 +33,20 @@ struct ExecutorAccess {
     /// - Returns: the executors whose sessions have ended while this worker was away. They may not have
     ///   noticed yet, and their next task would fail on the dead client.
     mutating func take(
-        _ note: AccessNote, _ processes: [ExecutorProcess?], answeringOver link: OutgoingLink?
+        _ note: AccessNote, _ processes: [ExecutorProcess?], answeringOver link: OutgoingLink
     ) -> [ExecutorIndex] {
         let living = processes.compactMap { $0 }.filter { $0.status == nil }
         let ended = Set(note.executors).subtracting(living.map(\.generation))
-        if !ended.isEmpty { link?.write(AccessNote(ended.sorted()).message) }
+        if !ended.isEmpty { link.write(AccessNote(ended.sorted()).message) }
         let stale = note.isComplete ? connected.subtracting(note.executors) : []
         connected = connected.union(note.executors).subtracting(ended).subtracting(stale)
         return living.filter { stale.contains($0.generation) && !$0.isRetired }.map(\.index)
     }
 
     /// If the note is lost with its session, the scheduler names the executor again in the next one.
-    mutating func ended(_ process: ExecutorProcess, tellingOver link: OutgoingLink?) {
+    mutating func ended(_ process: ExecutorProcess, tellingOver link: OutgoingLink) {
         if connected.remove(process.generation) != nil {
-            link?.write(AccessNote([process.generation]).message)
+            link.write(AccessNote([process.generation]).message)
         }
     }
 }

@@ -46,7 +46,7 @@ extension WorkerLoop {
                 "an executor violated the protocol; it is killed",
                 metadata: ["executor": "\(process.index.rawValue)", "why": "\(error)"])
             process.kill(because: "it wrote bytes to its worker's socket that no executor writes: \(error)")
-            core.absorb(.executorBroke(process.index), now: now, into: &actions)
+            absorb(.executorBroke(process.index))
             close(process)
             return false
         }
@@ -66,7 +66,7 @@ extension WorkerLoop {
         for case let process? in processes where process.closeDeadline <= now {
             process.closeDeadline = .distantFuture
             process.kill(because: "it closed its worker's socket and did not end")
-            core.absorb(.executorBroke(process.index), now: now, into: &actions)
+            absorb(.executorBroke(process.index))
         }
     }
 
@@ -87,7 +87,7 @@ extension WorkerLoop {
                 let event: Event =
                     type == .returned
                     ? .attemptReturned(handle, by: process.index) : .hostBegan(handle, in: process.index)
-                core.absorb(event, now: now, into: &actions)
+                absorb(event)
             }
         case .ready:
             process.fields = try fields(record, of: process)
@@ -109,7 +109,7 @@ extension WorkerLoop {
                 process.killed = process.failure
                 // Such as `max_tasks_per_child`, which is no reason for a warning.
                 if process.failure?.hasPrefix("planned: ") == true { process.isRetired = true }
-                core.absorb(.executorUnfit(process.index), now: now, into: &actions)
+                absorb(.executorUnfit(process.index))
             }
         }
     }
@@ -125,17 +125,13 @@ extension WorkerLoop {
 
     /// Passes users' metrics on. They are dropped while there is no scheduler, so that they cannot pile up.
     private func forward(_ metrics: [UInt8]) {
-        guard let link = connector?.link, isWelcome else { return }
+        guard link.isWelcome else { return }
         // An older scheduler reads the load from every report.
         let load = core.snapshot()
-        link.beginRecord(.report)
-        link.writer.uint32(3)
-        link.writer.uint32(0)
-        link.writer.fields([
+        link.report([
             Field("metrics", .bytes(metrics)), Field("running", .unsigned(UInt64(load.running.count))),
             Field("queued", .unsigned(UInt64(load.queued + load.waitingInPipelines + waiting.count))),
         ])
-        link.endRecord()
     }
 
     private func ready(_ process: ExecutorProcess) {
@@ -150,7 +146,7 @@ extension WorkerLoop {
         }
         executorStart.recordNanoseconds((now - process.startedAt).nanoseconds)
         packages.executorReady(process)
-        core.absorb(.executorReady(process.index), now: now, into: &actions)
+        absorb(.executorReady(process.index))
     }
 
     // MARK: Results
@@ -177,14 +173,13 @@ extension WorkerLoop {
             // The executor only says that the attempt was stopped.
             finishedCounter.increment()
             let detail = describe(.lost, .limitExceeded, head.attempt, process)
-            return writeOutcome(head.attempt, .lost, .limitExceeded, detail, parts: [])
+            return link.conclude(head.attempt, .lost, .limitExceeded, detail)
         case .forwardAs(let status, let reason):
             head.status = status
             head.reason = reason
         case .discard, .stale: return
         }
-        guard let link = connector?.link, let session = connector?.session else { return }
-        head.worker = session
+        head.worker = link.session
         finishedCounter.increment()
         if head.status == .value, mayBeStored, let value,
             storeResult(value, of: record, head, process, function: function)
@@ -192,6 +187,7 @@ extension WorkerLoop {
             return
         }
         let isHeld = head.status == .value && value.map { hold($0, of: record, head, process) } ?? false
+        let link = link.outgoing
         link.beginRecord(.workerFinished, flags: isHeld ? Record.valueIsHeld : 0)
         link.writer.outcomeHead(head)
         process.input.withBody(record) { body in
@@ -242,8 +238,8 @@ extension WorkerLoop {
         }
         process.closeDeadline = .distantFuture
         unwatchEnd(of: process)
-        if case .leaving = stage { return }
-        access.ended(process, tellingOver: connector?.link)
+        if isLeaving { return }
+        access.ended(process, tellingOver: link.outgoing)
         if !process.isRetired { executorsLostCounter.increment() }
         var told: Logger.Metadata = [
             "executor": "\(process.index.rawValue)", "pid": "\(process.processID)",
@@ -252,9 +248,9 @@ extension WorkerLoop {
         if let why = process.killed ?? process.failure { told["why"] = "\(why)" }
         logger.log(level: process.isRetired ? .info : .warning, "an executor ended", metadata: told)
         if process.activity == .initializer {
-            core.absorb(.initializerEnded(process.initializing, in: process.index), now: now, into: &actions)
+            absorb(.initializerEnded(process.initializing, in: process.index))
         }
-        core.absorb(.executorDied(process.index), now: now, into: &actions)
+        absorb(.executorDied(process.index))
         endOrphans()
         if process.fields.isEmpty, process.environment != .own {
             packages.executorFailedToStart(in: process.environment, startFailure(of: process), self)

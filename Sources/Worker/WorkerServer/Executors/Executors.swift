@@ -93,7 +93,7 @@ extension WorkerLoop {
             logger.error("an executor cannot be started", metadata: ["why": "\(error)"])
             processes[executor.int] = nil
             packages.executorFailedToStart(in: environment, "no executor can be started: \(error)", self)
-            core.absorb(.executorDied(executor), now: now, into: &actions)
+            absorb(.executorDied(executor))
             if case .warming = stage, core.failures(of: executor) >= Limits.executorStartFailuresMax {
                 failure = WorkerError("No executor can be started: \(error)")
             }
@@ -103,7 +103,7 @@ extension WorkerLoop {
     private func greet(_ process: ExecutorProcess) {
         let fields = [
             Field("wire", .unsigned(UInt64(ProtocolVersion.highest))),
-            Field("worker", .unsigned(connector?.session.rawValue ?? 0)),
+            Field("worker", .unsigned(link.session.rawValue)),
             Field("bridge", .string(configuration.bridge)),
             Field("metrics", .flag(true)),
             Field("memory_max", .unsigned(configuration.executorMemoryMax ?? 0)),
@@ -191,7 +191,7 @@ extension WorkerLoop {
     /// Stops reading from executors while the scheduler accepts no results. Executors block when their
     /// sockets are full.
     func pauseOrResume() {
-        let isBlocked = connector?.link.isBlocked ?? false
+        let isBlocked = link.outgoing.isBlocked
         guard isBlocked != isPaused else { return }
         isPaused = isBlocked
         for case let process? in processes { watch(process, writable: !process.output.isEmpty) }
@@ -200,15 +200,13 @@ extension WorkerLoop {
     // MARK: Periodic checks
 
     func runPeriodicChecks() {
-        giveUpWhenDue()
         restartWhenDue()
         killClosed()
         if now >= packages.wakeUp { packages.endUnused(self) }
         if now >= memoryAt { checkMemory() }
-        if now >= reportAt { report() }
+        if link.takeDueReport(now: now) { report() }
         if now >= selfWatch.output.dueAt {
-            let link = isWelcome && core.attemptCount > 0 ? connector?.link : nil
-            selfWatch.output.relay(processes, over: link, now: now)
+            selfWatch.output.relay(processes, over: core.attemptCount > 0 ? link : nil, now: now)
         }
     }
 
@@ -222,14 +220,13 @@ extension WorkerLoop {
             guard bytes > limit else { continue }
             process.kill(
                 because: "it used \(bytes >> 20) MiB of resident memory, its limit is \(limit >> 20) MiB")
-            core.absorb(.memoryExceeded(executor), now: now, into: &actions)
+            absorb(.memoryExceeded(executor))
         }
     }
 
     private func report() {
-        reportAt = now + Limits.workerReportInterval
         endOrphans()
-        guard let link = connector?.link, isWelcome, !link.isBlocked else { return }
+        guard link.takesReports else { return }
         let snapshot = core.snapshot()
         var resident: UInt64 = 0
         for case let process? in processes where process.status == nil { resident += process.residentBytes }
@@ -242,78 +239,9 @@ extension WorkerLoop {
         link.report(fields + selfWatch.fields(processes, now: now))
     }
 
-    /// Reports all running attempts after a reconnect, so that the scheduler knows what it still has here.
-    func reportRunning() {
-        guard let link = connector?.link else { return }
-        let running = core.snapshot().running.map(\.attempt) + core.runningGuests()
-        guard !running.isEmpty else { return }
-        link.beginRecord(.workerStarted)
-        link.writer.uint32(UInt32(running.count))
-        link.writer.uint32(0)
-        for attempt in running { link.writer.attempt(attempt) }
-        link.endRecord()
-    }
-
     // MARK: Joining
 
-    func joinWhenWarm() {
-        guard case .warming = stage, failure == nil, core.isWarm else { return }
-        stage = .serving
-        memoryAt = configuration.executorMemoryMax == nil ? .distantFuture : now
-        do {
-            let addresses = try Address.list(configuration.scheduler)
-            let keys = try configuration.keys.map { (path) throws(TransportError) in
-                try PeerKeys(reading: path)
-            }
-            var settings = ConnectorConfiguration(
-                addresses: addresses, keys: keys, role: .worker, fields: helloFields())
-            settings.list = configuration.schedulerList?.path
-            let connector = try Connector(
-                settings, session: SessionID(randomUInt64()), context: context, now: now)
-            try poller.watch(connector.pollDescriptor, token: Token.connector)
-            self.connector = connector
-        } catch {
-            failure = WorkerError("The worker cannot connect to \(configuration.scheduler): \(error)")
-        }
-    }
-
-    func helloFields() -> [Field] {
-        var fields = [
-            Field("slots", .unsigned(UInt64(configuration.slots))),
-            Field("host", .string(hostName())),
-            Field("pid", .unsigned(UInt64(processID()))),
-            Field("name", .string(configuration.name)),
-            Field("life", .unsigned(processToken)),
-            Field("transport", .string(String(configuration.scheduler.prefix { $0 != ":" }))),
-            Field("object_memory", .unsigned(UInt64(configuration.objects.memoryMax))),
-            Field("hosts", .flag(true)),
-            Field("commands", .flag(configuration.commands)),
-        ]
-        if let python = readyFields(.python) {
-            for (name, source) in [
-                ("python", "python"), ("cloudpickle", "cloudpickle"), ("python_executable", "executable"),
-            ] {
-                if let value = python[source]?.string { fields.append(Field(name, .string(value))) }
-            }
-        }
-        if let functions = readyFields(.swift)?["functions"]?.string {
-            fields.append(Field("swift", .string(functions)))
-        }
-        let labels = configuration.labels.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
-        if !labels.isEmpty { fields.append(Field("labels", .string(labels.joined(separator: "\n")))) }
-        for (name, amount) in configuration.resources.sorted(by: { $0.key < $1.key }) {
-            fields.append(Field("resource.\(name)", .unsigned(amount)))
-        }
-        let gpus = UInt64(configuration.devices.count)
-        if gpus > 0 {
-            fields.append(Field("resource.gpu", .unsigned(gpus * 1_000)))
-            fields.append(Field("gpus", .string(configuration.devices.joined(separator: "\n"))))
-        }
-        if let memory = configuration.executorMemoryMax { fields.append(Field("memory", .unsigned(memory))) }
-        return fields + parts.helloFields + access.helloFields
-    }
-
-    private func readyFields(_ kind: ExecutorKind) -> [Field]? {
+    func readyFields(_ kind: ExecutorKind) -> [Field]? {
         for case let process? in processes
         where core.kind(of: process.index) == kind && !process.fields.isEmpty {
             return process.fields

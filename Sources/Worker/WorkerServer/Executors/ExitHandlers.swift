@@ -13,7 +13,7 @@ extension WorkerLoop {
     /// and for a short program with an embedded cluster, that is all that they have.
     func runExitHandlers() {
         // A drain has done this, or somebody has run out of patience with it.
-        guard !isDraining, var ends = try? Poller() else { return }
+        guard !stage.isDraining, var ends = try? Poller() else { return }
         core.busyExecutors(into: &busy)
         let working = busy.filter { !core.hasIdleHost($0) }
         var count = 0

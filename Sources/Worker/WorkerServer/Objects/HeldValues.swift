@@ -93,7 +93,7 @@ extension WorkerLoop {
         _ value: ValuePlace, of record: ExecutorRecord, _ head: OutcomeHead, _ process: ExecutorProcess
     ) -> Bool {
         // The attempt may be disowned. The request to forget its value could then hit that of the next one.
-        if awaitsAdoption { return false }
+        if link.awaitsAdoption { return false }
         let bytes = value.byteCount(in: record)
         guard bytes >= Limits.heldValueBytesMin, heldValues.hasRoom(forMade: bytes) else { return false }
         heldValues.keep(
@@ -154,7 +154,7 @@ extension WorkerLoop {
                 guard payload.form == .reference else { continue }
                 var inline = ByteReader(bytes, at: payload.inlineStart)
                 let reference = try ObjectReference(decoding: &inline)
-                guard reference.owner == connector?.session, let value = heldValues.use(reference.task),
+                guard reference.owner == link.session, let value = heldValues.use(reference.task),
                     reference.size == UInt64(value.byteCount), value.codec == payload.codec
                 else { return nil }
                 values.append(value)

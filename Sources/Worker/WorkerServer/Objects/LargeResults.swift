@@ -37,10 +37,10 @@ extension WorkerLoop {
         function: FunctionRow
     ) -> Bool {
         let bytes = place.byteCount(in: record)
-        let isObject = storesValues && bytes > configuration.objects.objectBytesMin
+        let isObject = link.takesObjects && bytes > configuration.objects.objectBytesMin
         resultSizes.learn(
             isObject ? bytes : 0, of: function, objectBytesMin: configuration.objects.objectBytesMin)
-        guard isObject, let link = connector?.link else { return false }
+        guard isObject else { return false }
         guard bytes <= configuration.objects.memoryMax else {
             let detail =
                 "Its result has \(sizeText(bytes)), more than the object store of worker "
@@ -48,13 +48,14 @@ extension WorkerLoop {
                 + "--object-memory, or return less."
             // With the size, the scheduler can find a worker that has room for it.
             let summary = OutcomeHead.summary(resultBytes: bytes)
-            writeOutcome(
+            link.conclude(
                 head.attempt, .exception, .limitExceeded, detail, parts: [(.exceptionSummary, summary)])
             return true
         }
         lastObjectNumber = lastObjectNumber == .max ? 1 : lastObjectNumber + 1
         let id = ObjectID(task: head.attempt.task, number: lastObjectNumber)
         let reference = store.add(place.value(in: record, of: process), as: id, now: now)
+        let link = link.outgoing
         link.beginRecord(.workerFinished)
         link.writer.outcomeHead(head)
         process.input.withBody(record) { body in
@@ -76,7 +77,7 @@ extension WorkerLoop {
         guard core.attemptCount * resultBytes > store.freeBytes else { return }
         for payload in payloads where payload.function == function && payload.resultBytes < resultBytes / 2 {
             guard payload.frame != nil, let handle = payload.handle else { continue }
-            core.absorb(.retractRequested(handle), now: now, into: &actions)
+            absorb(.retractRequested(handle))
         }
     }
 

@@ -26,8 +26,8 @@ extension WorkerLoop {
             return false
         }
         // An actor that cannot be moved goes on during a drain.
-        guard !isDraining || order.host != nil, waiting.isEmpty || waitingClaims[order.id] == nil else {
-            writeAttempt(.returned, order.id)
+        guard !stage.isDraining || order.host != nil, waiting.isEmpty || waitingClaims[order.id] == nil else {
+            link.giveBack(order.id)
             return true
         }
         let objects = needsObjects ? try Self.objects(in: payload.record, of: frame) : []
@@ -70,7 +70,7 @@ extension WorkerLoop {
         while let output = store.nextOutput() {
             switch output {
             case .message(let message, let attachments):
-                if storesValues { connector?.link.write(message, attachments) }
+                if link.takesObjects { link.outgoing.write(message, attachments) }
             case .warning(let text): logger.warning("\(text)")
             case .ready(let claim): if !heldBackGuests.noteReady(claim) { admitWaiting(claim) }
             case .failed(let claim, let failure): failWaiting(claim, failure)
@@ -93,9 +93,9 @@ extension WorkerLoop {
     private func failWaiting(_ claim: ClaimID, _ failure: ClaimFailure) {
         guard let id = dropWaiting(claim) else { return }
         switch failure {
-        case .unavailable: writeAttempt(.returned, id)
+        case .unavailable: link.giveBack(id)
         // The scheduler knows of a worker with a larger store, or it would have refused the task.
-        case .noRoom, .tooLarge: writeAttempt(.returned, id, flags: Record.lacksRoom)
+        case .noRoom, .tooLarge: link.giveBack(id, flags: Record.lacksRoom)
         case .noMemory(let bytes): writeShortOfMemory(id, bytes: bytes)
         }
     }

@@ -132,10 +132,10 @@ final class PackageEnvironments {
         switch environment.state {
         case .ready: return false
         case .failed(let words, let until) where loop.now < until:
-            loop.writeOutcome(order.id, .lost, .initializerFailed, words, parts: [])
+            loop.link.conclude(order.id, .lost, .initializerFailed, words)
         case .unbuilt, .building, .failed:
-            guard !loop.isDraining else {
-                loop.writeAttempt(.returned, order.id)
+            guard !loop.stage.isDraining else {
+                loop.link.giveBack(order.id)
                 return true
             }
             loop.definitions.retain(payload.function)
@@ -175,7 +175,7 @@ final class PackageEnvironments {
                     loop.admit(order, payload)
                 }
             } catch {
-                loop.writeOutcome(order.id, .lost, .malformed, "\(error)", parts: [])
+                loop.link.conclude(order.id, .lost, .malformed, "\(error)")
             }
             loop.definitions.release(payload.function)
         }
@@ -255,12 +255,12 @@ final class PackageEnvironments {
     }
 
     private func tell(_ sessions: some Sequence<SessionID>, _ line: String, _ loop: WorkerLoop) {
-        guard isWatched, loop.isWelcome, let link = loop.connector?.link, !link.isBlocked else { return }
+        guard isWatched, loop.link.takesReports else { return }
         for session in sessions {
             var writer = ByteWriter()
             writer.uint64(session.rawValue)
             writer.text(line)
-            link.write(ServiceMessage(service: Self.service, writer.bytes))
+            loop.link.outgoing.write(ServiceMessage(service: Self.service, writer.bytes))
         }
     }
 

@@ -1,7 +1,6 @@
 // Sends what running attempts write to the scheduler. The worker reads it from the executors' memory files,
 // so this works whatever a task is doing. An attempt that it has not seen twice costs nothing.
 
-import SessionTransport
 import TaskModel
 import Wire
 
@@ -35,10 +34,10 @@ struct OutputRelay {
     /// A new scheduler knows nothing of what was sent.
     mutating func startOver() { progress = [:] }
 
-    /// - Parameter link: nil if nothing can be sent now.
-    mutating func relay(_ processes: [ExecutorProcess?], over link: OutgoingLink?, now: Instant) {
+    /// - Parameter link: nil if nothing runs.
+    mutating func relay(_ processes: [ExecutorProcess?], over link: SchedulerLink?, now: Instant) {
         dueAt = now + Limits.outputRelayInterval
-        guard let link, !link.isBlocked else { return }
+        guard let link, link.takesReports else { return }
         var budget = Limits.relayedBytesMax
         for _ in processes.indices where budget > 0 {
             next = (next + 1) % processes.count
@@ -55,7 +54,7 @@ struct OutputRelay {
 
     /// The executor is dead. The outcome will have the end of the output, but not its position.
     mutating func finish(
-        _ attempt: AttemptID, of process: ExecutorProcess, at place: Int, over link: OutgoingLink
+        _ attempt: AttemptID, of process: ExecutorProcess, at place: Int, over link: SchedulerLink
     ) {
         guard let known = progress[place], known.attempt == attempt, !known.sent.isEmpty,
             let mark = process.outputMark, mark.attempt == attempt
@@ -65,7 +64,7 @@ struct OutputRelay {
 
     /// Returns the number of bytes.
     private mutating func send(
-        _ mark: OutputMark, of process: ExecutorProcess, at place: Int, over link: OutgoingLink, isLast: Bool
+        _ mark: OutputMark, of process: ExecutorProcess, at place: Int, over link: SchedulerLink, isLast: Bool
     ) -> Int {
         var (sent, count) = (progress[place]?.sent ?? [:], 0)
         for kind in [OutcomePart.standardOutput, .standardError] {
@@ -83,15 +82,5 @@ struct OutputRelay {
         }
         progress[place] = Progress(attempt: mark.attempt, sent: sent)
         return count
-    }
-}
-
-extension OutgoingLink {
-    func report(_ fields: [Field]) {
-        beginRecord(.report)
-        writer.uint32(UInt32(fields.count))
-        writer.uint32(0)
-        writer.fields(fields)
-        endRecord()
     }
 }

@@ -1,0 +1,199 @@
+package import SessionTransport
+package import TaskModel
+package import Wire
+
+/// Where a worker stands with its scheduler, and the records that it writes to it. Its owner does the IO.
+package final class SchedulerLink {
+    private enum Contact {
+        /// Attempts go on without a scheduler for so long. Nobody needs them afterwards.
+        case awaited(giveUpAt: Instant)
+        case welcome
+        case ended(restartAt: Instant)
+    }
+
+    private enum Adoption {
+        /// The scheduler of the last welcome knows all attempts that are here, but has refused these.
+        case settled(disowned: Set<AttemptID>)
+        /// The scheduler has not yet said what it adopts. That of this epoch was the last to know all.
+        case awaited(knownIn: Epoch)
+    }
+
+    package private(set) var outgoing = OutgoingLink()
+    package private(set) var session = SessionID(0)
+    /// Whether the scheduler has said that it sends no more attempts in this session.
+    package private(set) var isDrainConfirmed = false
+    /// Whether the scheduler takes references to objects.
+    private(set) var takesObjects = false
+    private(set) var reportAt = Instant.distantFuture
+    private var contact = Contact.awaited(giveUpAt: .distantFuture)
+    private var adoption = Adoption.settled(disowned: [])
+    private var epoch = Epoch(0)
+    private var trouble: (last: String?, quietUntil: Instant) = (nil, .origin)
+
+    package init() {}
+
+    package var isWelcome: Bool { if case .welcome = contact { true } else { false } }
+    package var awaitsAdoption: Bool { if case .awaited = adoption { true } else { false } }
+    /// Whether the cluster is durable, so that the work of a session is worth keeping after its end.
+    package var keepsWork: Bool { outgoing.retainsFrames }
+    /// Reports are left out otherwise, so that they cannot pile up.
+    var takesReports: Bool { isWelcome && !outgoing.isBlocked }
+
+    package var wakeUp: Instant {
+        switch contact {
+        case .awaited(let due), .ended(let due): due
+        case .welcome: .distantFuture
+        }
+    }
+
+    package func isGivingUpDue(now: Instant) -> Bool {
+        if case .awaited(let due) = contact { now >= due } else { false }
+    }
+
+    package func isRestartDue(now: Instant) -> Bool {
+        if case .ended(let due) = contact { now >= due } else { false }
+    }
+
+    // MARK: Sessions
+
+    package func begin(_ session: SessionID, over outgoing: OutgoingLink) {
+        (self.session, self.outgoing, isDrainConfirmed, reportAt) = (session, outgoing, false, .distantFuture)
+        if case .ended = contact { contact = .awaited(giveUpAt: .distantFuture) }
+    }
+
+    package func welcomed(_ welcome: Welcome, now: Instant) {
+        (contact, epoch, reportAt) = (.welcome, welcome.epoch, now)
+        takesObjects = welcome.fields["objects"]?.flag == true
+        outgoing.retainsFrames = welcome.fields["durability"] != nil
+        // This scheduler has given up the old session, and so no longer vouches for its attempts.
+        if case .awaited(knownIn: epoch) = adoption { adoption = .awaited(knownIn: Epoch(0)) }
+    }
+
+    package func interrupted(giveUpAt: Instant) { contact = .awaited(giveUpAt: min(wakeUp, giveUpAt)) }
+
+    package func confirmDrain() { isDrainConfirmed = true }
+
+    /// Ends the session, and keeps nothing for the next one.
+    package func giveUp(restartAt: Instant) {
+        (contact, adoption) = (.ended(restartAt: restartAt), .settled(disowned: []))
+        (isDrainConfirmed, takesObjects, reportAt) = (false, false, .distantFuture)
+        outgoing.retainsFrames = false
+        _ = outgoing.takeUnrecorded()
+    }
+
+    /// Why there is no connection (a wrong key, no scheduler), if that is worth a line in the log.
+    func news(in reason: String?, now: Instant) -> String? {
+        guard reason != trouble.last else { return nil }
+        // The search for a leader changes the reason many times a second.
+        if keepsWork, reason != nil, now < trouble.quietUntil { return nil }
+        trouble = (reason, reason == nil ? trouble.quietUntil : now + Limits.admissionLogInterval)
+        return reason
+    }
+
+    // MARK: "Returning workers" in docs/internals/wire-protocol.md
+
+    /// Repeats the outcomes that the last scheduler may not have stored. The store announces its copies next.
+    package func beginReturn(repeating frames: [ReceivedFrame]) {
+        var disowned: Set<AttemptID> = []
+        if case .settled(let refused) = adoption {
+            (disowned, adoption) = (refused, .awaited(knownIn: epoch))
+        }
+        do {
+            for frame in frames { try repeatOutcomes(of: frame, except: disowned) }
+        } catch {
+            preconditionFailure("a frame that was written here cannot be read: \(error)")
+        }
+    }
+
+    private func repeatOutcomes(of frame: ReceivedFrame, except disowned: Set<AttemptID>) throws(WireError) {
+        for record in try frame.records() where record.type == .workerFinished {
+            let attempt = try frame.readBody(of: record) { (body, _) throws(WireError) in
+                try OutcomeHead(decoding: &body).attempt
+            }
+            if disowned.contains(attempt) { continue }
+            // Without its flag, because the values that were held are gone.
+            outgoing.beginRecord(.workerFinished)
+            frame.withBytes(of: 0) { outgoing.writer.raw($0.extracting(record.body)) }
+            for index in 0..<record.attachments {
+                outgoing.attach(part: 1 + record.firstAttachment + index, of: frame)
+            }
+            outgoing.endRecord()
+        }
+    }
+
+    package func endReturn(holding held: [HeldWork.Attempt], unstarted: [AttemptID], sessions: [SessionID]) {
+        guard case .awaited(let knownIn) = adoption else { preconditionFailure("no return has begun") }
+        // If the unstarted ones were left out, those that must not start twice would end as lost.
+        let attempts = held + unstarted.map { HeldWork.Attempt($0, devices: 0) }
+        outgoing.beginRecord(.holding)
+        HeldWork(epoch: knownIn, attempts: attempts, sessions: sessions).encode(into: &outgoing.writer)
+        outgoing.endRecord()
+        for attempt in unstarted { giveBack(attempt) }
+    }
+
+    package func adopted(except disowned: [AttemptID]) { adoption = .settled(disowned: Set(disowned)) }
+
+    // MARK: Records
+
+    package func giveBack(_ attempt: AttemptID, flags: UInt8 = 0) {
+        write(.returned, CollectionOfOne(attempt), flags: flags)
+    }
+
+    package func reportStarted(_ attempts: some Collection<AttemptID>) {
+        if !attempts.isEmpty { write(.workerStarted, attempts, flags: 0) }
+    }
+
+    private func write(_ type: RecordType, _ attempts: some Collection<AttemptID>, flags: UInt8) {
+        outgoing.beginRecord(type, flags: flags)
+        outgoing.writer.uint32(UInt32(attempts.count))
+        outgoing.writer.uint32(0)
+        for attempt in attempts { outgoing.writer.attempt(attempt) }
+        outgoing.endRecord()
+    }
+
+    /// Writes an outcome that no executor has made.
+    package func conclude(
+        _ attempt: AttemptID, _ status: OutcomeStatus, _ reason: OutcomeReason, _ detail: String,
+        parts: [(kind: OutcomePart, bytes: [UInt8])] = []
+    ) {
+        outgoing.beginRecord(.workerFinished)
+        outgoing.writer.outcomeHead(
+            OutcomeHead(
+                attempt: attempt, status: status, reason: reason, parts: parts.count, worker: session,
+                detailCount: detail.utf8.count))
+        outgoing.writer.text(detail)
+        for part in parts {
+            outgoing.writer.outcomePartHead(part.kind)
+            outgoing.writer.inlinePayload(part.kind == .exceptionSummary ? .neutral : .raw, part.bytes)
+        }
+        outgoing.endRecord()
+    }
+
+    package func report(_ fields: [Field]) {
+        outgoing.beginRecord(.report)
+        outgoing.writer.uint32(UInt32(fields.count))
+        outgoing.writer.uint32(0)
+        outgoing.writer.fields(fields)
+        outgoing.endRecord()
+    }
+
+    func reportSoon(now: Instant) { if isWelcome { reportAt = now } }
+
+    func takeDueReport(now: Instant) -> Bool {
+        guard now >= reportAt else { return false }
+        reportAt = now + Limits.workerReportInterval
+        return true
+    }
+}
+
+extension ReceivedFrame {
+    /// The positions of the reader are those in the bytes of the whole frame.
+    func readBody<Result>(
+        of record: Record, _ read: (inout ByteReader, RawSpan) throws(WireError) -> Result
+    ) throws(WireError) -> Result {
+        try withBytes(of: 0) { (bytes) throws(WireError) in
+            var body = ByteReader(body: record, of: bytes)
+            return try read(&body, bytes)
+        }
+    }
+}
