@@ -1,6 +1,5 @@
 import Logging
 import Metrics
-import ObjectStore
 import Posix
 import SessionTransport
 import TaskModel
@@ -33,9 +32,9 @@ extension WorkerLoop {
             absorb(.probed(handle, executor, process.activity))
         case .kill(let executor, let cause): kill(executor, cause)
         case .reportReturned(let handle):
-            link.giveBack(attempt(handle))
+            link.giveBack(values[handle].id)
             release(handle)
-        case .reportStarted(let handle): link.reportStarted(CollectionOfOne(attempt(handle)))
+        case .reportStarted(let handle): link.reportStarted(CollectionOfOne(values[handle].id))
         case .conclude(let handle, let status, let reason, let executor):
             conclude(handle, status, reason, executor)
             release(handle)
@@ -44,32 +43,17 @@ extension WorkerLoop {
         }
     }
 
-    /// Reads the attempt's id from its record, which is kept until `release`, even if the core has dropped
-    /// the attempt.
-    private func attempt(_ handle: AttemptHandle) -> AttemptID {
-        let payload = payloads[Int(handle.index)]
-        guard let frame = payload.frame else { preconditionFailure("the attempt was released before") }
-        return frame.withBytes(of: 0) { bytes in
-            var reader = ByteReader(bytes.extracting(payload.record.body))
-            guard let assignment = try? Assignment(decoding: &reader, flags: payload.record.flags) else {
-                preconditionFailure("the record was decoded when it was admitted")
-            }
-            return assignment.attempt
-        }
-    }
-
-    func release(_ handle: AttemptHandle) {
-        let (claim, function) = payloads[Int(handle.index)].release()
-        if let claim { store.release(claim, now: now) }
-        definitions.release(function)
+    @discardableResult func release(_ handle: AttemptHandle) -> AttemptPayload {
+        let payload = values.release(handle, now: now)
+        definitions.release(payload.function)
+        return payload
     }
 
     // MARK: To executors
 
     private func send(_ handle: AttemptHandle, to executor: ExecutorIndex, _ devices: UInt64) {
         guard let process = processes[executor.int], !process.isClosed else { return }
-        let payload = payloads[Int(handle.index)]
-        guard let frame = payload.frame else { preconditionFailure("the attempt was released before") }
+        let payload = values[handle].payload
         if devices != 0 { sendDevices(devices, to: process) }
         definitions.needs(of: payload.function, at: executor, into: &needs)
         for need in needs {
@@ -85,14 +69,7 @@ extension WorkerLoop {
             keptDefinitions.write(need, to: &process.output)
         }
         needs.removeAll(keepingCapacity: true)
-        guard payload.values.isEmpty, payload.objects.isEmpty else {
-            process.output.write(payload.record, of: frame, held: payload.values, objects: payload.objects)
-            return
-        }
-        frame.withBytes(of: 0) { process.output.tail.raw($0.extracting(payload.record.whole)) }
-        for attachment in 0..<payload.record.attachments {
-            process.output.attach(frame.share(part: 1 + payload.record.firstAttachment + attachment))
-        }
+        payload.write(to: &process.output)
     }
 
     /// Sent before each attempt with devices, because a task may have changed its environment.
@@ -142,7 +119,7 @@ extension WorkerLoop {
     private func conclude(
         _ handle: AttemptHandle, _ status: OutcomeStatus, _ reason: OutcomeReason, _ executor: ExecutorIndex?
     ) {
-        let attempt = attempt(handle)
+        let attempt = values[handle].id
         let process = executor.flatMap { processes[$0.int] }
         var parts: [(kind: OutcomePart, bytes: [UInt8])] = []
         if let process, reason != .unservable {

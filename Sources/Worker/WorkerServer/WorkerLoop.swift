@@ -1,6 +1,5 @@
 import Logging
 import Metrics
-import ObjectCore
 import ObjectStore
 import Posix
 import SessionTransport
@@ -17,28 +16,6 @@ enum WorkerCommand: Sendable {
     case stop
     /// Pass a message of a part on to its service, if there is a scheduler.
     case send(ServiceMessage)
-}
-
-/// The payload of an attempt. It is stored under the same index as the attempt in the core.
-struct AttemptPayload {
-    var frame: ReceivedFrame?
-    var record: Record
-    var function: FunctionRow
-    /// The held values and the objects that it refers to, each in order.
-    var values: [StoredValue] = []
-    var objects: [StoredValue] = []
-    /// Its room in the store, of which so much is for its result.
-    var claim: ClaimID?
-    var resultBytes = 0
-    var handle: AttemptHandle?
-
-    /// Drops the bytes, and returns what else has to be released.
-    mutating func release() -> (claim: ClaimID?, function: FunctionRow) {
-        frame = nil
-        if !values.isEmpty { values = [] }
-        if !objects.isEmpty { objects = [] }
-        return (claim.take(), function)
-    }
 }
 
 /// The single thread of a worker. In each turn it polls the scheduler's connection, the sockets and
@@ -86,19 +63,11 @@ final class WorkerLoop {
     var commandLines: [ExecutorKind: ExecutorCommandLine] = [:]
     var processes: [ExecutorProcess?]
     var generations: UInt32 = 0
-    var payloads: [AttemptPayload] = []
     var definitions: Definitions
     var keptDefinitions = KeptDefinitions()
     var needs: [Definitions.Need] = []
     var removals: [Definitions.Removal] = []
-    var heldValues = HeldValues()
-    let store: LocalStore
-    /// Begins at random, so that two workers that run the same task name their results differently.
-    var lastObjectNumber = UInt32(truncatingIfNeeded: randomUInt64())
-    var waiting: [ClaimID: WaitingAttempt] = [:]
-    var waitingClaims: [AttemptID: ClaimID] = [:]
-    var heldBackGuests = HeldBackGuests()
-    var resultSizes = ResultSizes()
+    let values: AttemptValues
     var actions: [Action] = []
     var commands: [WorkerCommand] = []
     var stage = Stage.warming
@@ -144,7 +113,10 @@ final class WorkerLoop {
         processes = Array(repeating: nil, count: core.executorCount)
         definitions = Definitions(executors: core.executorCount)
         do {
-            store = try LocalStore(configuration.objects, cachesCopies: true)
+            let store = try LocalStore(configuration.objects, cachesCopies: true)
+            values = AttemptValues(
+                store, link: link, worker: configuration.name,
+                lastObjectNumber: UInt32(truncatingIfNeeded: randomUInt64()))
             poller = try Poller()
             try poller.watch(store.pollDescriptor, token: Token.store)
             try poller.watch(mailbox.pollDescriptor, token: Token.mailbox)
@@ -153,12 +125,13 @@ final class WorkerLoop {
         }
     }
 
+    var store: LocalStore { values.store }
+
     /// Runs until the worker has left.
     func run() throws(WorkerError) {
         defer { endProcesses() }
         adoptOrphans()
-        try listenForTransfers()
-        for part in configuration.parts { try part.openPorts(host: parts.host) }
+        try parts.openPorts(of: store, configuration.transfers, scheduler: configuration.scheduler, logger)
         try prepareExecutors()
         absorb(.workerStarted)
         runActions()

@@ -1,3 +1,6 @@
+import Logging
+import ObjectStore
+import Posix
 import SessionTransport
 import Wire
 
@@ -34,8 +37,8 @@ extension WorkerPart {
 
 /// The parts of one worker.
 final class RunningParts {
-    var host: String?
-    var objectAddress: String?
+    private var host: String?
+    private(set) var objectAddress: String?
     let checks = Checks()
     private let parts: [any WorkerPart]
     private let mailbox: Mailbox<WorkerCommand>
@@ -117,5 +120,48 @@ final class RunningParts {
 
     func stop() {
         for part in started { part.stop() }
+    }
+
+    /// Opens the ports at which other workers fetch objects. By default, only a worker that reaches its
+    /// scheduler over tcp has them, on the same interface.
+    func openPorts(of store: LocalStore, _ transfers: TransferAddress, scheduler: String, _ logger: Logger)
+        throws(WorkerError)
+    {
+        try listen(store, transfers, scheduler: scheduler, logger)
+        if let address = store.sealedAddress {
+            logger.info("serving chunks", metadata: ["address": "\(address)"])
+        } else if store.lacksNamedSealedPort {
+            logger.warning("the worker opens no --chunk-port without --transfer-listen tcp://HOST:PORT")
+        }
+        for part in parts { try part.openPorts(host: host) }
+    }
+
+    private func listen(
+        _ store: LocalStore, _ transfers: TransferAddress, scheduler: String, _ logger: Logger
+    ) throws(WorkerError) {
+        switch transfers {
+        case .relayed: return
+        case .at(let host, let port):
+            do throws(TransportError) {
+                (self.host, objectAddress) = (host, try store.listen(host: host, port: port))
+            } catch {
+                throw WorkerError("The worker cannot serve objects at --transfer-listen: \(error)")
+            }
+        case .automatic:
+            guard case .tcp(let scheduler, _) = try? Address.list(scheduler)[0] else { return }
+            guard let own = Machine.address(towards: scheduler.filter { $0 != "[" && $0 != "]" }),
+                let address = try? store.listen(host: own.contains(":") ? "[\(own)]" : own, port: 0)
+            else {
+                return logger.warning(
+                    "no address for other workers was found, so objects are relayed; give --transfer-listen")
+            }
+            (host, objectAddress) = (own.contains(":") ? "[\(own)]" : own, address)
+        }
+        logger.info("serving objects", metadata: ["address": "\(objectAddress ?? "")"])
+        do throws(TransportError) {
+            if let host { try store.listenForSealedReads(host: host) }
+        } catch {
+            throw WorkerError("The worker \(error)")
+        }
     }
 }

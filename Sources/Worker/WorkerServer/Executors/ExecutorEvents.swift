@@ -1,5 +1,6 @@
 import Logging
 import Metrics
+import ObjectStore
 import Posix
 import SessionTransport
 import TaskModel
@@ -130,7 +131,7 @@ extension WorkerLoop {
         let load = core.snapshot()
         link.report([
             Field("metrics", .bytes(metrics)), Field("running", .unsigned(UInt64(load.running.count))),
-            Field("queued", .unsigned(UInt64(load.queued + load.waitingInPipelines + waiting.count))),
+            Field("queued", .unsigned(UInt64(load.queued + load.waitingInPipelines + values.waitingCount))),
         ])
     }
 
@@ -152,9 +153,10 @@ extension WorkerLoop {
     // MARK: Results
 
     private func finished(_ record: ExecutorRecord, of process: ExecutorProcess) throws(WireError) {
-        var (head, value) = try process.input.withBody(record) { (body) throws(WireError) in
-            try checkedHead(body, attachments: record.attachments.count)
+        var outcome = try process.input.withBody(record) { (body) throws(WireError) in
+            try ExecutorOutcome(body, attachments: record.attachments)
         }
+        let head = outcome.head
         let ran: Interval? =
             switch head.status {
             case .value, .exception: .microseconds(Int64(head.ranMicroseconds))
@@ -164,9 +166,7 @@ extension WorkerLoop {
             let (verdict, handle) = core.finish(
                 head.attempt, status: head.status, ran: ran, by: process.index, now: now, into: &actions)
         else { return }
-        let function = payloads[Int(handle.index)].function
-        let mayBeStored = payloads[Int(handle.index)].record.flags & Record.needsWholeValue == 0
-        release(handle)
+        let payload = release(handle)
         switch verdict {
         case .forward: break
         case .forwardAs(.lost, .limitExceeded):
@@ -174,48 +174,19 @@ extension WorkerLoop {
             finishedCounter.increment()
             let detail = describe(.lost, .limitExceeded, head.attempt, process)
             return link.conclude(head.attempt, .lost, .limitExceeded, detail)
-        case .forwardAs(let status, let reason):
-            head.status = status
-            head.reason = reason
+        case .forwardAs(let status, let reason): (outcome.head.status, outcome.head.reason) = (status, reason)
         case .discard, .stale: return
         }
-        head.worker = link.session
+        outcome.head.worker = link.session
         finishedCounter.increment()
-        if head.status == .value, mayBeStored, let value,
-            storeResult(value, of: record, head, process, function: function)
-        {
-            return
+        let object = process.input.withBody(record) {
+            values.report(outcome, body: $0, of: payload, now: now)
         }
-        let isHeld = head.status == .value && value.map { hold($0, of: record, head, process) } ?? false
-        let link = link.outgoing
-        link.beginRecord(.workerFinished, flags: isHeld ? Record.valueIsHeld : 0)
-        link.writer.outcomeHead(head)
-        process.input.withBody(record) { body in
-            link.writer.raw(body.extracting(OutcomeHead.bytes..<body.byteCount))
+        guard let object, core.attemptCount * object.bytes > store.freeBytes else { return }
+        // Their results would not fit. When they come back, they wait for room.
+        for handle in values.attempts(underestimating: object.bytes, of: payload.function) {
+            absorb(.retractRequested(handle))
         }
-        for attachment in record.attachments { link.attach(attachment) }
-        link.endRecord()
-    }
-
-    /// Checks the whole outcome, because the code of a task could have written it. Otherwise the scheduler
-    /// would blame this worker for an invalid one.
-    private func checkedHead(
-        _ body: RawSpan, attachments: Int
-    ) throws(WireError) -> (OutcomeHead, value: ValuePlace?) {
-        var reader = ByteReader(body)
-        let head = try OutcomeHead(decoding: &reader)
-        var owned = 0
-        var value: ValuePlace?
-        for _ in 0..<head.parts {
-            let part = try reader.outcomePart()
-            guard !part.payload.form.isReference else { throw WireError("an outcome with a reference") }
-            if part.kind == .value { value = ValuePlace(payload: part.payload, firstAttachment: owned) }
-            owned += part.payload.attachments
-        }
-        guard owned == attachments, reader.remaining == 0 else {
-            throw WireError("an outcome with \(attachments) attachments, of which its parts name \(owned)")
-        }
-        return (head, value)
     }
 
     // MARK: End of executors

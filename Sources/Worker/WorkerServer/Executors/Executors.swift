@@ -232,7 +232,9 @@ extension WorkerLoop {
         for case let process? in processes where process.status == nil { resident += process.residentBytes }
         let fields = [
             Field("running", .unsigned(UInt64(snapshot.running.count))),
-            Field("queued", .unsigned(UInt64(snapshot.queued + snapshot.waitingInPipelines + waiting.count))),
+            Field(
+                "queued",
+                .unsigned(UInt64(snapshot.queued + snapshot.waitingInPipelines + values.waitingCount))),
             Field("rss", .unsigned(resident)),
             Field("draining", .flag(snapshot.isDraining)),
         ]

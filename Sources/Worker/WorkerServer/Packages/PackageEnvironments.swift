@@ -36,7 +36,7 @@ final class PackageEnvironments {
         var keeper: EnvironmentKeeper?
         var folder = ""
         var sessions: [SessionRow: SessionID] = [:]
-        var held: [(order: AttemptOrder, payload: AttemptPayload)] = []
+        var held: [AssignedAttempt] = []
         /// What is not used of a project. Each session is told.
         var notes: [String] = []
         var errors: [String] = []
@@ -123,12 +123,13 @@ final class PackageEnvironments {
     // MARK: Attempts
 
     /// Gives the attempt its environment. Returns true if it was kept for later, or has been answered.
-    func holds(_ order: inout AttemptOrder, _ payload: AttemptPayload, _ loop: WorkerLoop) -> Bool {
+    func holds(_ attempt: inout AssignedAttempt, _ loop: WorkerLoop) -> Bool {
+        let order = attempt.order
         // A guest runs in the environment of its host.
         guard order.kind == .python, order.host == nil else { return false }
         let row = loop.definitions.session(order.id.task.session)
         guard let environment = all.first(where: { $0.sessions[row] != nil }) else { return false }
-        order.environment = environment.id
+        attempt.order.environment = environment.id
         switch environment.state {
         case .ready: return false
         case .failed(let words, let until) where loop.now < until:
@@ -138,8 +139,8 @@ final class PackageEnvironments {
                 loop.link.giveBack(order.id)
                 return true
             }
-            loop.definitions.retain(payload.function)
-            environment.held.append((order, payload))
+            loop.definitions.retain(order.function)
+            environment.held.append(attempt)
             if environment.keeper == nil { build(environment, loop) }
         }
         return true
@@ -153,13 +154,10 @@ final class PackageEnvironments {
     }
 
     /// Drops the chosen ones of the attempts that wait here, and returns them.
-    func drop(_ loop: WorkerLoop, where isChosen: (AttemptID) -> Bool) -> [AttemptID] {
-        var dropped: [AttemptID] = []
+    func drop(where isChosen: (AttemptID) -> Bool) -> [AssignedAttempt] {
+        var dropped: [AssignedAttempt] = []
         for environment in all {
-            for (order, payload) in environment.held where isChosen(order.id) {
-                loop.definitions.release(payload.function)
-                dropped.append(order.id)
-            }
+            dropped += environment.held.filter { isChosen($0.order.id) }
             environment.held.removeAll { isChosen($0.order.id) }
         }
         return dropped
@@ -168,16 +166,11 @@ final class PackageEnvironments {
     private func settle(_ environment: Environment, as state: State, _ loop: WorkerLoop) {
         let held = environment.held
         (environment.state, environment.held) = (state, [])
-        for (order, payload) in held {
-            var order = order
-            do throws(WireError) {
-                if !holds(&order, payload, loop), try !loop.waitForStore(order, payload) {
-                    loop.admit(order, payload)
-                }
-            } catch {
-                loop.link.conclude(order.id, .lost, .malformed, "\(error)")
+        for attempt in held {
+            do { try loop.clear(attempt) } catch {
+                loop.link.conclude(attempt.order.id, .lost, .malformed, "\(error)")
             }
-            loop.definitions.release(payload.function)
+            loop.definitions.release(attempt.order.function)
         }
     }
 

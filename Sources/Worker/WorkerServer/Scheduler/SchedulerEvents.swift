@@ -8,7 +8,6 @@ import WorkerCore
 
 /// Handles the records of the scheduler.
 extension WorkerLoop {
-
     func absorb(_ frame: ReceivedFrame) {
         var position = FrameHeader.bytes
         var attachmentsBefore = 0
@@ -35,22 +34,16 @@ extension WorkerLoop {
         case .assign: try assign(record, of: frame)
         case .function: try define(record, of: frame)
         case .workerSetup: try addSetup(record, of: frame)
-        case .retract:
+        case .retract, .stop:
             for attempt in try attempts(record, of: frame) {
                 if dropWaiting(attempt) { link.giveBack(attempt) }
                 guard let handle = core.find(attempt) else { continue }
-                absorb(.retractRequested(handle))
-            }
-        case .stop:
-            for attempt in try attempts(record, of: frame) {
-                if dropWaiting(attempt) { link.giveBack(attempt) }
-                guard let handle = core.find(attempt) else { continue }
-                absorb(.cancelRequested(handle))
+                absorb(type == .stop ? .cancelRequested(handle) : .retractRequested(handle))
             }
         case .freeSlot:
             for attempt in try attempts(record, of: frame) {
                 guard let handle = core.find(attempt) else { continue }
-                releaseClaim(of: handle)
+                values.releaseClaim(of: handle, now: now)
                 absorb(.attemptBlocked(handle))
             }
         case .forgetSession:
@@ -59,7 +52,7 @@ extension WorkerLoop {
             dropAllWaiting(of: session)
             definitions.forget(session)
             keptDefinitions.clearFailure(session)
-            heldValues.forget(session)
+            values.forget(session)
         case .disown:
             let attempts = try attempts(record, of: frame)
             link.adopted(except: attempts)
@@ -69,18 +62,13 @@ extension WorkerLoop {
         case .recorded:
             let (frameNumber, _) = try read(record, of: frame)
             link.outgoing.noteRecorded(through: frameNumber)
-        case .value: try hold(record, of: frame)
+        case .value: try values.hold(record, of: frame)
         case .serviceMessage: try takeServiceMessage(record, of: frame)
         case .store:
             let (message, attachments) = try frame.storeMessage(record)
             frame.dropAttachments(of: record)
             store.take(message, attachments, now: now)
-        case .forgetValues:
-            let tasks = try frame.withBytes(of: 0) { (bytes) throws(WireError) in
-                var reader = ByteReader(bytes.extracting(record.body))
-                return try reader.taskIDs()
-            }
-            for task in tasks { heldValues.forget(task) }
+        case .forgetValues: try values.forget(record, of: frame)
         case .forgetWorkerFunction:
             let (session, function) = try read(record, of: frame)
             definitions.forget(function, in: SessionID(session))
@@ -110,80 +98,6 @@ extension WorkerLoop {
         guard message.service == ExecutorRestarts.service else { return parts.take(message) }
         let answer = try restarts.take(message, processes, &core, now: now, into: &actions)
         link.outgoing.write(answer)
-    }
-
-    private func assign(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
-        let assignment = try frame.withBytes(of: 0) { (bytes) throws(WireError) in
-            var reader = ByteReader(bytes.extracting(record.body))
-            return try Assignment(decoding: &reader, flags: record.flags)
-        }
-        let attempt = assignment.attempt
-        guard UInt64.bitWidth - assignment.devices.leadingZeroBitCount <= configuration.devices.count else {
-            link.conclude(
-                attempt, .lost, .unservable,
-                "This worker has \(configuration.devices.count) gpus, and was told to use others.")
-            return
-        }
-        if let words = keptDefinitions.whyBroken(attempt.task.session, assignment.kind) {
-            link.conclude(attempt, .lost, .initializerFailed, words)
-            return
-        }
-        if assignment.mode.isHost, let why = whyNoHost(of: assignment.kind) {
-            return link.conclude(attempt, .lost, .unservable, why)
-        }
-        guard frame.missingBytes(of: record) == 0 else {
-            return writeShortOfMemory(attempt, bytes: frame.missingBytes(of: record))
-        }
-        if let bytes = try missingBytes(ofValuesOf: assignment, record, of: frame) {
-            return writeShortOfMemory(attempt, bytes: bytes)
-        }
-        guard let values = try referredValues(assignment, record, of: frame) else {
-            link.conclude(
-                attempt, .lost, .malformed,
-                "Attempt \(attempt) refers to a value that worker \(configuration.name) does not hold, so it "
-                    + "was not run; are scheduler and worker of one release?")
-            return
-        }
-        let function = definitions.row(of: assignment.function, in: attempt.task.session) {
-            core.addFunction()
-        }
-        let milliseconds = Int64(assignment.timeoutMilliseconds)
-        var order = AttemptOrder(
-            id: attempt, function: function, kind: assignment.kind,
-            timeout: milliseconds == 0 ? nil : .milliseconds(milliseconds),
-            grace: .milliseconds(Int64(assignment.graceMilliseconds)), rank: assignment.rank,
-            devices: assignment.devices, isCounted: assignment.isCounted,
-            predecessor: assignment.predecessor?.attempt)
-        order.host = assignment.host
-        if assignment.mode.isHost {
-            order.hosting = HostOrder(
-                concurrency: assignment.concurrency, isActor: assignment.mode == .actorHost)
-        }
-        let payload = AttemptPayload(frame: frame, record: record, function: function, values: values)
-        if packages.isInUse, packages.holds(&order, payload, self) { return }
-        if try !waitForStore(order, payload) { admit(order, payload) }
-    }
-
-    func admit(_ order: AttemptOrder, _ payload: consuming AttemptPayload) {
-        // An attempt with the same id can only be one of an earlier scheduler, which will not be reported.
-        guard let handle = core.admit(order) else {
-            if let claim = payload.claim { store.release(claim, now: now) }
-            return link.giveBack(order.id)
-        }
-        definitions.retain(payload.function)
-        payload.handle = handle
-        if Int(handle.index) < payloads.count {
-            payloads[Int(handle.index)] = payload
-        } else {
-            payloads.append(payload)
-        }
-    }
-
-    func writeShortOfMemory(_ attempt: AttemptID, bytes: Int) {
-        link.conclude(
-            attempt, .lost, .memoryLimit,
-            "Worker \(configuration.name) has no memory for \(bytes) bytes of the arguments of attempt "
-                + "\(attempt), so it was not run; give the worker more (ulimit -v, cgroup), or send less.")
     }
 
     private func define(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
@@ -239,7 +153,7 @@ extension WorkerLoop {
                 process.output.tail.endRecord(body)
             case .functionGone(let row):
                 keptDefinitions.dropFunction(row)
-                resultSizes.forget(row)
+                values.forgetResults(of: row)
                 absorb(.functionRemoved(row))
             case .sessionGone(let row):
                 keptDefinitions.dropSession(row)

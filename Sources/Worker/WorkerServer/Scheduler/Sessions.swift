@@ -132,7 +132,7 @@ extension WorkerLoop {
     /// Drops the held values, which no other session knows, and the attempts that wait for the store.
     /// - Returns: these attempts.
     @discardableResult private func endSession(keeping kept: Set<AttemptID> = []) -> [AttemptID] {
-        heldValues.removeAll()
+        values.endSession()
         parts.endSession()
         packages.isWatched = false
         return dropAllWaiting(keeping: kept)

@@ -1,0 +1,95 @@
+import Logging
+import ObjectStore
+import SessionTransport
+import TaskModel
+import Wire
+import WorkerCore
+
+/// The way of an attempt to the core. It may have to wait for its packages, and then for the store. Its
+/// function is retained wherever it is kept.
+extension WorkerLoop {
+    func assign(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
+        let assignment = try frame.readBody(of: record) { (body, _) throws(WireError) in
+            try Assignment(decoding: &body, flags: record.flags)
+        }
+        let attempt = assignment.attempt
+        guard UInt64.bitWidth - assignment.devices.leadingZeroBitCount <= configuration.devices.count else {
+            return link.conclude(
+                attempt, .lost, .unservable,
+                "This worker has \(configuration.devices.count) gpus, and was told to use others.")
+        }
+        if let words = keptDefinitions.whyBroken(attempt.task.session, assignment.kind) {
+            return link.conclude(attempt, .lost, .initializerFailed, words)
+        }
+        if assignment.mode.isHost, let why = whyNoHost(of: assignment.kind) {
+            return link.conclude(attempt, .lost, .unservable, why)
+        }
+        let assigned = try values.resolve(assignment, record, of: frame) {
+            definitions.row(of: assignment.function, in: attempt.task.session) { core.addFunction() }
+        }
+        if let assigned { try clear(assigned) }
+    }
+
+    func clear(_ attempt: consuming AssignedAttempt) throws(WireError) {
+        if packages.isInUse, packages.holds(&attempt, self) { return }
+        let host = attempt.order.host
+        switch try values.claim(for: &attempt, actor: actor(host), isDraining: stage.isDraining, now: now) {
+        case .granted: admit(attempt)
+        case .pending:
+            definitions.retain(attempt.order.function)
+            // At once, so that the attempts that follow it in a chain find it.
+            if values.waitingCount == 1 { tendStore() }
+        case .refused: break
+        }
+    }
+
+    private func actor(_ host: AttemptID?) -> AttemptID? {
+        guard let host, let handle = core.find(host), core.belongsToActor(handle) else { return nil }
+        return host
+    }
+
+    private func admit(_ attempt: AssignedAttempt) {
+        // An attempt with the same id can only be one of an earlier scheduler, which will not be reported.
+        guard let handle = core.admit(attempt.order) else {
+            values.releaseClaim(of: attempt.payload, now: now)
+            return link.giveBack(attempt.order.id)
+        }
+        definitions.retain(attempt.order.function)
+        values.keep(attempt, as: handle)
+    }
+
+    private func admit(waiting attempt: AssignedAttempt) {
+        admit(attempt)
+        definitions.release(attempt.order.function)
+    }
+
+    func tendStore() {
+        store.turn(now: now)
+        while let output = values.nextOutput(now: now) {
+            switch output {
+            case .ready(let attempt): admit(waiting: attempt)
+            case .failed(let attempt, _): definitions.release(attempt.order.function)
+            case .warning(let text): logger.warning("\(text)")
+            }
+        }
+    }
+
+    /// Returns false if the attempt does not wait.
+    func dropWaiting(_ id: AttemptID) -> Bool {
+        !forget(values.dropWaiting(id, now: now).map { [$0] } ?? packages.drop { $0 == id }).isEmpty
+    }
+
+    /// Drops the attempts that wait, or those of one session, and returns them, oldest first.
+    /// - Parameter kept: attempts that go on waiting for their packages.
+    @discardableResult
+    func dropAllWaiting(of session: SessionID? = nil, keeping kept: Set<AttemptID> = []) -> [AttemptID] {
+        let building = packages.drop { (session == nil || $0.task.session == session) && !kept.contains($0) }
+        return forget(values.dropAllWaiting(of: session, now: now) + building)
+    }
+
+    private func forget(_ dropped: [AssignedAttempt]) -> [AttemptID] {
+        for attempt in dropped { definitions.release(attempt.order.function) }
+        while let guest = values.nextGuest() { admit(waiting: guest) }
+        return dropped.map(\.order.id)
+    }
+}
