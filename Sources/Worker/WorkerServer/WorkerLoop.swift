@@ -78,7 +78,7 @@ final class WorkerLoop {
     let parts: RunningParts
     var access: ExecutorAccess
     var restarts = ExecutorRestarts()
-    let packages = PackageEnvironments()
+    let packages: PackageEnvironments
     var busy: [ExecutorIndex] = []
     var now = MonotonicClock.now
 
@@ -109,6 +109,7 @@ final class WorkerLoop {
         self.joined = joined
         selfWatch = SelfWatch(configuration, logger: logger)
         parts = RunningParts(configuration.parts, mailbox: mailbox)
+        packages = PackageEnvironments(configuration, link: link, logger: logger)
         core = WorkerStateMachine(configuration.shape)
         processes = Array(repeating: nil, count: core.executorCount)
         definitions = Definitions(executors: core.executorCount)
@@ -181,7 +182,10 @@ final class WorkerLoop {
 
     private func take(_ event: Poller.Ready) {
         if event.token == Token.store { return store.noteInput() }
-        if event.token == Token.packages { return packages.readKeepers(self) }
+        if event.token == Token.packages {
+            packages.readKeepers(poller, now: now)
+            return tendPackages()
+        }
         // The connector and the mailbox are checked in every turn anyway.
         if event.token >= Token.firstOfLoop { return }
         let place = Token.place(event.token)

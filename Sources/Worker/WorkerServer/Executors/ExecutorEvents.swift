@@ -224,7 +224,9 @@ extension WorkerLoop {
         absorb(.executorDied(process.index))
         endOrphans()
         if process.fields.isEmpty, process.environment != .own {
-            packages.executorFailedToStart(in: process.environment, startFailure(of: process), self)
+            packages.executorFailedToStart(
+                in: process.environment, startFailure(of: process), poller, now: now)
+            tendPackages()
         }
         failWhenColdStartFails(process)
     }

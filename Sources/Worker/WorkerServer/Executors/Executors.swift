@@ -92,7 +92,9 @@ extension WorkerLoop {
         } catch {
             logger.error("an executor cannot be started", metadata: ["why": "\(error)"])
             processes[executor.int] = nil
-            packages.executorFailedToStart(in: environment, "no executor can be started: \(error)", self)
+            packages.executorFailedToStart(
+                in: environment, "no executor can be started: \(error)", poller, now: now)
+            tendPackages()
             absorb(.executorDied(executor))
             if case .warming = stage, core.failures(of: executor) >= Limits.executorStartFailuresMax {
                 failure = WorkerError("No executor can be started: \(error)")
@@ -202,7 +204,13 @@ extension WorkerLoop {
     func runPeriodicChecks() {
         restartWhenDue()
         killClosed()
-        if now >= packages.wakeUp { packages.endUnused(self) }
+        if now >= packages.wakeUp {
+            let unused = packages.endUnused(now: now)
+            for case let process? in processes
+            where process.status == nil && unused.contains(process.environment) {
+                absorb(.executorOutdated(process.index))
+            }
+        }
         if now >= memoryAt { checkMemory() }
         if link.takeDueReport(now: now) { report() }
         if now >= selfWatch.output.dueAt {

@@ -22,6 +22,14 @@ extension Limits {
 final class PackageEnvironments {
     static let service = "packages"
 
+    /// What the owner has to do after any call that gets the poller.
+    enum Output {
+        /// Its wait is over: ask `clear` again.
+        case settled(AssignedAttempt)
+        /// Retract the core's attempts of this environment. They come back by way of the scheduler.
+        case setBack(EnvironmentID)
+    }
+
     private enum State {
         case unbuilt
         case building
@@ -50,26 +58,37 @@ final class PackageEnvironments {
     }
 
     /// Whether this scheduler has asked for progress. An older one may not even know the record.
-    var isWatched = false
+    private var isWatched = false
     private(set) var wakeUp = Instant.distantFuture
     private var all: [Environment] = []
     private var lastID = EnvironmentID.own
+    private var outputs: [Output] = []
+    private let configuration: WorkerConfiguration
+    private let link: SchedulerLink
+    private let logger: Logger
+
+    init(_ configuration: WorkerConfiguration, link: SchedulerLink, logger: Logger) {
+        (self.configuration, self.link, self.logger) = (configuration, link, logger)
+    }
 
     var isInUse: Bool { !all.isEmpty }
+
+    func takeOutputs() -> [Output] { exchange(&outputs, with: []) }
+    func reportProgress(_ isWanted: Bool) { isWatched = isWanted }
 
     // MARK: Sessions
 
     /// Notes what a session asks for, if this setup has packages.
-    func take(setup record: Record, of frame: ReceivedFrame, session: SessionID, _ loop: WorkerLoop)
+    func take(setup record: Record, of frame: ReceivedFrame, session: SessionID, row: SessionRow)
         throws(WireError)
     {
         guard let request = try Self.request(in: record, of: frame) else { return }
         let environment = all.first { $0.request == request } ?? add(request)
-        environment.sessions[loop.definitions.session(session)] = session
+        environment.sessions[row] = session
         environment.endsAt = .distantFuture
         // Whoever tries again may have mended the cause.
         if case .failed = environment.state { environment.state = .unbuilt }
-        for note in environment.notes { tell([session], "note \(note)", loop) }
+        for note in environment.notes { tell([session], "note \(note)") }
     }
 
     private func add(_ request: [UInt8]) -> Environment {
@@ -109,41 +128,40 @@ final class PackageEnvironments {
         }
     }
 
-    /// Ends the builds and executors that nobody needs.
-    func endUnused(_ loop: WorkerLoop) {
-        let unused = all.filter { $0.endsAt <= loop.now }.map(\.id)
-        for case let process? in loop.processes where unused.contains(process.environment) {
-            guard process.status == nil else { continue }
-            loop.core.absorb(.executorOutdated(process.index), now: loop.now, into: &loop.actions)
-        }
+    /// Ends the builds that nobody needs, and returns the environments whose executors have to end too.
+    func endUnused(now: Instant) -> [EnvironmentID] {
+        let unused = all.filter { $0.endsAt <= now }.map(\.id)
         all.removeAll { unused.contains($0.id) }
         wakeUp = all.map(\.endsAt).min() ?? .distantFuture
+        return unused
     }
 
     // MARK: Attempts
 
-    /// Gives the attempt its environment. Returns true if it was kept for later, or has been answered.
-    func holds(_ attempt: inout AssignedAttempt, _ loop: WorkerLoop) -> Bool {
+    /// Gives the attempt its environment.
+    func clear(
+        _ attempt: inout AssignedAttempt, session row: SessionRow, isDraining: Bool,
+        _ poller: borrowing Poller, now: Instant
+    ) -> Clearance {
         let order = attempt.order
         // A guest runs in the environment of its host.
-        guard order.kind == .python, order.host == nil else { return false }
-        let row = loop.definitions.session(order.id.task.session)
-        guard let environment = all.first(where: { $0.sessions[row] != nil }) else { return false }
+        guard order.kind == .python, order.host == nil else { return .granted }
+        guard let environment = all.first(where: { $0.sessions[row] != nil }) else { return .granted }
         attempt.order.environment = environment.id
         switch environment.state {
-        case .ready: return false
-        case .failed(let words, let until) where loop.now < until:
-            loop.link.conclude(order.id, .lost, .initializerFailed, words)
+        case .ready: return .granted
+        case .failed(let words, let until) where now < until:
+            link.conclude(order.id, .lost, .initializerFailed, words)
+            return .refused
         case .unbuilt, .building, .failed:
-            guard !loop.stage.isDraining else {
-                loop.link.giveBack(order.id)
-                return true
+            guard !isDraining else {
+                link.giveBack(order.id)
+                return .refused
             }
-            loop.definitions.retain(order.function)
             environment.held.append(attempt)
-            if environment.keeper == nil { build(environment, loop) }
+            if environment.keeper == nil { build(environment, poller, now: now) }
+            return .pending
         }
-        return true
     }
 
     /// Those that wait here and can go on waiting under the next scheduler, as the core's do. One that was
@@ -163,97 +181,87 @@ final class PackageEnvironments {
         return dropped
     }
 
-    private func settle(_ environment: Environment, as state: State, _ loop: WorkerLoop) {
-        let held = environment.held
+    private func settle(_ environment: Environment, as state: State) {
+        outputs += environment.held.map { .settled($0) }
         (environment.state, environment.held) = (state, [])
-        for attempt in held {
-            do { try loop.clear(attempt) } catch {
-                loop.link.conclude(attempt.order.id, .lost, .malformed, "\(error)")
-            }
-            loop.definitions.release(attempt.order.function)
-        }
     }
 
     // MARK: Builds
 
-    private func build(_ environment: Environment, _ loop: WorkerLoop) {
-        guard let python = loop.configuration.python else {
-            return fail(environment, "it has no Python", loop)
+    private func build(_ environment: Environment, _ poller: borrowing Poller, now: Instant) {
+        guard let python = configuration.python else {
+            return fail(environment, "it has no Python", now: now)
         }
         (environment.state, environment.notes, environment.errors) = (.building, [], [])
         do {
             let keeper = try EnvironmentKeeper(
-                environment.request, python: python, bridge: loop.configuration.bridge)
-            try loop.poller.watch(keeper.socket.rawValue, token: Token.packages)
+                environment.request, python: python, bridge: configuration.bridge)
+            try poller.watch(keeper.socket.rawValue, token: Token.packages)
             environment.keeper = keeper
         } catch {
-            fail(environment, "\(error)", loop)
+            fail(environment, "\(error)", now: now)
         }
     }
 
     /// A keeper has written something, or has ended.
-    func readKeepers(_ loop: WorkerLoop) {
+    func readKeepers(_ poller: borrowing Poller, now: Instant) {
         for environment in all {
             guard let keeper = environment.keeper else { continue }
             for (word, text) in keeper.read() {
                 switch word {
                 case "ready":
                     environment.folder = text
-                    settle(environment, as: .ready, loop)
+                    settle(environment, as: .ready)
                 case "error": environment.errors.append(text)
                 case "note":
                     environment.notes.append(text)
-                    tell(environment.sessions.values, "note \(text)", loop)
+                    tell(environment.sessions.values, "note \(text)")
                 default:
-                    loop.logger.info("packages", metadata: ["progress": "\(text)"])
-                    tell(
-                        environment.sessions.values, "progress worker \(loop.configuration.name): \(text)",
-                        loop)
+                    logger.info("packages", metadata: ["progress": "\(text)"])
+                    tell(environment.sessions.values, "progress worker \(configuration.name): \(text)")
                 }
             }
             guard keeper.hasEnded else { continue }
             if environment.errors.isEmpty {
                 setBack(
-                    environment.id, "the installation was killed or has crashed. \(keeper.lastOutput)", loop)
+                    environment.id, "the installation was killed or has crashed. \(keeper.lastOutput)",
+                    poller, now: now)
             } else {
-                fail(environment, environment.errors.joined(separator: "\n"), loop)
+                fail(environment, environment.errors.joined(separator: "\n"), now: now)
             }
         }
     }
 
-    /// The environment is looked at again, and built if it is not there. The core's attempts come back here
-    /// by way of the scheduler.
-    private func setBack(_ id: EnvironmentID, _ why: String, _ loop: WorkerLoop) {
+    /// The environment is looked at again, and built if it is not there.
+    private func setBack(_ id: EnvironmentID, _ why: String, _ poller: borrowing Poller, now: Instant) {
         guard let environment = all.first(where: { $0.id == id }) else { return }
-        for handle in loop.core.queued(for: id) {
-            loop.core.absorb(.retractRequested(handle), now: loop.now, into: &loop.actions)
-        }
+        outputs.append(.setBack(id))
         if case .failed = environment.state { return }
         environment.setbacks += 1
         guard environment.setbacks < Limits.environmentSetbacksMax else {
-            return fail(environment, why, loop)
+            return fail(environment, why, now: now)
         }
         environment.keeper = nil
-        build(environment, loop)
+        build(environment, poller, now: now)
     }
 
-    private func fail(_ environment: Environment, _ why: String, _ loop: WorkerLoop) {
-        loop.logger.warning("packages cannot be installed", metadata: ["why": "\(why)"])
+    private func fail(_ environment: Environment, _ why: String, now: Instant) {
+        logger.warning("packages cannot be installed", metadata: ["why": "\(why)"])
         // By their beginning, the scheduler knows to try another worker, and a Python client to go on.
         let words =
-            "the packages cannot be installed on worker \(loop.configuration.name) "
+            "the packages cannot be installed on worker \(configuration.name) "
             + "(host \(hostName())): \(why)"
         (environment.keeper, environment.setbacks) = (nil, 0)
-        settle(environment, as: .failed(words, until: loop.now + Limits.environmentFailureKept), loop)
+        settle(environment, as: .failed(words, until: now + Limits.environmentFailureKept))
     }
 
-    private func tell(_ sessions: some Sequence<SessionID>, _ line: String, _ loop: WorkerLoop) {
-        guard isWatched, loop.link.takesReports else { return }
+    private func tell(_ sessions: some Sequence<SessionID>, _ line: String) {
+        guard isWatched, link.takesReports else { return }
         for session in sessions {
             var writer = ByteWriter()
             writer.uint64(session.rawValue)
             writer.text(line)
-            loop.link.outgoing.write(ServiceMessage(service: Self.service, writer.bytes))
+            link.outgoing.write(ServiceMessage(service: Self.service, writer.bytes))
         }
     }
 
@@ -268,8 +276,9 @@ final class PackageEnvironments {
     }
 
     /// Several executors may fail for one cause, which counts once.
-    func executorFailedToStart(in id: EnvironmentID, _ why: String, _ loop: WorkerLoop) {
+    func executorFailedToStart(in id: EnvironmentID, _ why: String, _ poller: borrowing Poller, now: Instant)
+    {
         if case .building? = all.first(where: { $0.id == id })?.state { return }
-        setBack(id, why, loop)
+        setBack(id, why, poller, now: now)
     }
 }

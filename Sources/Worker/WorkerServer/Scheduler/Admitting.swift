@@ -30,8 +30,14 @@ extension WorkerLoop {
         if let assigned { try clear(assigned) }
     }
 
-    func clear(_ attempt: consuming AssignedAttempt) throws(WireError) {
-        if packages.isInUse, packages.holds(&attempt, self) { return }
+    private func clear(_ attempt: consuming AssignedAttempt) throws(WireError) {
+        if packages.isInUse {
+            let row = definitions.session(attempt.order.id.task.session)
+            let clearance = packages.clear(
+                &attempt, session: row, isDraining: stage.isDraining, poller, now: now)
+            if clearance == .pending { definitions.retain(attempt.order.function) }
+            guard clearance == .granted else { return tendPackages() }
+        }
         let host = attempt.order.host
         switch try values.claim(for: &attempt, actor: actor(host), isDraining: stage.isDraining, now: now) {
         case .granted: admit(attempt)
@@ -61,6 +67,19 @@ extension WorkerLoop {
     private func admit(waiting attempt: AssignedAttempt) {
         admit(attempt)
         definitions.release(attempt.order.function)
+    }
+
+    func tendPackages() {
+        for output in packages.takeOutputs() {
+            switch output {
+            case .setBack(let id): for handle in core.queued(for: id) { absorb(.retractRequested(handle)) }
+            case .settled(let attempt):
+                do { try clear(attempt) } catch {
+                    link.conclude(attempt.order.id, .lost, .malformed, "\(error)")
+                }
+                definitions.release(attempt.order.function)
+            }
+        }
     }
 
     func tendStore() {

@@ -94,7 +94,7 @@ extension WorkerLoop {
             }
             return
         }
-        if message.service == PackageEnvironments.service { return packages.isWatched = true }
+        if message.service == PackageEnvironments.service { return packages.reportProgress(true) }
         guard message.service == ExecutorRestarts.service else { return parts.take(message) }
         let answer = try restarts.take(message, processes, &core, now: now, into: &actions)
         link.outgoing.write(answer)
@@ -115,7 +115,7 @@ extension WorkerLoop {
         if keptDefinitions.wasExpected(setup, of: session) { return }
         definitions.addSetup(calling: function, session: session)
         keptDefinitions.keep(setup, setupOf: session)
-        try packages.take(setup: record, of: frame, session: SessionID(id), self)
+        try packages.take(setup: record, of: frame, session: SessionID(id), row: session)
     }
 
     /// Reads the session at the start of a record, and the function if the body is long enough.

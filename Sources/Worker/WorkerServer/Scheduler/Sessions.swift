@@ -134,7 +134,7 @@ extension WorkerLoop {
     @discardableResult private func endSession(keeping kept: Set<AttemptID> = []) -> [AttemptID] {
         values.endSession()
         parts.endSession()
-        packages.isWatched = false
+        packages.reportProgress(false)
         return dropAllWaiting(keeping: kept)
     }
 
