@@ -126,8 +126,8 @@ package final class BackendService: Service {
             let scheduler = list?.current ?? scheduler
             var environment = PythonEnvironment.withoutSecrets()
             if let list {
-                environment.removeAll { $0.hasPrefix(WorkerLoop.schedulerVariable) }
-                environment.append("\(WorkerLoop.schedulerVariable)=\(scheduler)")
+                environment.removeAll { $0.hasPrefix(ExecutorCommandLine.schedulerVariable) }
+                environment.append("\(ExecutorCommandLine.schedulerVariable)=\(scheduler)")
                 environment.append("\(SchedulerList.variable)=\(list.path)")
             }
             var child = try ChildProcess(

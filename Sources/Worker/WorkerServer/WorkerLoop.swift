@@ -1,5 +1,4 @@
 import Logging
-import Metrics
 import ObjectStore
 import Posix
 import SessionTransport
@@ -53,38 +52,24 @@ final class WorkerLoop {
     let configuration: WorkerConfiguration
     let context: Context
     let logger: Logger
-    let mailbox: Mailbox<WorkerCommand>
+    private let mailbox: Mailbox<WorkerCommand>
     let joined: @Sendable () -> Void
 
     var core: WorkerStateMachine
     var poller: Poller
     var connector: Connector?
     let link = SchedulerLink()
-    var commandLines: [ExecutorKind: ExecutorCommandLine] = [:]
-    var processes: [ExecutorProcess?]
-    var generations: UInt32 = 0
-    var definitions: Definitions
-    var keptDefinitions = KeptDefinitions()
-    var needs: [Definitions.Need] = []
-    var removals: [Definitions.Removal] = []
+    let executors: ExecutorPool
+    var definitions: KeptDefinitions
     let values: AttemptValues
     var actions: [Action] = []
-    var commands: [WorkerCommand] = []
+    private var commands: [WorkerCommand] = []
     var stage = Stage.warming
     var failure: WorkerError?
-    var isPaused = false
-    var memoryAt = Instant.distantFuture
     let selfWatch: SelfWatch
     let parts: RunningParts
-    var access: ExecutorAccess
-    var restarts = ExecutorRestarts()
     let packages: PackageEnvironments
-    var busy: [ExecutorIndex] = []
     var now = MonotonicClock.now
-
-    let finishedCounter = Counter(label: "isthmus_worker_attempts_finished")
-    let executorsLostCounter = Counter(label: "isthmus_worker_executors_lost")
-    let executorStart = Metrics.Timer(label: "isthmus_worker_executor_start")
 
     init(
         configuration: WorkerConfiguration, context: Context, logger: Logger,
@@ -101,7 +86,7 @@ final class WorkerLoop {
         guard configuration.devices.count <= Limits.devicesPerWorkerMax else {
             throw WorkerError("A worker has at most \(Limits.devicesPerWorkerMax) gpus.")
         }
-        access = try ExecutorAccess(configuration)
+        executors = try ExecutorPool(configuration, logger: logger)
         self.configuration = configuration
         self.context = context
         self.logger = logger
@@ -111,8 +96,7 @@ final class WorkerLoop {
         parts = RunningParts(configuration.parts, mailbox: mailbox)
         packages = PackageEnvironments(configuration, link: link, logger: logger)
         core = WorkerStateMachine(configuration.shape)
-        processes = Array(repeating: nil, count: core.executorCount)
-        definitions = Definitions(executors: core.executorCount)
+        definitions = KeptDefinitions(executors: core.executorCount)
         do {
             let store = try LocalStore(configuration.objects, cachesCopies: true)
             values = AttemptValues(
@@ -130,19 +114,23 @@ final class WorkerLoop {
 
     /// Runs until the worker has left.
     func run() throws(WorkerError) {
-        defer { endProcesses() }
-        adoptOrphans()
+        defer {
+            executors.killAll()
+            parts.stop()
+            mailbox.close()
+        }
         try parts.openPorts(of: store, configuration.transfers, scheduler: configuration.scheduler, logger)
-        try prepareExecutors()
+        try executors.prepare(adding: parts.adding)
         absorb(.workerStarted)
         runActions()
-        flushExecutors()
+        executors.flush(poller)
         while true {
             if case .ended = stage { break }
             turn()
             if let failure { throw failure }
         }
-        runExitHandlers()
+        // A drain has done this, or somebody has run out of patience with it.
+        if !stage.isDraining { executors.runExitHandlers(core, poller) }
     }
 
     private func turn() {
@@ -164,9 +152,9 @@ final class WorkerLoop {
         runActions()
         writeRemovals()
         joinWhenWarm()
-        flushExecutors()
+        executors.flush(poller)
         connector?.flush(now: now)
-        pauseOrResume()
+        executors.pause(link.outgoing.isBlocked, poller)
         endWhenLeft()
     }
 
@@ -174,10 +162,9 @@ final class WorkerLoop {
 
     private func wakeUp() -> Instant {
         var wakeUp = min(min(core.wakeUp, link.wakeUp), min(link.reportAt, stage.deadline), store.wakeUp)
-        if core.attemptCount > 0 { wakeUp = min(wakeUp, min(memoryAt, selfWatch.output.dueAt)) }
+        if core.attemptCount > 0 { wakeUp = min(wakeUp, min(executors.memoryAt, selfWatch.output.dueAt)) }
         if let connector { wakeUp = min(wakeUp, connector.wakeUp) }
-        for case let process? in processes { wakeUp = min(wakeUp, process.closeDeadline) }
-        return min(wakeUp, packages.wakeUp)
+        return min(wakeUp, min(executors.wakeUp, packages.wakeUp))
     }
 
     private func take(_ event: Poller.Ready) {
@@ -189,14 +176,16 @@ final class WorkerLoop {
         // The connector and the mailbox are checked in every turn anyway.
         if event.token >= Token.firstOfLoop { return }
         let place = Token.place(event.token)
-        guard let process = processes[place], process.generation == Token.generation(event.token) else {
+        guard let process = executors[place], process.generation == Token.generation(event.token) else {
             return
         }
         if Token.isEnd(event.token) {
             absorbEnd(of: process)
         } else {
-            if event.readiness.contains(.writable) { flush(process) }
-            if event.readiness != .writable { absorbInput(of: process) }
+            if event.readiness.contains(.writable) { executors.flush(process, poller) }
+            if event.readiness != .writable {
+                executors.read(process, poller, now: now) { absorbRecords(of: process) }
+            }
         }
     }
 
@@ -214,6 +203,37 @@ final class WorkerLoop {
             }
         }
         commands.removeAll(keepingCapacity: true)
+    }
+
+    private func runPeriodicChecks() {
+        restartWhenDue()
+        for event in executors.enforceLimits(core, now: now) { absorb(event) }
+        if now >= packages.wakeUp {
+            let unused = packages.endUnused(now: now)
+            for process in executors.living where unused.contains(process.environment) {
+                absorb(.executorOutdated(process.index))
+            }
+        }
+        if link.takeDueReport(now: now) { report() }
+        if now >= selfWatch.output.dueAt {
+            selfWatch.output.relay(executors.processes, over: core.attemptCount > 0 ? link : nil, now: now)
+        }
+    }
+
+    private func report() {
+        executors.endOrphans()
+        guard link.takesReports else { return }
+        let (snapshot, living) = (core.snapshot(), executors.living)
+        let resident = living.reduce(0) { $0 + $1.residentBytes }
+        let state = [Field("rss", .unsigned(resident)), Field("draining", .flag(snapshot.isDraining))]
+        link.report(load(snapshot) + state + selfWatch.fields(living, now: now))
+    }
+
+    func load(_ snapshot: WorkerSnapshot) -> [Field] {
+        let queued = UInt64(snapshot.queued + snapshot.waitingInPipelines + values.waitingCount)
+        return [
+            Field("running", .unsigned(UInt64(snapshot.running.count))), Field("queued", .unsigned(queued)),
+        ]
     }
 
     // MARK: Leaving
@@ -240,10 +260,7 @@ final class WorkerLoop {
     /// Asks all executors to end by themselves, so that exit handlers of their libraries run.
     private func leave() {
         stage = .leaving(deadline: now + Self.leaveTimeout)
-        for case let process? in processes where !process.isClosed {
-            let body = process.output.tail.beginRecord(.shutdown)
-            process.output.tail.endRecord(body)
-        }
+        for process in executors.living { process.write(.shutdown) }
     }
 
     private func endWhenLeft() {
@@ -269,23 +286,13 @@ final class WorkerLoop {
         // Attempts may also follow a welcome that is still on its way.
         let isDrained =
             connector.map { $0.link.isDrained && (link.isDrainConfirmed || $0.trouble != nil) } ?? true
-        let isAlone = !processes.contains { $0 != nil && $0?.status == nil }
-        if now >= stage.deadline || (isDrained && isAlone) { end() }
+        if now >= stage.deadline || (isDrained && executors.living.isEmpty) { end() }
     }
 
     private func end() {
         connector?.close(now: now)
         connector?.flush(now: now)
         stage = .ended(wasDraining: stage.isDraining)
-    }
-
-    /// Makes sure that no executor, and no process started by one, outlives the loop.
-    private func endProcesses() {
-        for case let process? in processes { process.kill(because: "its worker ends") }
-        processes.removeAll()
-        endAllOrphans()
-        parts.stop()
-        mailbox.close()
     }
 }
 
@@ -301,7 +308,7 @@ enum Token {
         UInt64(process.generation) << 20 | UInt64(process.index.rawValue) << 1
     }
     static func end(_ process: ExecutorProcess) -> UInt64 { socket(process) | 1 }
-    static func place(_ token: UInt64) -> Int { Int(token >> 1 & 0xffff) }
+    static func place(_ token: UInt64) -> ExecutorIndex { ExecutorIndex(Int(token >> 1 & 0xffff)) }
     static func generation(_ token: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: token >> 20) }
     static func isEnd(_ token: UInt64) -> Bool { token & 1 == 1 }
 }

@@ -33,9 +33,8 @@ struct ExecutorAccess {
     /// - Returns: the executors whose sessions have ended while this worker was away. They may not have
     ///   noticed yet, and their next task would fail on the dead client.
     mutating func take(
-        _ note: AccessNote, _ processes: [ExecutorProcess?], answeringOver link: OutgoingLink
+        _ note: AccessNote, _ living: [ExecutorProcess], answeringOver link: OutgoingLink
     ) -> [ExecutorIndex] {
-        let living = processes.compactMap { $0 }.filter { $0.status == nil }
         let ended = Set(note.executors).subtracting(living.map(\.generation))
         if !ended.isEmpty { link.write(AccessNote(ended.sorted()).message) }
         let stale = note.isComplete ? connected.subtracting(note.executors) : []

@@ -4,15 +4,13 @@ import TaskModel
 import Wire
 import WorkerCore
 
-struct ExecutorCommandLine: Sendable {
-    let arguments: [String]
-    let environment: [String]
-}
-
 /// One process of an executor, with the worker's end of its socket, its captured output and its journal.
 /// Used by the worker's loop only.
 final class ExecutorProcess {
     let index: ExecutorIndex
+    let kind: ExecutorKind
+    /// For messages.
+    let command: String
     /// A number that distinguishes the events of this process from late ones of earlier processes of the
     /// same executor.
     let generation: UInt32
@@ -24,7 +22,7 @@ final class ExecutorProcess {
 
     var input = ExecutorInput()
     var output = ExecutorOutput()
-    /// What the poller waits for on the socket. The loop keeps it up to date.
+    /// What the poller waits for on the socket. The pool keeps it up to date.
     var interest: Poller.Readiness = .readable
     /// Whether reading has ended, because the executor closed its socket or violated the protocol.
     var isClosed = false
@@ -41,14 +39,14 @@ final class ExecutorProcess {
     /// Why the worker killed it. This becomes part of the error of the running task.
     var killed: String?
     let startedAt: Instant
-    var environment = EnvironmentID.own
+    let environment: EnvironmentID
 
     init(
-        _ index: ExecutorIndex, generation: UInt32, _ commandLine: ExecutorCommandLine, now: Instant
+        _ index: ExecutorIndex, _ kind: ExecutorKind, in environment: EnvironmentID, generation: UInt32,
+        _ commandLine: ExecutorCommandLine, knownAs command: String, now: Instant
     ) throws(PosixError) {
-        self.index = index
-        self.generation = generation
-        startedAt = now
+        (self.index, self.kind, self.environment, self.command) = (index, kind, environment, command)
+        (self.generation, startedAt) = (generation, now)
         standardOutput = try FileDescriptor.memoryFile("isthmus stdout")
         standardError = try FileDescriptor.memoryFile("isthmus stderr")
         journal = try FileDescriptor.memoryFile("isthmus journal", appending: false)
@@ -56,7 +54,8 @@ final class ExecutorProcess {
         let nothing = try FileDescriptor.memoryFile("isthmus stdin")
         let pair = try SocketPair()
         child = try ChildProcess(
-            commandLine.arguments, environment: commandLine.environment,
+            commandLine.arguments,
+            environment: commandLine.environment + ["\(Leftovers.variable)=\(Leftovers.mark(generation))"],
             descriptors: [
                 nothing.rawValue, standardOutput.rawValue, standardError.rawValue, pair.theirs.rawValue,
                 journal.rawValue,
@@ -68,6 +67,14 @@ final class ExecutorProcess {
 
     /// Readable once the process has ended.
     var endDescriptor: Int32 { child.rawValue }
+
+    /// It is sent at the end of the turn.
+    func write(_ type: RecordType, flags: UInt8 = 0, _ body: (inout ByteWriter) -> Void = { _ in }) {
+        guard !isClosed else { return }
+        let start = output.tail.beginRecord(type, flags: flags)
+        body(&output.tail)
+        output.tail.endRecord(start)
+    }
 
     func kill(because reason: String) {
         killed = killed ?? reason

@@ -17,8 +17,8 @@ struct ExecutorRestarts {
 
     /// Outdates the processes that are older than the restart, and returns the answer.
     mutating func take(
-        _ message: ServiceMessage, _ processes: [ExecutorProcess?], _ core: inout WorkerStateMachine,
-        now: Instant, into actions: inout [Action]
+        _ message: ServiceMessage, _ processes: [ExecutorProcess?], actors: Int, now: Instant,
+        outdate: (ExecutorIndex) -> Bool
     ) throws(WireError) -> ServiceMessage {
         let (id, age) = try NeutralBuffer.array(message.bytes).withBytes {
             (bytes: RawSpan) throws(WireError) in
@@ -28,14 +28,13 @@ struct ExecutorRestarts {
         var replaced: UInt32 = 0
         for case let process? in processes where id != last && !process.isRetired {
             guard now - process.startedAt >= Interval(nanoseconds: Int64(clamping: age)) else { continue }
-            core.absorb(.executorOutdated(process.index), now: now, into: &actions)
-            if core.isOutdated(process.index) { replaced += 1 }
+            if outdate(process.index) { replaced += 1 }
         }
         last = id
         var writer = ByteWriter()
         writer.uint64(id)
         writer.uint32(replaced)
-        writer.uint32(UInt32(core.actorCount))
+        writer.uint32(UInt32(actors))
         return ServiceMessage(service: Self.service, writer.bytes)
     }
 }

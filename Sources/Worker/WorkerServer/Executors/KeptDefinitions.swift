@@ -41,6 +41,9 @@ struct KeptRecord {
 /// The records that define functions and initializers, stored in the rows that the core's `Definitions`
 /// assigns.
 struct KeptDefinitions: ~Copyable {
+    private var rows: Definitions
+    private var needs: [Definitions.Need] = []
+    private var removals: [Definitions.Removal] = []
     /// Nil for function 0, where the arguments contain the callable, and for functions whose definition has
     /// not arrived.
     private var functions: [KeptRecord?] = []
@@ -48,14 +51,37 @@ struct KeptDefinitions: ~Copyable {
     /// Sessions whose initializer ended an executor of this kind, with the error text for their attempts.
     private var broken: [SessionID: (kind: ExecutorKind, words: String)] = [:]
 
-    mutating func keep(_ record: KeptRecord, function row: FunctionRow) {
+    init(executors: Int) { rows = Definitions(executors: executors) }
+
+    var openSessions: [SessionID] { rows.openSessions }
+
+    mutating func session(_ id: SessionID) -> SessionRow { rows.session(id) }
+    mutating func retain(_ row: FunctionRow) { rows.retain(row) }
+    mutating func release(_ row: FunctionRow) { rows.release(row) }
+    mutating func started(_ executor: ExecutorIndex) { rows.started(executor) }
+    mutating func forget(_ number: UInt32, in session: SessionID) { rows.forget(number, in: session) }
+
+    mutating func row(of number: UInt32, in session: SessionID, add: () -> FunctionRow) -> FunctionRow {
+        rows.row(of: number, in: session, add: add)
+    }
+
+    mutating func define(_ row: FunctionRow, by record: KeptRecord) {
+        rows.define(row)
         while row >= functions.count { functions.append(nil) }
         functions[Int(row)] = record
     }
 
-    mutating func keep(_ record: KeptRecord, setupOf row: SessionRow) {
+    /// Returns false if this initializer repeats one that is kept.
+    mutating func addSetup(_ setup: KeptRecord, calling function: FunctionRow, to row: SessionRow) -> Bool {
         while row >= setups.count { setups.append([]) }
-        setups[Int(row)].append(record)
+        if let number = setups[Int(row)].firstIndex(where: { $0.isExpectedAgain && $0.bytes == setup.bytes })
+        {
+            setups[Int(row)][number].isExpectedAgain = false
+            return false
+        }
+        rows.addSetup(calling: function, session: row)
+        setups[Int(row)].append(setup)
+        return true
     }
 
     /// A new scheduler sends the initializers again, and executors must not run them again.
@@ -65,31 +91,50 @@ struct KeptDefinitions: ~Copyable {
         }
     }
 
-    /// Whether this initializer repeats one that is kept.
-    mutating func wasExpected(_ setup: KeptRecord, of row: SessionRow) -> Bool {
-        guard row < setups.count,
-            let number = setups[Int(row)].firstIndex(where: { $0.isExpectedAgain && $0.bytes == setup.bytes })
-        else { return false }
-        setups[Int(row)][number].isExpectedAgain = false
-        return true
-    }
-
-    func write(_ need: Definitions.Need, to output: inout ExecutorOutput) {
-        switch need {
-        case .function(let row): if row < functions.count { functions[Int(row)]?.write(to: &output) }
-        case .setup(let session, let number): setups[Int(session)][number].write(to: &output)
+    /// Writes what an executor lacks for an attempt that calls this function.
+    mutating func writeNeeds(
+        of function: FunctionRow, to process: ExecutorProcess, isActorCall: @autoclosure () -> Bool
+    ) {
+        rows.needs(of: function, at: process.index, into: &needs)
+        for need in needs {
+            switch need {
+            case .function(let row):
+                if row < functions.count { functions[Int(row)]?.write(to: &process.output) }
+            case .setup(let session, let number):
+                // The initializers of an actor's callers must not change its process.
+                if !isActorCall(), isWanted(rows.function(ofSetup: number, in: session), by: process.kind) {
+                    setups[Int(session)][number].write(to: &process.output)
+                }
+            }
         }
+        needs.removeAll(keepingCapacity: true)
     }
 
     /// Whether executors of this kind get the setups with this function. Function 0 is always a Python
     /// function. A Swift executor gets a session's code for the Python tasks that its functions submit.
-    func isWanted(_ row: FunctionRow, by kind: ExecutorKind) -> Bool {
+    private func isWanted(_ row: FunctionRow, by kind: ExecutorKind) -> Bool {
         guard row < functions.count, let definition = functions[Int(row)] else { return kind == .python }
         return definition.functionKind == kind || kind == .swift && definition.definesCodeSetup
     }
 
-    mutating func dropFunction(_ row: FunctionRow) { if row < functions.count { functions[Int(row)] = nil } }
-    mutating func dropSession(_ row: SessionRow) { if row < setups.count { setups[Int(row)] = [] } }
+    mutating func forget(_ session: SessionID) {
+        rows.forget(session)
+        broken[session] = nil
+    }
+
+    mutating func forgetAll() {
+        rows.forgetAll()
+        broken = [:]
+    }
+
+    /// What no attempt needs any more, since the last call.
+    mutating func takeRemovals() -> [Definitions.Removal] {
+        if !removals.isEmpty { removals.removeAll(keepingCapacity: true) }
+        rows.takeRemovals(into: &removals)
+        for case .functionGone(let row) in removals where row < functions.count { functions[Int(row)] = nil }
+        for case .sessionGone(let row) in removals where row < setups.count { setups[Int(row)] = [] }
+        return removals
+    }
 
     // MARK: Broken sessions
 
@@ -98,9 +143,6 @@ struct KeptDefinitions: ~Copyable {
     mutating func breakSession(_ session: SessionID, _ kind: ExecutorKind, because words: String) {
         broken[session] = (kind, words)
     }
-
-    mutating func clearFailure(_ session: SessionID) { broken[session] = nil }
-    mutating func clearAllFailures() { broken = [:] }
 
     /// Why no attempt of this kind can run in a session; nil if it can.
     func whyBroken(_ session: SessionID, _ kind: ExecutorKind) -> String? {

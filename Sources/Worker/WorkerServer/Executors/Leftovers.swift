@@ -7,17 +7,15 @@ import Posix
 ///
 /// Each executor marks its descendants with an environment variable. This distinguishes the processes of
 /// running executors from those of dead ones.
-extension WorkerLoop {
-    static let generationVariable = "ISTHMUS_EXECUTOR_LIFE"
+struct Leftovers {
+    static let variable = "ISTHMUS_EXECUTOR_LIFE"
 
-    func generationMark(_ generation: UInt32) -> String {
-        "\(Self.generationVariable)=\(generationName(generation))"
-    }
+    static func mark(_ generation: UInt32) -> String { "\(processID()).\(generation)" }
 
-    private func generationName(_ generation: UInt32) -> String { "\(processID()).\(generation)" }
+    private let logger: Logger
 
-    func adoptOrphans() {
-        guard configuration.adoptsOrphans else { return }
+    init(logger: Logger) {
+        self.logger = logger
         do { try Orphans.adopt() } catch {
             logger.warning(
                 "what executors leave behind may outlive this worker", metadata: ["why": "\(error)"])
@@ -25,20 +23,13 @@ extension WorkerLoop {
     }
 
     /// Ends the orphans of dead executors, and reaps those that have ended by themselves.
-    func endOrphans() {
-        guard configuration.adoptsOrphans else { return }
-        let left = leftByExecutors()
-        guard !left.isEmpty else { return }
-        var living: Set<String> = []
-        for case let process? in processes where process.status == nil {
-            living.insert(generationName(process.generation))
-        }
-        for orphan in left where !living.contains(orphan.generation) { end(orphan.process) }
+    func end(besides living: [ExecutorProcess]) {
+        let living = Set(living.map { Self.mark($0.generation) })
+        for orphan in leftByExecutors() where !living.contains(orphan.generation) { end(orphan.process) }
     }
 
     /// Ends all orphans. Called when no executor is running any more.
-    func endAllOrphans() {
-        guard configuration.adoptsOrphans else { return }
+    func endAll() {
         // When an orphan is killed, this process adopts its children, so several rounds may be needed.
         for _ in 0..<Self.roundsMax {
             let left = leftByExecutors()
@@ -55,7 +46,7 @@ extension WorkerLoop {
     /// worker.
     private func leftByExecutors() -> [(process: Int32, generation: String)] {
         Orphans.alive().compactMap { process in
-            guard let generation = Orphans.value(of: Self.generationVariable, in: process),
+            guard let generation = Orphans.value(of: Self.variable, in: process),
                 generation.hasPrefix("\(processID()).")
             else { return nil }
             return (process, generation)

@@ -267,9 +267,7 @@ final class PackageEnvironments {
 
     // MARK: Executors
 
-    func commandLine(_ usual: ExecutorCommandLine, in id: EnvironmentID) -> ExecutorCommandLine {
-        all.first { $0.id == id }.map { usual.inEnvironment(at: $0.folder) } ?? usual
-    }
+    func folder(of id: EnvironmentID) -> String? { all.first { $0.id == id }?.folder }
 
     func executorReady(_ process: ExecutorProcess) {
         for environment in all where environment.id == process.environment { environment.setbacks = 0 }

@@ -18,10 +18,16 @@ extension WorkerLoop {
                 attempt, .lost, .unservable,
                 "This worker has \(configuration.devices.count) gpus, and was told to use others.")
         }
-        if let words = keptDefinitions.whyBroken(attempt.task.session, assignment.kind) {
+        if let words = definitions.whyBroken(attempt.task.session, assignment.kind) {
             return link.conclude(attempt, .lost, .initializerFailed, words)
         }
-        if assignment.mode.isHost, let why = whyNoHost(of: assignment.kind) {
+        // A Swift executable may be of an earlier release.
+        if assignment.mode.isHost,
+            let old = executors.introduced(assignment.kind).first(where: { $0.fields["hosts"] == nil })
+        {
+            let why =
+                "\(old.command) on worker \(configuration.name) cannot run actors or several tasks at once; "
+                + "build it with this release."
             return link.conclude(attempt, .lost, .unservable, why)
         }
         let assigned = try values.resolve(assignment, record, of: frame) {

@@ -1,6 +1,5 @@
 import Logging
 import ObjectStore
-import Posix
 import SessionTransport
 import TaskModel
 import Wire
@@ -51,7 +50,6 @@ extension WorkerLoop {
             absorb(.sessionForgotten(session))
             dropAllWaiting(of: session)
             definitions.forget(session)
-            keptDefinitions.clearFailure(session)
             values.forget(session)
         case .disown:
             let attempts = try attempts(record, of: frame)
@@ -84,37 +82,31 @@ extension WorkerLoop {
         let message = try frame.readBody(of: record) { (body, _) throws(WireError) in
             try ServiceMessage(decoding: &body)
         }
-        if message.service == Checks.service {
-            return parts.checks.take(message.bytes, configuration, store, parts)
-        }
-        if message.service == AccessNote.service {
-            let note = try AccessNote(decoding: message)
-            for executor in access.take(note, processes, answeringOver: link.outgoing) {
+        switch message.service {
+        case Checks.service: parts.checks.take(message.bytes, configuration, store, parts)
+        case PackageEnvironments.service: packages.reportProgress(true)
+        case AccessNote.service, ExecutorRestarts.service:
+            try executors.take(message, actors: core.actorCount, over: link.outgoing, now: now) { executor in
                 absorb(.executorOutdated(executor))
+                return core.isOutdated(executor)
             }
-            return
+        default: parts.take(message)
         }
-        if message.service == PackageEnvironments.service { return packages.reportProgress(true) }
-        guard message.service == ExecutorRestarts.service else { return parts.take(message) }
-        let answer = try restarts.take(message, processes, &core, now: now, into: &actions)
-        link.outgoing.write(answer)
     }
 
     private func define(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
         let (session, number) = try read(record, of: frame)
         let row = definitions.row(of: number, in: SessionID(session)) { core.addFunction() }
-        definitions.define(row)
-        keptDefinitions.keep(KeptRecord(record, of: frame), function: row)
+        definitions.define(row, by: KeptRecord(record, of: frame))
     }
 
     private func addSetup(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
         let (id, number) = try read(record, of: frame)
         let function = definitions.row(of: number, in: SessionID(id)) { core.addFunction() }
         let session = definitions.session(SessionID(id))
-        let setup = KeptRecord(record, of: frame)
-        if keptDefinitions.wasExpected(setup, of: session) { return }
-        definitions.addSetup(calling: function, session: session)
-        keptDefinitions.keep(setup, setupOf: session)
+        guard definitions.addSetup(KeptRecord(record, of: frame), calling: function, to: session) else {
+            return
+        }
         try packages.take(setup: record, of: frame, session: SessionID(id), row: session)
     }
 
@@ -137,29 +129,20 @@ extension WorkerLoop {
 
     /// Tells executors which definitions no attempt needs any more.
     func writeRemovals() {
-        definitions.takeRemovals(into: &removals)
-        for gone in removals {
+        for gone in definitions.takeRemovals() {
             switch gone {
             case .forgetFunction(let session, let number, let executor):
-                guard let process = processes[executor.int], !process.isClosed else { break }
-                let body = process.output.tail.beginRecord(.forgetWorkerFunction)
-                process.output.tail.uint64(session.rawValue)
-                process.output.tail.uint32(number)
-                process.output.tail.endRecord(body)
+                executors[executor]?.write(.forgetWorkerFunction) { body in
+                    body.uint64(session.rawValue)
+                    body.uint32(number)
+                }
             case .forgetSession(let session, let executor):
-                guard let process = processes[executor.int], !process.isClosed else { break }
-                let body = process.output.tail.beginRecord(.forgetSession)
-                process.output.tail.uint64(session.rawValue)
-                process.output.tail.endRecord(body)
+                executors[executor]?.write(.forgetSession) { $0.uint64(session.rawValue) }
             case .functionGone(let row):
-                keptDefinitions.dropFunction(row)
                 values.forgetResults(of: row)
                 absorb(.functionRemoved(row))
-            case .sessionGone(let row):
-                keptDefinitions.dropSession(row)
-                packages.sessionGone(row, now: now)
+            case .sessionGone(let row): packages.sessionGone(row, now: now)
             }
         }
-        removals.removeAll(keepingCapacity: true)
     }
 }

@@ -11,7 +11,6 @@ extension WorkerLoop {
     func joinWhenWarm() {
         guard case .warming = stage, failure == nil, core.isWarm else { return }
         stage = .serving
-        memoryAt = configuration.executorMemoryMax == nil ? .distantFuture : now
         do {
             let addresses = try Address.list(configuration.scheduler)
             let keys = try configuration.keys.map { (path) throws(TransportError) in
@@ -42,14 +41,14 @@ extension WorkerLoop {
             Field("hosts", .flag(true)),
             Field("commands", .flag(configuration.commands)),
         ]
-        if let python = readyFields(.python) {
+        if let python = executors.introduced(.python).first?.fields {
             for (name, source) in [
                 ("python", "python"), ("cloudpickle", "cloudpickle"), ("python_executable", "executable"),
             ] {
                 if let value = python[source]?.string { fields.append(Field(name, .string(value))) }
             }
         }
-        if let functions = readyFields(.swift)?["functions"]?.string {
+        if let functions = executors.introduced(.swift).first?.fields["functions"]?.string {
             fields.append(Field("swift", .string(functions)))
         }
         let labels = configuration.labels.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
@@ -63,7 +62,7 @@ extension WorkerLoop {
             fields.append(Field("gpus", .string(configuration.devices.joined(separator: "\n"))))
         }
         if let memory = configuration.executorMemoryMax { fields.append(Field("memory", .unsigned(memory))) }
-        return fields + parts.helloFields + access.helloFields
+        return fields + parts.helloFields + executors.helloFields
     }
 
     func takeSchedulerEvents() {
@@ -120,12 +119,11 @@ extension WorkerLoop {
         let before = actions.count
         absorb(.expelled)
         for case .kill(let executor, _) in actions[before...] {
-            processes[executor.int]?.killed = "the scheduler had given up this worker and what it ran"
+            executors[executor]?.killed = "the scheduler had given up this worker and what it ran"
         }
         endSession()
         store.expel(now: now)
         definitions.forgetAll()
-        keptDefinitions.clearAllFailures()
         if isLeaving { stage = .ended(wasDraining: true) }
     }
 
@@ -168,7 +166,7 @@ extension WorkerLoop {
             metadata: ["attempts": "\(core.attemptCount)"])
         let building = packages.lasting
         let unstarted = endSession(keeping: Set(building.map(\.id)))
-        keptDefinitions.expectSetupsAgain()
+        definitions.expectSetupsAgain()
         link.interrupted(giveUpAt: giveUpAt)
         restart(adding: [Field("resumes", .flag(true))])
         link.beginReturn(repeating: link.outgoing.takeUnrecorded())

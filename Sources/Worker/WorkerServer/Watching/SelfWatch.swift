@@ -1,4 +1,5 @@
 import Logging
+import Metrics
 import ObjectStore
 import Posix
 import TaskModel
@@ -16,6 +17,7 @@ final class SelfWatch {
     }
 
     var output = OutputRelay()
+    let outcomes = Counter(label: "isthmus_worker_attempts_finished")
 
     private let pause: MemoryPause
     private let logger: Logger
@@ -33,7 +35,7 @@ final class SelfWatch {
         disk = DiskMeter(folder: configuration.objects.spillFolder)
     }
 
-    func fields(_ processes: [ExecutorProcess?], now: Instant) -> [Field] {
+    func fields(_ processes: [ExecutorProcess], now: Instant) -> [Field] {
         if last.map({ now - $0.at >= Self.intervalMin }) ?? true {
             // The first rates are 0.
             let seconds = last.map { Double((now - $0.at).nanoseconds) / 1e9 } ?? .infinity
@@ -61,10 +63,10 @@ final class SelfWatch {
         (usage.diskShare, usage.diskFreeBytes) = (spill?.usedShare ?? 0, spill?.freeBytes ?? 0)
     }
 
-    private func measure(_ processes: [ExecutorProcess?], over seconds: Double) {
+    private func measure(_ processes: [ExecutorProcess], over seconds: Double) {
         let known = executors
         (executors, usage.executors) = ([:], [])
-        for case let process? in processes where process.status == nil {
+        for process in processes {
             let before = known[process.generation] ?? (cpuSeconds: 0, peakBytes: 0)
             let descendants = MemoryUse.descendants(of: process.processID)
             let cpuSeconds = ([process.processID] + descendants).reduce(0) { $0 + Self.cpuSeconds(of: $1) }

@@ -1,0 +1,66 @@
+import Posix
+import SessionTransport
+import TaskModel
+
+struct ExecutorCommandLine: Sendable {
+    let arguments: [String]
+    let environment: [String]
+
+    /// The variable that tells tasks the address of the scheduler.
+    static let schedulerVariable = "ISTHMUS_SCHEDULER"
+
+    /// Finds out how to start executors. For Python, this asks the `python` of the environment.
+    static func all(
+        _ configuration: WorkerConfiguration, adding: ([String]) -> [String]
+    ) throws(WorkerError) -> [ExecutorKind: ExecutorCommandLine] {
+        // A backtrace by the Swift runtime takes a second, and would push the message of a trap out of the
+        // last lines.
+        var environment =
+            PythonEnvironment.cleanEnvironment().filter {
+                !$0.hasPrefix("SWIFT_BACKTRACE=") && !$0.hasPrefix(Leftovers.variable + "=")
+                    && !$0.hasPrefix(Self.schedulerVariable + "=")
+                    && !$0.hasPrefix(SchedulerList.variable + "=")
+            }
+            + ["SWIFT_BACKTRACE=enable=no"]
+            + ["\(Self.schedulerVariable)=\(configuration.clientAddress ?? configuration.scheduler)"]
+        if let list = configuration.schedulerList {
+            environment.append("\(SchedulerList.variable)=\(list.path)")
+        }
+        environment = adding(environment)
+        let cpusPerSlot = max(1, (configuration.resources["cpu"] ?? 0) / 1_000 / UInt64(configuration.slots))
+        environment += NativeThreads.variables(beside: environment, cpus: cpusPerSlot)
+        if let ports = configuration.gangPorts {
+            let head = "ISTHMUS_GANG_PORTS="
+            environment = environment.filter { !$0.hasPrefix(head) } + [head + ports]
+        }
+        if !configuration.devices.isEmpty {
+            environment = environment.filter { !Devices.isListed($0) } + Devices.none
+        }
+        if configuration.python != nil || configuration.commands, !isExecutable(configuration.executor) {
+            throw WorkerError(
+                "There is no isthmus-executor at \(configuration.executor); set ISTHMUS_EXECUTOR to it.")
+        }
+        var commandLines: [ExecutorKind: ExecutorCommandLine] = [:]
+        let executor = [configuration.executor] + configuration.executorArguments
+        if let python = configuration.python {
+            let library =
+                if let known = configuration.library { known } else {
+                    try PythonEnvironment.probe(python).library
+                }
+            commandLines[.python] = ExecutorCommandLine(
+                arguments: executor + ["--python", python, "--library", library], environment: environment)
+        }
+        if let swift = configuration.swift {
+            guard isExecutable(swift) else {
+                throw WorkerError("There is no executable at \(swift); give your own with --swift.")
+            }
+            commandLines[.swift] = ExecutorCommandLine(
+                arguments: [swift, "--isthmus-executor"], environment: environment)
+        }
+        if configuration.commands {
+            commandLines[.command] = ExecutorCommandLine(
+                arguments: executor + ["--commands"], environment: environment)
+        }
+        return commandLines
+    }
+}

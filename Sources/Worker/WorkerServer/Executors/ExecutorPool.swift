@@ -1,0 +1,292 @@
+import Logging
+import Metrics
+import Posix
+import SessionTransport
+import TaskModel
+import Wire
+import WorkerCore
+
+extension Limits {
+    /// How long a worker that stops at once waits for idle executors: enough for a request or two.
+    static let exitHandlersAtStop = Interval.seconds(2)
+}
+
+/// The processes of a worker's executors. It starts, watches and ends them; the core decides when.
+final class ExecutorPool {
+    /// The number of reads from one executor per turn. It prevents an executor with many results from
+    /// delaying the others.
+    private static let readsPerTurnMax = 8
+    /// For a process that has closed its socket, or was asked to end.
+    private static let endTimeout = Interval.seconds(1)
+
+    /// By the index of the executor. One that has ended stays until it is replaced.
+    private(set) var processes: [ExecutorProcess?] = []
+    private(set) var memoryAt = Instant.distantFuture
+    private let configuration: WorkerConfiguration
+    private let logger: Logger
+    private let leftovers: Leftovers?
+    private var commandLines: [ExecutorKind: ExecutorCommandLine] = [:]
+    private var generations: UInt32 = 0
+    private var isPaused = false
+    private var busy: [ExecutorIndex] = []
+    private var access: ExecutorAccess
+    private var restarts = ExecutorRestarts()
+    private let lostCounter = Counter(label: "isthmus_worker_executors_lost")
+    private let startTimer = Metrics.Timer(label: "isthmus_worker_executor_start")
+
+    init(_ configuration: WorkerConfiguration, logger: Logger) throws(WorkerError) {
+        (self.configuration, self.logger) = (configuration, logger)
+        access = try ExecutorAccess(configuration)
+        leftovers = configuration.adoptsOrphans ? Leftovers(logger: logger) : nil
+        if configuration.executorMemoryMax != nil { memoryAt = .origin }
+    }
+
+    subscript(executor: ExecutorIndex) -> ExecutorProcess? {
+        executor.int < processes.count ? processes[executor.int] : nil
+    }
+
+    var living: [ExecutorProcess] { processes.compactMap { $0?.status == nil ? $0 : nil } }
+    var wakeUp: Instant { processes.reduce(.distantFuture) { min($0, $1?.closeDeadline ?? $0) } }
+    var helloFields: [Field] { access.helloFields }
+
+    /// Those that have said what they can do.
+    func introduced(_ kind: ExecutorKind) -> [ExecutorProcess] {
+        processes.compactMap { $0 }.filter { $0.kind == kind && !$0.fields.isEmpty }
+    }
+
+    // MARK: Starting
+
+    /// - Parameter adding: completes the environment of executors.
+    func prepare(adding: ([String]) -> [String]) throws(WorkerError) {
+        commandLines = try ExecutorCommandLine.all(configuration) { access.adding(to: adding($0)) }
+    }
+
+    /// - Parameter folder: that of the environment, unless it is the worker's own.
+    func start(
+        _ executor: ExecutorIndex, _ kind: ExecutorKind, in environment: EnvironmentID, at folder: String?,
+        worker: SessionID, _ poller: borrowing Poller, now: Instant
+    ) throws(PosixError) {
+        guard let usual = commandLines[kind] else {
+            preconditionFailure("the core starts only what the worker offers")
+        }
+        generations &+= 1
+        while processes.count <= executor.int { processes.append(nil) }
+        processes[executor.int] = nil
+        let process = try ExecutorProcess(
+            executor, kind, in: environment, generation: generations,
+            folder.map(usual.inEnvironment) ?? usual,
+            knownAs: usual.arguments.joined(separator: " "), now: now)
+        try poller.watch(process.socket.rawValue, token: Token.socket(process))
+        try poller.watch(process.endDescriptor, token: Token.end(process))
+        processes[executor.int] = process
+        watch(process, writable: false, poller)
+        let fields = [
+            Field("wire", .unsigned(UInt64(ProtocolVersion.highest))),
+            Field("worker", .unsigned(worker.rawValue)),
+            Field("bridge", .string(configuration.bridge)),
+            Field("metrics", .flag(true)),
+            Field("memory_max", .unsigned(configuration.executorMemoryMax ?? 0)),
+        ]
+        process.write(.greeting) { body in
+            body.uint32(UInt32(fields.count))
+            body.uint32(0)
+            body.fields(fields)
+        }
+    }
+
+    /// Returns false if it is of another release.
+    func noteReady(_ process: ExecutorProcess, _ fields: [Field], now: Instant) -> Bool {
+        process.fields = fields
+        guard fields["wire"]?.unsigned == UInt64(ProtocolVersion.highest) else {
+            let spoken = fields["wire"]?.unsigned.map { "\($0)" } ?? "none"
+            let failure =
+                "\(process.command) speaks version \(spoken) of the executor protocol, this worker "
+                + "\(ProtocolVersion.highest); install both from one release."
+            process.failure = failure
+            process.kill(because: failure)
+            return false
+        }
+        startTimer.recordNanoseconds((now - process.startedAt).nanoseconds)
+        return true
+    }
+
+    // MARK: Sockets
+
+    /// - Parameter take: handles the records that are complete, and returns false to end the reading.
+    func read(_ process: ExecutorProcess, _ poller: borrowing Poller, now: Instant, take: () -> Bool) {
+        guard !process.isClosed else { return }
+        for _ in 0..<Self.readsPerTurnMax {
+            switch try? process.input.read(from: process.socket) {
+            case .bytes: guard take(), !process.input.hasRoom else { return }
+            case .wouldBlock: return
+            // The socket of a process that dies with unread input is reset. Its end will show why.
+            case .endOfFile, nil: return close(process, poller, now: now)
+            }
+        }
+    }
+
+    func flush(_ poller: borrowing Poller) {
+        for case let process? in processes where !process.output.isEmpty { flush(process, poller) }
+    }
+
+    func flush(_ process: ExecutorProcess, _ poller: borrowing Poller) {
+        // If the socket is closed, the end of the process will show why.
+        guard !process.isClosed, let isComplete = try? process.output.flush(into: process.socket) else {
+            return process.output.removeAll()
+        }
+        watch(process, writable: !isComplete, poller)
+    }
+
+    /// Stops reading while the scheduler accepts no results. Executors block when their sockets are full.
+    func pause(_ isBlocked: Bool, _ poller: borrowing Poller) {
+        guard isBlocked != isPaused else { return }
+        isPaused = isBlocked
+        for case let process? in processes { watch(process, writable: !process.output.isEmpty, poller) }
+    }
+
+    private func watch(_ process: ExecutorProcess, writable: Bool, _ poller: borrowing Poller) {
+        var interest: Poller.Readiness = isPaused ? [] : .readable
+        if writable { interest.insert(.writable) }
+        guard process.interest != interest, !process.isClosed else { return }
+        do {
+            try poller.change(process.socket.rawValue, to: interest, token: Token.socket(process))
+            process.interest = interest
+        } catch {
+            logger.error("an executor cannot be watched", metadata: ["why": "\(error)"])
+        }
+    }
+
+    /// Ends the reading. Usually the process is about to end; otherwise it is killed.
+    func close(_ process: ExecutorProcess, _ poller: borrowing Poller, now: Instant) {
+        guard !process.isClosed else { return }
+        (process.isClosed, process.closeDeadline) = (true, now + Self.endTimeout)
+        do { try poller.unwatch(process.socket.rawValue) } catch {
+            logger.error("an executor's socket cannot be unwatched", metadata: ["why": "\(error)"])
+        }
+    }
+
+    // MARK: Ending
+
+    /// Asks an idle executor to end by itself, so that exit handlers of its libraries run. It is killed
+    /// after a timeout.
+    func retire(_ executor: ExecutorIndex, isOutdated: Bool, now: Instant) {
+        guard let process = self[executor] else { return }
+        process.isRetired = true
+        let isReplaced = isOutdated && !process.isClosed
+        process.closeDeadline = now + (isReplaced ? Limits.replacedExecutorKept : Self.endTimeout)
+        process.write(.shutdown, flags: isReplaced ? 1 : 0)
+    }
+
+    /// Kills the processes that should have ended or use too much memory, and returns the news for the core.
+    func enforceLimits(_ core: borrowing WorkerStateMachine, now: Instant) -> [Event] {
+        var events: [Event] = []
+        for case let process? in processes where process.closeDeadline <= now {
+            process.closeDeadline = .distantFuture
+            process.kill(because: "it closed its worker's socket and did not end")
+            events.append(.executorBroke(process.index))
+        }
+        guard now >= memoryAt else { return events }
+        memoryAt = now + Limits.memoryPollInterval
+        guard let limit = configuration.executorMemoryMax, core.attemptCount > 0 else { return events }
+        core.busyExecutors(into: &busy)
+        for executor in busy {
+            guard let process = self[executor], process.status == nil else { continue }
+            let bytes = process.residentBytesOfTree
+            guard bytes > limit else { continue }
+            process.kill(
+                because: "it used \(bytes >> 20) MiB of resident memory, its limit is \(limit >> 20) MiB")
+            events.append(.memoryExceeded(executor))
+        }
+        return events
+    }
+
+    /// Returns whether the process has just ended. Then `take` has got everything that it wrote, as in `read`.
+    func reap(_ process: ExecutorProcess, _ poller: borrowing Poller, now: Instant, take: () -> Bool) -> Bool
+    {
+        guard process.status == nil else { return false }
+        do {
+            guard let status = try process.reap() else { return false }
+            readRest(of: process, take: take)
+            process.status = status
+        } catch {
+            logger.error("an executor cannot be waited for", metadata: ["why": "\(error)"])
+            process.status = .signal(9)
+        }
+        process.explainEnd()
+        close(process, poller, now: now)
+        process.closeDeadline = .distantFuture
+        do { try poller.unwatch(process.endDescriptor) } catch {
+            logger.error("an executor's process cannot be unwatched", metadata: ["why": "\(error)"])
+        }
+        return true
+    }
+
+    private func readRest(of process: ExecutorProcess, take: () -> Bool) {
+        while !process.isClosed, case .bytes? = try? process.input.read(from: process.socket) {
+            guard take() else { return }
+        }
+        let unwritten = process.unwrittenResults()
+        guard !unwritten.isEmpty else { return }
+        process.input.restart(with: unwritten)
+        _ = take()
+    }
+
+    func reportEnd(of process: ExecutorProcess, over link: OutgoingLink) {
+        access.ended(process, tellingOver: link)
+        if !process.isRetired { lostCounter.increment() }
+        var told: Logger.Metadata = ["executor": "\(process.index.rawValue)", "pid": "\(process.processID)"]
+        if let status = process.status { told["how"] = "\(status)" }
+        if let why = process.killed ?? process.failure { told["why"] = "\(why)" }
+        logger.log(level: process.isRetired ? .info : .warning, "an executor ended", metadata: told)
+        endOrphans()
+    }
+
+    func endOrphans() { leftovers?.end(besides: living) }
+
+    /// Lets idle executors end by themselves. Tracers and the like send their last batch in an exit handler,
+    /// and for a short program with an embedded cluster, that is all that they have.
+    func runExitHandlers(_ core: borrowing WorkerStateMachine, _ poller: borrowing Poller) {
+        guard var ends = try? Poller() else { return }
+        core.busyExecutors(into: &busy)
+        let working = busy.filter { !core.hasIdleHost($0) }
+        var count = 0
+        for process in living where !process.fields.isEmpty && !working.contains(process.index) {
+            let end = process.endDescriptor
+            guard (try? ends.watch(end, token: UInt64(end))) != nil else { continue }
+            count += 1
+            process.write(.shutdown)
+            flush(process, poller)
+        }
+        let deadline = MonotonicClock.now + Limits.exitHandlersAtStop
+        while count > 0, MonotonicClock.now < deadline,
+            let ended = try? ends.wait(until: deadline, now: MonotonicClock.now)
+        {
+            for event in ended { try? ends.unwatch(Int32(event.token)) }
+            count -= ended.count
+        }
+    }
+
+    /// Makes sure that no executor, and no process started by one, outlives the worker.
+    func killAll() {
+        for case let process? in processes { process.kill(because: "its worker ends") }
+        processes.removeAll()
+        leftovers?.endAll()
+    }
+
+    // MARK: Services
+
+    /// Answers the service of access or that of restarts. Both may find processes outdated.
+    /// - Parameter outdate: tells the core, and returns whether that replaces the process.
+    func take(
+        _ message: ServiceMessage, actors: Int, over link: OutgoingLink, now: Instant,
+        outdate: (ExecutorIndex) -> Bool
+    ) throws(WireError) {
+        guard message.service == AccessNote.service else {
+            return link.write(
+                try restarts.take(message, processes, actors: actors, now: now, outdate: outdate))
+        }
+        for stale in access.take(try AccessNote(decoding: message), living, answeringOver: link) {
+            _ = outdate(stale)
+        }
+    }
+}
