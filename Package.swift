@@ -322,7 +322,7 @@ folder(
             [
                 "SchedulerServer", "SchedulerCore", "WorkerCore", "SessionCore", "SessionTransport",
                 "StateStore", "ObjectCore", "ObjectStore", "Services", "Broker", "Wire", "TaskModel",
-                "ZeroMQ",
+                "ZeroMQ", "WorkerServer",
             ]),
         standalone(
             "SimulatorCommand",

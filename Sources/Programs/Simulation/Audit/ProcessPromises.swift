@@ -3,6 +3,7 @@
 
 import TaskModel
 import WorkerCore
+import WorkerServer
 
 extension WorkerNode {
     /// Describes what is left in the tables; nil if they are empty.

@@ -116,9 +116,7 @@ final class FailoverAuditor {
             guard let task = tasks[head.attempt.task] else { throw WireError("an unknown task is assigned") }
             assigns(task, attempt: head.attempt.number, epoch: epoch)
         case .disown:
-            for attempt in try received.read({ body, _ in try body.attempts() }) {
-                disowned(attempt, of: session, epoch: epoch)
-            }
+            for attempt in try received.attempts { disowned(attempt, of: session, epoch: epoch) }
         case _: return
         }
     }

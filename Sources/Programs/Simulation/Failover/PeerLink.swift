@@ -211,7 +211,3 @@ final class PeerLink {
         }
     }
 }
-
-extension LineRecord {
-    var body: [UInt8] { frame.withBytes(of: 0) { $0.copied(record.body) } }
-}

@@ -1,92 +1,64 @@
+import ObjectStore
+import SessionTransport
 import TaskModel
 import Wire
+import WorkerServer
 
-/// A worker that follows "Returning workers" in docs/internals/wire-protocol.md. Its executors are only
-/// slots. Each run returns another value, so the auditor can tell from which values a result was computed.
-final class ReturningWorker: FailoverPeer {
-    private final class Attempt {
-        let head: Wire.Assignment
-        /// Nil for the value that comes from its predecessor in a chain.
-        var inputs: [UInt64?]
-        var isRunning = false
-
-        init(_ head: Wire.Assignment, inputs: [UInt64?]) {
-            self.head = head
-            self.inputs = inputs
-        }
-
-        var id: AttemptID { head.attempt }
-    }
-
-    private struct Report {
-        let id: AttemptID
-        let body: [UInt8]
-        var frame: UInt64
-    }
-
+/// A worker that returns to each new leader. Each run returns another value, so the auditor can tell from
+/// which values a result was computed.
+final class ReturningWorker: SlotWorker<SlotAttempt>, FailoverPeer {
     let life: UInt64
     private(set) var isDead = false
-    private(set) var session = SessionID(0)
-    /// The epoch of the last scheduler that has accepted all its work.
-    private var adoptedIn = Epoch(0)
 
     private unowned let world: FailoverWorld
-    private let link: PeerLink
-    private let slots: Int
+    private let connection: PeerLink
     private let gpus: UInt64
-    private var attempts: [Attempt] = []
-    private var unrecorded: [Report] = []
-    /// By session and number, in the form of a task's id.
-    private var functions: Set<TaskID> = []
-    private var (hasJoined, awaitsAdoption) = (false, false)
+    private var isRepeating = false
+    /// The outcomes that a leader has refused. They may come from values that were not stored.
+    private var refused: Set<[UInt8]> = []
 
     init(world: FailoverWorld) {
         self.world = world
         life = world.newNumber()
-        slots = world.random.number(1...3)
+        let slots = world.random.number(1...3)
         gpus = UInt64(world.random.number(1...3))
-        link = PeerLink(.worker, world: world)
-        link.peer = self
-        link.search(after: world.upTo(.seconds(1)))
+        connection = PeerLink(.worker, world: world)
+        super.init(slots: slots)
+        connection.peer = self
+        connection.search(after: world.upTo(.seconds(1)))
     }
 
     /// Whether the leader of this epoch counts on this worker for the task.
-    func has(_ task: TaskID, in epoch: Epoch) -> Bool {
-        link.isOpen && !awaitsAdoption && link.epoch == epoch && attempts.contains { $0.id.task == task }
+    func has(_ task: TaskID, in epoch: UInt64) -> Bool {
+        connection.isOpen && !link.awaitsAdoption && self.epoch == epoch
+            && attempts.contains { $0.id.task == task }
     }
 
-    var epoch: UInt64 { link.epoch.rawValue }
+    var session: SessionID { link.session }
+    var epoch: UInt64 { connection.epoch.rawValue }
 
-    func runs(_ id: AttemptID) -> Bool { attempts.contains { $0.id == id && $0.isRunning } }
+    func runs(_ id: AttemptID) -> Bool { attempts.contains { $0.id == id && $0.state == .running } }
 
     // MARK: Sessions
 
     func hello() -> (session: SessionID, fields: [Field]) {
-        session = SessionID(world.newNumber())
+        link.begin(SessionID(world.newNumber()), over: link.outgoing)
         let fields = [
             Field("slots", .unsigned(UInt64(slots))), Field("python", .string("3.11")),
             Field("life", .unsigned(life)), Field("resource.gpu", .unsigned(gpus * 1_000)),
         ]
-        return (session, fields + (hasJoined ? [Field("resumes", .flag(true))] : []))
+        return (session, fields + (link.keepsWork ? [Field("resumes", .flag(true))] : []))
     }
 
     func welcomed(_ welcome: Handshake) {
-        world.note("worker \(life) joins as \(session) in epoch \(welcome.epoch.rawValue)")
-        guard hasJoined else { return (hasJoined, adoptedIn) = (true, welcome.epoch) }
-        for index in unrecorded.indices {
-            world.count(.outcomeRepeated)
-            unrecorded[index].frame = link.nextFrame
-            link.write(.workerFinished) { $0.raw(unrecorded[index].body) }
-            if world.random.happens(200) { link.flush() }
+        world.note("worker \(life) joins as \(session) in epoch \(epoch)")
+        if link.keepsWork {
+            isRepeating = true
+            beginReturn()
+            isRepeating = false
+            endReturn()
         }
-        let sessions = Set(functions.map(\.session.rawValue)).sorted().map { SessionID($0) }
-        let held = attempts.map { HeldWork.Attempt($0.id, devices: $0.head.devices) }
-        link.write(.holding) {
-            HeldWork(epoch: adoptedIn, attempts: held, sessions: sessions).encode(into: &$0)
-        }
-        world.auditor.returns(life, as: session, from: adoptedIn.rawValue, to: welcome.epoch.rawValue)
-        awaitsAdoption = true
-        if welcome.epoch == adoptedIn { adoptedIn = Epoch(0) }
+        link.welcomed(Welcome(epoch: welcome.epoch, fields: welcome.fields), now: world.now)
     }
 
     func disconnected() { world.note("worker \(life) is disconnected") }
@@ -94,15 +66,15 @@ final class ReturningWorker: FailoverPeer {
     func cutOff(for time: Interval) {
         if isDead { return }
         world.count(.workerCutOff)
-        link.cut()
-        link.search(after: time)
+        connection.cut()
+        connection.search(after: time)
     }
 
     func die() {
         world.note("worker \(life) dies")
         world.count(.workerDied)
-        link.cut()
-        (isDead, attempts, unrecorded, functions) = (true, [], [], [])
+        connection.cut()
+        (isDead, attempts, unrecorded, functions) = (true, [], [], [:])
     }
 
     func checkEmpty() {
@@ -113,123 +85,83 @@ final class ReturningWorker: FailoverPeer {
 
     // MARK: Records
 
-    func take(_ received: LineRecord) throws {
-        defer { startAttempts() }
+    override func send(_ sent: LineRecord, _ written: Line.Written) -> UInt64 {
+        let frame = connection.nextFrame
+        connection.write(sent.record.type, flags: sent.record.flags) { $0.raw(sent.body) }
+        if isRepeating {
+            world.count(.outcomeRepeated)
+            world.expect(!refused.contains(sent.body), "a worker repeats an outcome that was disowned")
+            if world.random.happens(200) { connection.flush() }
+        } else if let held = sent.heldWork {
+            world.auditor.returns(life, as: session, from: held.epoch.rawValue, to: epoch)
+        } else if sent.record.type == .returned, let id = try? sent.attempts.first {
+            world.note("worker \(life) returns \(id)")
+            world.auditor.tasks[id.task]?.mayBeHeld = false
+        }
+        return frame
+    }
+
+    override func take(_ received: LineRecord) throws {
         let body = received.body
         switch received.record.type {
-        case .assign: try assign(received)
         case .function:
-            let function = Self.function(body)
-            world.expect(body.number(at: 16) == function.sequence, "a function has the wrong definition")
-            functions.insert(function)
-        case .forgetWorkerFunction: functions.remove(Self.function(body))
-        case .retract, .stop:
-            for id in try received.read({ body, _ in try body.attempts() }) {
-                guard let attempt = attempts.first(where: { $0.id == id }) else { continue }
-                if !attempt.isRunning {
-                    giveBack(attempt)
-                } else if received.record.type == .stop, world.random.happens(700) {
-                    finish(attempt, .cancelled, nil)
+            world.expect(
+                body.number(at: 16) == body.number(at: 8, bytes: 4), "a function has the wrong definition")
+        case .disown:
+            for (outcome, _) in unrecorded {
+                let head = try outcome.read { body, _ in try OutcomeHead(decoding: &body) }
+                if try received.attempts.contains(head.attempt) { refused.insert(outcome.body) }
+            }
+        case .recorded:
+            for (outcome, frame) in unrecorded where frame <= body.number(at: 0) {
+                if refused.remove(outcome.body) == nil {
+                    world.auditor.forgets(FailoverTask.End(outcome.body[...]))
                 }
             }
-        case .disown: disown(try received.read { body, _ in try body.attempts() })
-        case .recorded:
-            let last = body.number(at: 0)
-            for report in unrecorded where report.frame <= last {
-                world.auditor.forgets(FailoverTask.End(report.body[...]))
-            }
-            unrecorded.removeAll { $0.frame <= last }
-        case .forgetSession:
-            let session = SessionID(body.number(at: 0))
-            attempts.removeAll { $0.id.task.session == session }
-            functions = functions.filter { $0.session != session }
-        case let type: throw WireError("a worker gets a record of type \(type)")
+        case _: break
         }
+        try super.take(received)
+        startAttempts()
     }
 
-    private static func function(_ body: [UInt8]) -> TaskID {
-        TaskID(session: SessionID(body.number(at: 0)), sequence: body.number(at: 8, bytes: 4))
-    }
-
-    private func disown(_ ids: [AttemptID]) {
-        (awaitsAdoption, adoptedIn) = (false, link.epoch)
-        let dropped = attempts.filter { ids.contains($0.id) }
-        attempts.removeAll { ids.contains($0.id) }
-        unrecorded.removeAll { ids.contains($0.id) }
-        for attempt in dropped { for follower in followers(of: attempt) { giveBack(follower) } }
-    }
-
-    private func assign(_ received: LineRecord) throws {
-        let attempt = try received.read { body, bytes -> Attempt in
-            let head = try Wire.Assignment(decoding: &body, flags: received.record.flags)
-            var values: [UInt64?] = []
-            for _ in 0...head.dependencies {
-                let payload = try body.payload()
-                values.append(payload.inlineCount == 8 ? bytes.copied(payload.inline).number(at: 0) : nil)
-            }
-            guard world.witness.isRight(values[0], for: head.attempt, on: self) else {
-                throw WireError("\(head.attempt) has the wrong arguments")
-            }
-            return Attempt(head, inputs: Array(values[1...]))
+    override func assign(_ head: Wire.Assignment, function: Int, _ record: LineRecord) throws {
+        let (attempt, task) = (SlotAttempt(head), head.attempt.task)
+        try attempt.load(record)
+        guard world.witness.isRight(Self.number(attempt.payloads[0]), for: head.attempt, on: self) else {
+            throw WireError("\(head.attempt) has the wrong arguments")
         }
-        let (head, task) = (attempt.head, attempt.id.task)
         world.note("worker \(life) gets \(attempt.id)" + (head.predecessor == nil ? "" : " in a chain"))
-        world.expect(!awaitsAdoption, "a worker gets a task before the answer to its `holding`", task)
-        world.expect(
-            functions.contains(TaskID(session: task.session, sequence: UInt64(head.function))),
-            "an attempt has no function", task)
+        world.expect(!link.awaitsAdoption, "a worker gets a task before the answer to its `holding`", task)
         world.expect(
             attempts.allSatisfy { $0.head.devices & head.devices == 0 }, "two attempts share a gpu", task)
         world.expect(
-            !world.workers.contains { $0.has(task, in: link.epoch) },
+            !world.workers.contains { $0.has(task, in: epoch) },
             "a task is assigned while a worker of the same leader has it", task)
         attempts.append(attempt)
-        if let predecessor = head.predecessor, !attempts.contains(where: { $0.id == predecessor.attempt }) {
-            giveBack(attempt)
-        }
+        enqueue(attempt)
     }
 
-    private func giveBack(_ attempt: Attempt) {
-        world.note("worker \(life) returns \(attempt.id)")
-        attempts.removeAll { $0 === attempt }
-        world.auditor.tasks[attempt.id.task]?.mayBeHeld = false
-        write(.returned, attempt.id)
-        for follower in followers(of: attempt) { giveBack(follower) }
-    }
-
-    private func followers(of predecessor: Attempt) -> [Attempt] {
-        attempts.filter { $0.head.predecessor?.attempt == predecessor.id && $0.inputs.contains(nil) }
-    }
-
-    private func write(_ type: RecordType, _ attempt: AttemptID) {
-        link.write(type) { writer in
-            writer.uint32(1)
-            writer.uint32(0)
-            writer.attempt(attempt)
-        }
+    private static func number(_ value: StoredValue?) -> UInt64? {
+        value?.inline?.count == 8 ? value?.inline?.number(at: 0) : nil
     }
 
     // MARK: Running
 
-    private func startAttempts() {
-        while attempts.count(where: \.isRunning) < slots,
-            let attempt = attempts.first(where: { !$0.isRunning && !$0.inputs.contains(nil) })
-        {
-            attempt.isRunning = true
-            world.note("worker \(life) starts \(attempt.id)")
-            let value = world.witness.starts(attempt.head, inputs: attempt.inputs.compactMap { $0 })
-            if world.auditor.tasks[attempt.id.task]?.isIdempotent == false {
-                world.startsUnrepeatable(on: self)
-            }
-            if world.random.happens(500) { write(.workerStarted, attempt.id) }
-            let client = world.auditor.tasks[attempt.id.task].flatMap { world.starts($0) }
-            world.plan(within: world.setting.runTimeMax) { [self] in returns(attempt, value, client) }
-        }
+    override func obeys() -> Bool { world.random.happens(700) }
+
+    override func start(_ attempt: SlotAttempt) {
+        super.start(attempt)
+        world.note("worker \(life) starts \(attempt.id)")
+        let value = world.witness.starts(attempt.head, inputs: attempt.payloads[1...].compactMap(Self.number))
+        if world.auditor.tasks[attempt.id.task]?.isIdempotent == false { world.startsUnrepeatable(on: self) }
+        if world.random.happens(500) { link.reportStarted([attempt.id]) }
+        let client = world.auditor.tasks[attempt.id.task].flatMap { world.starts($0) }
+        world.plan(within: world.setting.runTimeMax) { [self] in returns(attempt, value, client) }
     }
 
     /// A task ends when what it has submitted is accepted. Its process may end directly afterwards.
-    private func returns(_ attempt: Attempt, _ value: UInt64?, _ client: DurableClient?) {
-        let isRunning = attempts.contains { $0 === attempt }
+    private func returns(_ attempt: SlotAttempt, _ value: UInt64?, _ client: DurableClient?) {
+        let isRunning = has(attempt)
         if let client, !client.hasLeft {
             if isRunning, !client.isAllAccepted {
                 return world.plan(after: .milliseconds(100)) { [self] in returns(attempt, value, client) }
@@ -237,35 +169,23 @@ final class ReturningWorker: FailoverPeer {
             if isRunning { client.leave() } else { client.cutOff(for: nil) }
         }
         guard isRunning else { return }
-        finish(attempt, value == nil ? .exception : .value, value)
+        finish(attempt, value)
         startAttempts()
-        link.flush()
+        connection.flush()
     }
 
-    private func finish(_ attempt: Attempt, _ status: OutcomeStatus, _ value: UInt64?) {
-        world.note("worker \(life) finishes \(attempt.id): \(status) \(value ?? 0)")
-        var head = OutcomeHead(
-            attempt: attempt.id, status: status, reason: status == .cancelled ? .clientRequest : .none,
-            parts: value == nil ? 0 : 1, worker: session)
-        head.ranMicroseconds = world.setting.seemsShort ? 100 : world.setting.runTimeMax.wireMicroseconds
-        var writer = ByteWriter()
-        writer.outcomeHead(head)
-        if let value {
-            writer.outcomePartHead(.value)
-            writer.number(value)
+    /// - Parameter number: nil for an exception.
+    private func finish(_ attempt: SlotAttempt, _ number: UInt64?) {
+        world.note("worker \(life) finishes \(attempt.id): \(number.map { "\($0)" } ?? "exception")")
+        let value = number.map { number in
+            let bytes = (0..<8).map { UInt8(truncatingIfNeeded: number >> (8 * $0)) }
+            return StoredValue(codec: .pickle, inline: bytes, attachments: [])
         }
-        let body = writer.bytes
-        unrecorded.append(Report(id: attempt.id, body: body, frame: link.nextFrame))
-        link.write(.workerFinished) { $0.raw(body) }
-        attempts.removeAll { $0 === attempt }
-        for follower in followers(of: attempt) {
-            guard let value, let position = follower.head.predecessor?.dependency else {
-                giveBack(follower)
-                continue
-            }
-            world.count(.followed)
-            follower.inputs[position] = value
-        }
+        let time = world.setting.seemsShort ? .microseconds(100) : world.setting.runTimeMax
+        writeOutcome(of: attempt, value, ran: time, to: link.outgoing)
+        guard let value else { return fail(attempt) }
+        remove(attempt)
+        for _ in handOn(value, of: attempt) { world.count(.followed) }
     }
 }
 

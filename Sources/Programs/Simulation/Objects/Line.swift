@@ -10,17 +10,14 @@ struct LineRecord {
     let frame: ReceivedFrame
 
     static func all(in frame: ReceivedFrame) throws -> [LineRecord] {
-        try frame.withBytes(of: 0) { bytes in
-            var reader = ByteReader(bytes, at: FrameHeader.bytes)
-            var (records, attachments) = ([LineRecord](), 0)
-            for _ in 0..<frame.header.records {
-                let record = try reader.record(attachmentsBefore: attachments)
-                attachments += record.attachments
-                records.append(LineRecord(record: record, frame: frame))
-            }
-            return records
-        }
+        try frame.records().map { LineRecord(record: $0, frame: frame) }
     }
+
+    var body: [UInt8] { frame.withBytes(of: 0) { $0.copied(record.body) } }
+    var heldWork: HeldWork? {
+        record.type == .holding ? try? read { body, _ in try HeldWork(decoding: &body) } : nil
+    }
+    var attempts: [AttemptID] { get throws { try read { body, _ in try body.attempts() } } }
 
     func read<Result>(_ body: (inout ByteReader, RawSpan) throws -> Result) throws -> Result {
         try frame.withBytes(of: 0) { bytes in
@@ -32,6 +29,21 @@ struct LineRecord {
     /// - Parameter skipped: the attachments of the record's earlier payloads.
     func value(_ payload: PayloadView, skipped: Int = 0) -> StoredValue {
         StoredValue(payload, of: frame, firstAttachment: record.firstAttachment + skipped)
+    }
+}
+
+extension LineRecord {
+    /// In a frame of its own.
+    init(_ written: Line.Written) {
+        frame = ReceivedFrame(
+            header: FrameHeader(
+                kind: .data, records: 1, session: SessionID(0), epoch: Epoch(0), acknowledged: 0),
+            frame: Message(copying: [UInt8](repeating: 0, count: FrameHeader.bytes) + written.bytes),
+            attachments: written.attachments)
+        guard let record = try? frame.records().first else {
+            preconditionFailure("a worker writes no record")
+        }
+        self.record = record
     }
 }
 
@@ -72,8 +84,7 @@ final class Line {
     }
 
     var hasLostLeader: Bool { epoch != world.scheduler.epoch }
-    /// The record that was written last, and the number of the frame that will have it.
-    var lastRecord: Written { pending[pending.count - 1] }
+    /// The number of the frame that has the records which are written now.
     var nextFrame: UInt64 { sent + 1 }
 
     func write(_ type: RecordType, flags: UInt8 = 0, _ body: (OutgoingLink) -> Void) {
@@ -84,11 +95,7 @@ final class Line {
     }
 
     func endRecord() { pending.append(link.lastRecord) }
-
-    func repeatWithoutFlags(_ record: Written) {
-        pending.append(record)
-        pending[pending.count - 1].bytes[1] = 0
-    }
+    func write(_ record: Written) { pending.append(record) }
 
     func flush() {
         if pending.isEmpty, acknowledged == received { return }

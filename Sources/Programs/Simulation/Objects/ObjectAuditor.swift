@@ -102,7 +102,7 @@ final class ObjectAuditor {
     // MARK: Workers
 
     /// Checks what an attempt has got. Returns the task whose value it computes or converts.
-    func starts(_ attempt: StoreWorker.Attempt, on worker: StoreWorker) -> ObjectTask? {
+    func starts(_ attempt: StoreAttempt, on worker: StoreWorker) -> ObjectTask? {
         let (line, run) = (worker.line, Run(attempt: attempt.id, life: worker.life))
         results[run] = nil
         let (id, isConversion) = (attempt.id, attempt.head.function == .max)

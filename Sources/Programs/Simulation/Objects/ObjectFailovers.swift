@@ -80,9 +80,16 @@ extension ObjectAuditor {
         world.expect(!isBrought, "a value is computed again that a worker brings back in time", task.id)
     }
 
-    /// A worker repeats the outcome of an object. The previous leader may have had it freed.
-    func repeats(_ object: ObjectID, in session: SessionID) {
-        if announced[session]?[object] != true { harmed.insert(object) }
+    /// A worker repeats an outcome. The previous leader may have had its object freed.
+    func repeats(_ outcome: LineRecord, in session: SessionID) throws {
+        world.count(.outcomeRepeated)
+        try outcome.read { body, bytes in
+            guard try OutcomeHead(decoding: &body).status == .value else { return }
+            let payload = try body.outcomePart().payload
+            guard payload.form == .stored else { return }
+            let object = try StoredReference(payload, in: bytes).object.id
+            if announced[session]?[object] != true { harmed.insert(object) }
+        }
     }
 
     func adopted(_ attempt: AttemptID, by worker: SessionID) {

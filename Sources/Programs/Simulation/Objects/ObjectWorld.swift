@@ -113,7 +113,7 @@ final class ObjectWorld: SmallWorld<ObjectSituation> {
             worker.store?.checkEmpty()
             expect(worker.attempts.isEmpty, "worker \(worker.line.session) ends with attempts")
             expect(worker.unrecorded.isEmpty, "worker \(worker.line.session) ends with unrecorded outcomes")
-            expect(worker.heldValues.isEmpty, "worker \(worker.line.session) ends with held values")
+            expect(!worker.holdsValues, "worker \(worker.line.session) ends with held values")
         }
     }
 

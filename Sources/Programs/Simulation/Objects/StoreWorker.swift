@@ -3,82 +3,57 @@ import ObjectStore
 import SessionTransport
 import TaskModel
 import Wire
+import WorkerCore
+import WorkerServer
 
-/// A worker that uses a production store as `WorkerServer/Objects` does. Its executors are only slots.
-final class StoreWorker {
-    final class Attempt {
-        enum State { case waiting, queued, running }
+final class StoreAttempt: SlotAttempt {
+    /// The session in which it was assigned.
+    let line: Line
+    /// The identity of its function's definition.
+    let function: Int
+    let objects: [SizedObject]
+    var payload: AttemptPayload
 
-        let head: Wire.Assignment
-        /// The session in which it was assigned.
-        let line: Line
-        let needsWholeValue: Bool
-        /// The arguments, and then the inputs. Nil for those that are in the store, or come from the
-        /// predecessor.
-        var payloads: [StoredValue?] = []
-        var objects: [(position: Int, object: SizedObject)] = []
-        /// The identity of its function's definition.
-        var function = 0
-        var state = State.waiting
-        var claim: ClaimID?
-        var resultBytes = 0
-        var awaitsPredecessor: Bool
-
-        init(_ head: Wire.Assignment, flags: UInt8, over line: Line) {
-            self.head = head
-            self.line = line
-            needsWholeValue = flags & Wire.Record.needsWholeValue != 0
-            awaitsPredecessor = head.predecessor != nil
-        }
-
-        var id: AttemptID { head.attempt }
+    init(_ head: Wire.Assignment, _ payload: AttemptPayload, function: Int, over line: Line) throws {
+        (self.payload, self.function, self.line) = (payload, function, line)
+        objects = try payload.neededObjects()
+        super.init(head)
     }
+}
 
+/// A worker with the production store and `AttemptValues`.
+final class StoreWorker: SlotWorker<StoreAttempt> {
     unowned let world: ObjectWorld
     /// Nil for a worker that gets bytes, as engines do.
     let store: AuditedStore?
-    let slots: Int
+    private let values: AttemptValues
     /// Counts the workers from 1, and is their process token.
     let life: Int
     private let transport: String
     private(set) var line: Line
-    private(set) var isWelcome = false
     private(set) var isGone = false
     private(set) var isDraining = false
-    var isDrainConfirmed = false
+    private var isAnnouncing = false
     /// What has happened during a pause; nil while it runs.
     private var backlog: [() -> Void]?
     private var planned = Instant.distantFuture
 
-    var attempts: [Attempt] = []
-    /// By session and number, in the form of a task's id.
-    var functions: [TaskID: Int] = [:]
-    var heldValues: [TaskID: StoredValue] = [:]
-    /// The size of the next result of each function.
-    var resultSizes: [Int: Int] = [:]
-    /// No two workers use the same.
-    var lastObjectNumber: UInt32
-
-    /// Whether a durable scheduler has welcomed it; see `StoreWorkerReturning.swift`.
-    var keepsWork = false
-    var unrecorded: [Report] = []
-    var awaitsAdoption = false
-    /// The last leader that has accepted all its work.
-    var adoptedIn = Epoch(0)
     /// The present leader has to wait for it, and it returns well within the lease.
     var isPunctual = false
 
     init(_ life: Int, transport: String, hasStore: Bool, hasLargeDisk: Bool, world: ObjectWorld) {
         self.world = world
         self.life = life
-        lastObjectNumber = UInt32(life * 10_000)
         self.transport = transport
-        slots = world.setting.isBroadcast ? 1 : world.random.number(1...3)
+        let slots = world.setting.isBroadcast ? 1 : world.random.number(1...3)
         let settings = world.setting.store(&world.random, hasLargeDisk: hasLargeDisk)
-        store =
-            hasStore
-            ? AuditedStore(settings, isSafe: transport == "inproc", cachesCopies: true, world: world) : nil
+        let own = AuditedStore(settings, isSafe: transport == "inproc", cachesCopies: true, world: world)
+        store = hasStore ? own : nil
+        let link = SchedulerLink()
+        values = AttemptValues(
+            own.local, link: link, worker: "\(life)", lastObjectNumber: UInt32(life * 10_000))
         line = Self.join(life, transport, slots, store, world)
+        super.init(slots: slots, link: link)
         listen()
         guard let disk = store?.disk else { return }
         disk.onResult = { [unowned self] in perform { [self] in store?.local.noteInput() } }
@@ -105,10 +80,12 @@ final class StoreWorker {
     }
 
     private func listen() {
+        link.begin(line.session, over: link.outgoing)
         line.receiver = { [unowned self] records in
             perform { [self] in
-                if !isWelcome { noteWelcome() }
-                isWelcome = true
+                if !isWelcome {
+                    link.welcomed(Welcome(epoch: Epoch(line.epoch), fields: line.welcome), now: world.now)
+                }
                 for record in records { world.attempt { try take(record) } }
             }
         }
@@ -117,6 +94,8 @@ final class StoreWorker {
         }
     }
 
+    var isWelcome: Bool { link.isWelcome }
+    var holdsValues: Bool { values.heldCount > 0 }
     var isEmbedded: Bool { transport == "inproc" }
     var isPaused: Bool { backlog != nil }
 
@@ -131,7 +110,7 @@ final class StoreWorker {
         if let store, world.now >= store.local.wakeUp { tendStore() }
         startAttempts()
         if isWelcome { line.flush() }
-        if isDrainConfirmed, attempts.isEmpty, unrecorded.isEmpty, store?.local.keepsObjects != true {
+        if link.isDrainConfirmed, attempts.isEmpty, unrecorded.isEmpty, store?.local.keepsObjects != true {
             world.note("worker \(line.session) has drained")
             world.count(.drained)
             isGone = true
@@ -142,31 +121,23 @@ final class StoreWorker {
         world.plan(at: due) { [self] in if planned == due { perform { [self] in planned = .distantFuture } } }
     }
 
-    func tendStore(isAnnouncing: Bool = false) {
+    private func tendStore() {
         guard let store else { return }
-        for (_, object) in attempts.flatMap(\.objects) { store.evictions.wanted(object.id) }
+        for object in attempts.flatMap(\.objects) { store.evictions.wanted(object.id) }
         store.turn()
         defer { store.checkEvictions() }
-        while let output = store.local.nextOutput() {
+        while let output = values.nextOutput(now: world.now) {
             switch output {
-            case .message(let message, let attachments):
-                guard isWelcome || keepsWork else { continue }
-                store.sends(message)
-                world.auditor.workerSends(message, from: line.session, isAnnouncing: isAnnouncing)
-                line.link.write(message, attachments)
-                line.endRecord()
+            case .ready(let ready):
+                for attempt in attempts where attempt.id == ready.order.id { admit(attempt, ready.payload) }
+            case .failed(let failed, let failure):
+                for attempt in attempts where attempt.id == failed.order.id { fail(attempt, failure) }
             case .warning: break
-            case .ready(let claim):
-                guard let attempt = attempts.first(where: { $0.claim == claim }) else { continue }
-                admitWithObjects(attempt)
-            case .failed(let claim, let failure):
-                guard let attempt = attempts.first(where: { $0.claim == claim }) else { continue }
-                fail(attempt, failure)
             }
         }
     }
 
-    private func fail(_ attempt: Attempt, _ failure: ClaimFailure) {
+    private func fail(_ attempt: StoreAttempt, _ failure: ClaimFailure) {
         world.note("worker \(line.session) cannot claim for \(attempt.id): \(failure)")
         switch failure {
         case .unavailable: world.count(.unavailable)
@@ -175,7 +146,132 @@ final class StoreWorker {
             world.expect(false, "an attempt is sent to a store that is too small", attempt.id.task)
         case .noMemory: world.expect(false, "a transfer has failed", attempt.id.task)
         }
-        giveBack(attempt, flags: failure == .unavailable ? 0 : Wire.Record.lacksRoom)
+        remove(attempt)
+    }
+
+    // MARK: Records
+
+    override func send(_ sent: LineRecord, _ written: Line.Written) -> UInt64 {
+        if sent.record.type == .store, let (message, _) = try? sent.frame.storeMessage(sent.record) {
+            store?.sends(message)
+            world.auditor.workerSends(message, from: line.session, isAnnouncing: isAnnouncing)
+        } else if sent.heldWork?.epoch == Epoch(line.epoch) {
+            world.count(.returnedToSameLeader)
+        } else if sent.record.type == .returned, let id = try? sent.attempts.first {
+            world.note("worker \(line.session) returns \(id)")
+        }
+        line.write(written)
+        return line.nextFrame
+    }
+
+    override func take(_ received: LineRecord) throws {
+        switch received.record.type {
+        case .store:
+            let (message, attachments) = try received.frame.storeMessage(received.record)
+            store?.willTake(message)
+            store?.local.take(message, attachments, now: world.now)
+        case .value: try values.hold(received.record, of: received.frame)
+        case .forgetValues: try values.forget(received.record, of: received.frame)
+        case .forgetSession:
+            values.forget(SessionID(received.body.number(at: 0)))
+            try super.take(received)
+        case .drain:
+            link.confirmDrain()
+            drain()
+        case _: try super.take(received)
+        }
+    }
+
+    // MARK: Attempts
+
+    override func assign(_ head: Wire.Assignment, function: Int, _ sent: LineRecord) throws {
+        // Functions that share a row only share the estimate of their results.
+        let row = FunctionRow(function % 251)
+        guard var assigned = try values.resolve(head, sent.record, of: sent.frame, function: { row }) else {
+            throw WireError("\(head.attempt) refers to a value that is not held")
+        }
+        let attempt = try StoreAttempt(head, assigned.payload, function: function, over: line)
+        guard store != nil || attempt.objects.isEmpty else {
+            throw WireError("\(attempt.id) refers to objects that its worker does not fetch")
+        }
+        attempts.append(attempt)
+        switch try values.claim(for: &assigned, actor: nil, isDraining: isDraining, now: world.now) {
+        case .granted: admit(attempt, assigned.payload)
+        case .pending: if values.waitingCount == 1 { tendStore() }
+        case .refused: remove(attempt)
+        }
+    }
+
+    private func admit(_ attempt: StoreAttempt, _ payload: AttemptPayload) {
+        attempt.payload = payload
+        for object in attempt.objects { store?.evictions.used(object.id) }
+        var writer = ByteWriter()
+        let attachments = payload.writeResolved(to: &writer)
+        world.attempt { try attempt.load(LineRecord((writer.bytes, attachments))) }
+        if isDraining { giveBack(attempt) } else { enqueue(attempt) }
+    }
+
+    override func remove(_ attempt: StoreAttempt) {
+        super.remove(attempt)
+        for object in attempt.objects { store?.evictions.wanted(object.id) }
+        guard values.dropWaiting(attempt.id, now: world.now) == nil, let claim = attempt.payload.claim else {
+            return
+        }
+        world.expect(store?.local.isGranted(claim) == true, "an attempt has lost its claim", attempt.id.task)
+        values.releaseClaim(of: attempt.payload, now: world.now)
+    }
+
+    override func obeys() -> Bool { world.random.happens(700) }
+
+    override func start(_ attempt: StoreAttempt) {
+        super.start(attempt)
+        guard let task = world.auditor.starts(attempt, on: self) else { return }
+        let time =
+            world.setting.isBroadcast ? .seconds(1) : world.random.interval(.zero, world.setting.runTimeMax)
+        if time > .milliseconds(1) { link.reportStarted([attempt.id]) }
+        world.plan(after: time) { [self] in
+            perform { [self] in if has(attempt) { world.attempt { try end(attempt, task, time) } } }
+        }
+    }
+
+    private func end(_ attempt: StoreAttempt, _ task: ObjectTask, _ time: Interval) throws {
+        let (isFirst, isConversion) = (attempt.id.task == task.id, attempt.head.function == .max)
+        let bytes = isFirst || isConversion ? task.resultBytes : task.laterResultBytes
+        let raises = !isConversion && (isFirst ? task.raises : task.raisesLater)
+        let value =
+            raises ? nil : Contents.value(task.label, count: bytes, attempt.head.resultCodec, &world.random)
+        world.note(
+            "worker \(line.session) finishes \(attempt.id): \(raises ? "exception" : "\(bytes) bytes")")
+        let isObject =
+            store != nil && !attempt.payload.needsWholeValue && bytes > world.setting.objectBytesMin
+        let mayHold = !raises && !isObject && bytes >= Limits.heldValueBytesMin && world.random.happens(700)
+        if !raises { remove(attempt) }
+        writeOutcome(of: attempt, value, ran: raises ? .zero : time, to: line.link)
+        let (made, attachments) = (LineRecord(line.link.lastRecord), line.link.lastRecord.attachments)
+        let object = try made.read { _, frame in
+            let body = frame.extracting(made.record.body)
+            let outcome = try ExecutorOutcome(body, attachments: attachments)
+            return values.report(outcome, body: body, of: attempt.payload, mayHold: mayHold, now: world.now)
+        }
+        let isOversized = isObject && bytes > store?.local.settings.memoryMax ?? .max
+        if raises || isOversized {
+            task.hasRaised = true
+            if !isFirst { world.count(.recomputationFailed) }
+        }
+        guard let value else { return fail(attempt) }
+        let result = object.map { ObjectAuditor.Result.object($0.id) } ?? .whole(bytes: bytes)
+        world.auditor.note(isOversized ? .oversized(task, bytes: bytes) : result, of: attempt.id, on: self)
+        for follower in handOn(value, of: attempt) {
+            world.count(.followed)
+            start(follower)
+        }
+        guard let object, let store else { return }
+        world.auditor.made(object, over: line)
+        store.evictions.stored(object.id, isKept: true)
+        guard attempts.count * bytes > store.local.freeBytes else { return }
+        for other in attempts where other.payload.underestimates(bytes, of: attempt.payload.function) {
+            if other.state == .queued { giveBack(other) }
+        }
     }
 
     // MARK: Leaving
@@ -193,13 +289,9 @@ final class StoreWorker {
         }
     }
 
-    func reportDraining() {
+    private func reportDraining() {
         world.auditor.draining.insert(line.session)
-        line.write(.report) { link in
-            link.writer.uint32(1)
-            link.writer.uint32(0)
-            link.writer.fields([Field("draining", .flag(true))])
-        }
+        link.report([Field("draining", .flag(true))])
     }
 
     func kill() {
@@ -212,7 +304,7 @@ final class StoreWorker {
 
     func pause(for time: Interval, beyondLease: Bool) {
         // `Line.cut` only ends a session whose `holding` has arrived.
-        guard backlog == nil, !awaitsAdoption else { return }
+        guard backlog == nil, !link.awaitsAdoption else { return }
         isPunctual = false
         world.note("worker \(line.session) pauses, beyond its lease: \(beyondLease)")
         backlog = []
@@ -225,10 +317,43 @@ final class StoreWorker {
         }
     }
 
+    /// The leader has crashed.
+    /// - Parameter isAwaited: whether the store of the state knows this worker.
+    func loseLeader(isAwaited: Bool) {
+        isPunctual = false
+        if isGone { return }
+        if isEmbedded || world.random.happens(200) { return kill() }
+        guard line.epoch + 1 == world.scheduler.epoch else { return }
+        let (lease, isLate) = (world.setting.workerLease, world.random.happens(200))
+        if isLate { world.count(.workerLate) }
+        isPunctual = isAwaited && !isLate && !isPaused
+        let soon = Interval(nanoseconds: lease.nanoseconds / 4)
+        line.reset(
+            after: isLate ? world.random.interval(lease, lease * 2) : world.random.interval(.zero, soon))
+    }
+
     private func takeRefusal() {
         world.expect(line.isCut || line.hasLostLeader, "the scheduler refuses worker \(line.session)")
-        (line.receiver, line.onRefusal, isWelcome) = (nil, nil, false)
-        if keepsWork { returnWithWork() } else { beginAnew() }
+        (line.receiver, line.onRefusal) = (nil, nil)
+        values.endSession()
+        if link.keepsWork { returnWithWork() } else { beginAnew() }
+    }
+
+    private func returnWithWork() {
+        let unstarted = attempts.filter { $0.state == .waiting }
+        unstarted.forEach(remove)
+        link.interrupted(giveUpAt: .distantFuture)
+        joinAgain(fields: [Field("resumes", .flag(true))])
+        beginReturn()
+        store?.announceCopies()
+        isAnnouncing = true
+        tendStore()
+        isAnnouncing = false
+        for (outcome, _) in unrecorded {
+            world.attempt { try world.auditor.repeats(outcome, in: line.session) }
+        }
+        endReturn(unstarted: unstarted.map(\.id))
+        if isDraining { reportDraining() }
     }
 
     private func beginAnew() {
@@ -237,11 +362,12 @@ final class StoreWorker {
         for attempt in attempts where attempt.state == .waiting { remove(attempt) }
         store?.expel()
         for attempt in attempts { remove(attempt) }
-        (functions, heldValues) = ([:], [:])
+        functions = [:]
+        link.giveUp(restartAt: world.now)
         joinAgain(fields: [])
     }
 
-    func joinAgain(fields: [Field]) {
+    private func joinAgain(fields: [Field]) {
         line = Self.join(life, transport, slots, store, world, more: fields)
         listen()
     }

@@ -1,8 +1,10 @@
 // A simulated server around the worker core, with virtual executors. It follows the order of a turn in
 // `WorkerLoop`, but has no object store and keeps no attempts for a new scheduler.
 
+import SessionTransport
 import TaskModel
 import WorkerCore
+import WorkerServer
 
 final class WorkerNode: Node {
     enum Stage {
@@ -27,7 +29,8 @@ final class WorkerNode: Node {
     var definitions = Definitions(executors: 0)
     var names = DefinitionNames()
     private var needs: [Definitions.Need] = []
-    var held = HeldTokens()
+    var held: HeldValues<Token>
+    private var link = SchedulerLink()
     private var connector: Connector?
     private var events: [Connector.Event] = []
     var inbox: [(frame: Frame, connection: Int)] = []
@@ -44,9 +47,6 @@ final class WorkerNode: Node {
     /// Sessions whose initializer has failed here.
     private var broken: Set<SessionID> = []
     private var isDraining = false
-    private var isDrainConfirmed = false
-    private var restartAt = Instant.distantFuture
-    private var giveUpAt = Instant.distantFuture
     private var turns = 0
     private var arrivals = 0
     /// When the last complete turn took place, in true time.
@@ -54,6 +54,7 @@ final class WorkerNode: Node {
 
     init(_ index: Int, offer: WorkerOffer, world: World) {
         self.offer = offer
+        held = HeldValues(bytesMax: world.setting.heldValuesBytesMax)
         core = WorkerStateMachine(Self.shape(offer))
         super.init(index, world: world)
     }
@@ -92,9 +93,7 @@ final class WorkerNode: Node {
         }
         connector = nil
         isDraining = false
-        isDrainConfirmed = false
-        restartAt = .distantFuture
-        giveUpAt = .distantFuture
+        link = SchedulerLink()
         absorb(.workerStarted, localNow)
         runActions(localNow)
         wake()
@@ -158,9 +157,9 @@ final class WorkerNode: Node {
         }
         takeMessages(now)
         takeFrames(now)
-        if now >= giveUpAt { startNewSession(after: .zero, now) }
+        if link.isGivingUpDue(now: now) { startNewSession(after: .zero, now) }
         guard isRunning else { return }
-        if now >= restartAt { join(now) }
+        if link.isRestartDue(now: now) { join(now) }
         forwardRemovals()
         core.decide(now: now, into: &actions)
         runActions(now)
@@ -178,10 +177,10 @@ final class WorkerNode: Node {
     }
 
     private func planNext(_ now: Instant) {
-        var next = min(core.wakeUp, restartAt, giveUpAt, repetitions.due)
+        var next = min(core.wakeUp, link.wakeUp, repetitions.due)
         if let connector { next = min(next, connector.link.wakeUp) }
         if case .leaving(let deadline) = stage {
-            if now >= deadline || connector.map({ $0.link.isDrained && isDrainConfirmed }) ?? true {
+            if now >= deadline || connector.map({ $0.link.isDrained && link.isDrainConfirmed }) ?? true {
                 connector?.close(now: now, world: world)
                 world.note(nil, at: index) { "worker \(index) has left" }
                 return end()
@@ -192,9 +191,9 @@ final class WorkerNode: Node {
     }
 
     private func join(_ now: Instant) {
-        restartAt = .distantFuture
         repetitions = Repetitions()
         let id = world.newSession()
+        link.begin(id, over: link.outgoing)
         connector = Connector(id, node: index, generation: generation, policy: world.setting.policy, now: now)
         world.note(nil, at: index) { "worker \(index) joins as \(id)" }
     }
@@ -218,9 +217,9 @@ final class WorkerNode: Node {
         for event in taken {
             switch event {
             case .welcomed:
-                giveUpAt = .distantFuture
+                link.welcomed(Welcome(epoch: Epoch(0), fields: []), now: now)
                 reportRunning()
-            case .interrupted: giveUpAt = min(giveUpAt, now + world.setting.giveUpAfter)
+            case .interrupted: link.interrupted(giveUpAt: now + world.setting.giveUpAfter)
             case .received(let records): for record in records { take(record, now) }
             case .ended(let closed): startNewSession(after: closed ? .seconds(1) : .zero, now)
             }
@@ -232,14 +231,12 @@ final class WorkerNode: Node {
     private func startNewSession(after delay: Interval, _ now: Instant) {
         if case .leaving = stage { return end() }
         world.note(nil, at: index) { "worker \(index) is not known any more" }
-        giveUpAt = .distantFuture
         isExpelled = true
-        isDrainConfirmed = false
         absorb(.expelled, now)
         definitions.forgetAll()
         held.removeAll()
         broken.removeAll()
-        restartAt = now + delay
+        link.giveUp(restartAt: now + delay)
     }
 
     private func reportRunning() {
@@ -283,7 +280,7 @@ final class WorkerNode: Node {
         case .value(let task, let token, let bytes): keep(token, of: task, bytes: bytes)
         case .forgetValues(let tasks): for task in tasks { held.forget(task) }
         case .drain:
-            isDrainConfirmed = true
+            link.confirmDrain()
             if !isDraining { drain(now) }
         case .submit, .cancel, .release, .accepted, .outcome, .started, .backends, .runInside, .finished,
             .workerStarted, .returned, .draining, .blocked, .resumed, .skip, .expect, .want:
@@ -394,7 +391,9 @@ final class WorkerNode: Node {
             report.value = nil
         case .discard, .stale: return
         }
-        report.isHeld = keepProduced(report)
+        if report.status == .value, let token = report.value {
+            report.isHeld = held.keep(made: token, of: report.attempt.task, bytes: Int(report.valueBytes))
+        }
         send(.finished(report))
     }
 

@@ -49,6 +49,8 @@ package struct AttemptPayload {
     package internal(set) var claim: ClaimID?
     var resultBytes = 0
 
+    package var needsWholeValue: Bool { record.flags & Record.needsWholeValue != 0 }
+
     /// The objects that its record names.
     package func neededObjects() throws(WireError) -> [SizedObject] {
         var objects: [SizedObject] = []

@@ -25,7 +25,7 @@ package final class AttemptValues {
     let store: LocalStore
     private let link: SchedulerLink
     private let worker: String
-    private var held: HeldValues<Held>
+    private var held = HeldValues<Held>(bytesMax: Limits.heldValuesBytesMax)
     private var waiting: [ClaimID: (attempt: AssignedAttempt, objects: [SizedObject])] = [:]
     private var waitingClaims: [AttemptID: ClaimID] = [:]
     private var guests = HeldBackGuests()
@@ -35,12 +35,8 @@ package final class AttemptValues {
     private var lastObjectNumber: UInt32
 
     /// - Parameter lastObjectNumber: two workers that run the same task must name their results differently.
-    package init(
-        _ store: LocalStore, link: SchedulerLink, worker: String, lastObjectNumber: UInt32,
-        heldBytesMax: Int = Limits.heldValuesBytesMax
-    ) {
+    package init(_ store: LocalStore, link: SchedulerLink, worker: String, lastObjectNumber: UInt32) {
         (self.store, self.link, self.worker, self.lastObjectNumber) = (store, link, worker, lastObjectNumber)
-        held = HeldValues(bytesMax: heldBytesMax)
     }
 
     package var heldCount: Int { held.count }
@@ -237,19 +233,21 @@ package final class AttemptValues {
     // MARK: Results
 
     /// Sends an outcome to the scheduler. A large value stays in the store, and is returned as an object.
+    /// - Parameter mayHold: false has the effect of a lack of space for held values.
     package func report(
-        _ outcome: ExecutorOutcome, body: RawSpan, of payload: AttemptPayload, now: Instant
+        _ outcome: ExecutorOutcome, body: RawSpan, of payload: AttemptPayload, mayHold: Bool = true,
+        now: Instant
     ) -> SizedObject? {
         var isHeld = false
         if let bytes = outcome.valueBytes {
-            if payload.record.flags & Record.needsWholeValue == 0 {
+            if !payload.needsWholeValue {
                 let bytesMin = store.settings.objectBytesMin
                 let isObject = link.takesObjects && bytes > bytesMin
                 resultSizes.learn(isObject ? bytes : 0, of: payload.function, objectBytesMin: bytesMin)
                 if isObject { return reportObject(outcome, body: body, bytes: bytes, now: now) }
             }
             // The attempt may be disowned. The request to forget its value could then hit that of the next one.
-            if !link.awaitsAdoption {
+            if mayHold, !link.awaitsAdoption {
                 isHeld = held.keep(
                     made: .value(outcome.value(in: body)), of: outcome.head.attempt.task, bytes: bytes)
             }
