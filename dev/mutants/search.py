@@ -19,6 +19,7 @@ WORLDS = {
     r"Sources/Storage/StateStore/Journal/": ["journal"],
     r"Sources/Storage/StateStore/|.*/AttachedTasks\.swift": ["failover"],
     r".*/(SchedulerServer/(State|Batches)|SchedulerCore/Facts)/": ["failover", FIRST_WORLD, "objects"],
+    r".*/SchedulerLink\.swift": ["objects", "failover", FIRST_WORLD],
     r"Sources/Worker/WorkerCore/|.*/Backends/": [FIRST_WORLD],
     r"": [FIRST_WORLD, "failover", "objects"],
 }
