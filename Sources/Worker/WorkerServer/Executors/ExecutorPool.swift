@@ -200,7 +200,7 @@ final class ExecutorPool {
         return events
     }
 
-    /// Returns whether the process has just ended. Then `take` has got everything that it wrote, as in `read`.
+    /// Returns whether the process has just ended. Then `take` has got all that it wrote, as in `read`.
     func reap(_ process: ExecutorProcess, _ poller: borrowing Poller, now: Instant, take: () -> Bool) -> Bool
     {
         guard process.status == nil else { return false }

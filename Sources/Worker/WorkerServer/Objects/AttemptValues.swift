@@ -67,7 +67,7 @@ package final class AttemptValues {
     /// No other session knows the held values.
     package func endSession() { held.removeAll() }
 
-    /// Looks up the held values at once, so that the attempt keeps them even if they are forgotten afterwards.
+    /// Looks up the held values at once, so that the attempt keeps them if they are forgotten later.
     /// - Returns: nil if anything is missing. The scheduler has been told.
     package func resolve(
         _ assignment: Assignment, _ record: Record, of frame: ReceivedFrame, function: () -> FunctionRow
@@ -246,7 +246,7 @@ package final class AttemptValues {
                 resultSizes.learn(isObject ? bytes : 0, of: payload.function, objectBytesMin: bytesMin)
                 if isObject { return reportObject(outcome, body: body, bytes: bytes, now: now) }
             }
-            // The attempt may be disowned. The request to forget its value could then hit that of the next one.
+            // The attempt may be disowned. The request to forget its value could then hit the next one's.
             if mayHold, !link.awaitsAdoption {
                 isHeld = held.keep(
                     made: .value(outcome.value(in: body)), of: outcome.head.attempt.task, bytes: bytes)
