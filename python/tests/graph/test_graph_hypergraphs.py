@@ -187,13 +187,13 @@ def test_a_line_graph_of_several_tasks_survives_a_killed_worker(tmp_path, monkey
     metadata = {"text": "x" * (2 << 20)}
     document = {"metadata": metadata, "incidences": [{"edge": edge, "node": node} for edge, node in pairs]}
     (tmp_path / "h.json").write_text(json.dumps(document))
-    result = Bar.result
+    wait = Bar.wait
 
     def killing(bar, future):
         if bar.done and "second" not in other.processes:
             other.kill("first")
             other.worker(name="second")
-        return result(bar, future)
+        return wait(bar, future)
 
     with tempfile.TemporaryDirectory(prefix="isthmus-") as folder:
         other = Cluster(Path(folder))
@@ -201,7 +201,7 @@ def test_a_line_graph_of_several_tasks_survives_a_killed_worker(tmp_path, monkey
             other.scheduler()
             other.worker(name="first")
             ours = read_hif(tmp_path / "h.json", client=other.client())
-            monkeypatch.setattr(Bar, "result", killing)
+            monkeypatch.setattr(Bar, "wait", killing)
             graph = ours.line_graph(4, weights="absolute", progress=True)
             assert "second" in other.processes
             assert graph.edges().to_list() == [(edge, edge + 1, 4) for edge in range(0, count, 2)]
