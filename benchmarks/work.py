@@ -38,6 +38,14 @@ def spin(iterations: int) -> int:
     return total
 
 
+def spin_for(seconds: float) -> float:
+    """Use so much CPU time, however fast the machine is at the moment. Returns the exact amount."""
+    started = time.thread_time()
+    while (used := time.thread_time() - started) < seconds:
+        pass
+    return used
+
+
 def wait(seconds: float) -> float:
     """A request to another service, which takes no computation."""
     time.sleep(seconds)
