@@ -144,6 +144,24 @@ nav:
       - reference/graph-formats.md
       - reference/grpc.md
       - reference/parity.md
+  - Measurements:
+      - performance/tasks.md
+      - performance/overhead.md
+      - performance/swift.md
+      - performance/engines.md
+      - performance/large-values.md
+      - performance/durability.md
+      - performance/queues.md
+      - performance/actors.md
+      - performance/cache.md
+      - performance/ml.md
+      - performance/graphs.md
+      - performance/rendering.md
+      - performance/monitoring.md
+      - performance/scaling.md
+      - performance/scheduler.md
+      - performance/testing.md
+      - performance/measuring.md
   - Internals:
       - internals/architecture.md
       - internals/code-tour.md

@@ -52,7 +52,7 @@ def numbers(count: int) -> Iterator[int]:
         yield number
 
 
-def compare(what: str, goal: float, *peers: tuple[Callable[[int], object], int]) -> None:
+def compare(what: str, *peers: tuple[Callable[[int], object], int]) -> None:
     """Each peer is a function that does something so many times."""
     samples: list[list[float]] = [[] for _ in peers]
     for turn in range(TURNS + 1):
@@ -62,7 +62,7 @@ def compare(what: str, goal: float, *peers: tuple[Callable[[int], object], int])
             if turn:
                 found.append(1e6 * (time.perf_counter() - start) / count)
     ours, theirs = map(statistics.median, samples)
-    Row(what, ours, "µs", "Ray", theirs, goal=goal).report()
+    Row(what, ours, "µs", "Ray", theirs).report()
 
 
 def measure_calls(client: isthmus.Client) -> None:
@@ -70,13 +70,11 @@ def measure_calls(client: isthmus.Client) -> None:
     theirs: Any = ray.remote(Counter).remote()
     compare(
         "calls of an actor, pipelined",
-        10,
         (lambda count: client.gather([ours.add() for _ in range(count)]), 20_000),
         (lambda count: ray.get([theirs.add.remote() for _ in range(count)]), 3_000),
     )
     compare(
         "calls of an actor, one at a time",
-        2,
         (lambda count: [ours.add().result() for _ in range(count)], 2_000),
         (lambda count: [ray.get(theirs.add.remote()) for _ in range(count)], 500),
     )
@@ -87,7 +85,6 @@ def measure_streams(client: isthmus.Client) -> None:
     remote: Any = ray.remote(numbers)
     compare(
         "items of a stream",
-        10,
         (lambda count: sum(client.stream(numbers, count)), 100_000),
         (lambda count: sum(map(ray.get, remote.remote(count))), 2_000),
     )
@@ -105,8 +102,8 @@ def measure_coroutines() -> None:
         ours = measure(lambda seconds, count: list(view.map(sleep, [seconds] * count)))
     actor: Any = ray.remote(Sleeper).options(max_concurrency=COROUTINES).remote()
     theirs = measure(lambda seconds, count: ray.get([actor.sleep.remote(seconds) for _ in range(count)]))
-    Row(f"{COROUTINES:,} coroutines that sleep for 1 s", ours[0], "s", "Ray", theirs[0], limit=2).report()
-    Row("the memory of their process", ours[1], "MiB", "Ray", theirs[1], limit=200).report()
+    Row(f"{COROUTINES:,} coroutines that sleep for 1 s", ours[0], "s", "Ray", theirs[0]).report()
+    Row("the memory of their process", ours[1], "MiB", "Ray", theirs[1]).report()
 
 
 def main() -> None:

@@ -65,10 +65,8 @@ def compare(own: Run, through: Run, slots: int) -> dict[str, float]:
     return {
         "own_10ms_per_s": statistics.median(one for one, _ in turns),
         "through_10ms_per_s": statistics.median(other for _, other in turns),
-        "through_10ms_ratio": statistics.median(other / one for one, other in turns),
         "own_small_per_s": own_small,
         "through_small_per_s": through_small,
-        "through_small_ratio": through_small / own_small,
     }
 
 

@@ -22,8 +22,6 @@ from .transfers.clusters import prepare_tcp, serving
 
 #: How long small tasks are measured on the idle link, in seconds.
 IDLE_SECONDS = 2
-#: The goal for the p99 of a small task, in milliseconds.
-P99_MAX = 10
 
 
 def measure(client: Client, title: str, transfer: Future[Any]) -> None:
@@ -37,7 +35,7 @@ def measure(client: Client, title: str, transfer: Future[Any]) -> None:
     transfer.result()
     median, p99, most = np.percentile(np.diff(times) * 1e3, [50, 99, 100])
     Row(f"{title}: a small task, p50", median, "ms").report()
-    Row(f"{title}: p99", p99, "ms", limit=P99_MAX).report()
+    Row(f"{title}: p99", p99, "ms").report()
     Row(f"{title}: the slowest", most, "ms").report()
     Row(f"{title}: duration", times[-1] - times[0], "s").report()
 

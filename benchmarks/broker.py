@@ -31,12 +31,12 @@ BODY = bytes(range(100))
 BATCH = 1_000
 #: The backlog while memory is measured.
 BACKLOG = 10_000
-#: The title, the unit, the peer and the goal of each section that has a peer.
+#: The title, the unit and the peer of each section that has a peer.
 CONTESTS = {
-    "single": ("messages, one at a time on both sides", "messages/s", "Redis Streams", 5),
-    "batches": (f"messages, in batches of {BATCH:,} on both sides", "messages/s", "Redis Streams", 1),
-    "durable": ("messages, one at a time, with a journal", "messages/s", "Celery", 10),
-    "lock": ("`with` an uncontended lock", "blocks/s", "`distributed.Lock`", 10),
+    "single": ("messages, one at a time on both sides", "messages/s", "Redis Streams"),
+    "batches": (f"messages, in batches of {BATCH:,} on both sides", "messages/s", "Redis Streams"),
+    "durable": ("messages, one at a time, with a journal", "messages/s", "Celery"),
+    "lock": ("`with` an uncontended lock", "blocks/s", "`distributed.Lock`"),
 }
 SECTIONS = (*CONTESTS, "memory")
 
@@ -188,8 +188,8 @@ def in_turns(section: str, turns: int, *sides: Callable[[], float]) -> Row:
     """The medians of Isthmus and its peer."""
     samples = [[measure() for measure in sides] for _ in range(turns)]
     ours, theirs = map(statistics.median, zip(*samples, strict=True))
-    what, unit, peer, goal = CONTESTS[section]
-    return Row(what, ours, unit, peer, theirs, goal=goal)
+    what, unit, peer = CONTESTS[section]
+    return Row(what, ours, unit, peer, theirs)
 
 
 def _resident_mebibytes(pid: int) -> float:

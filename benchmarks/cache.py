@@ -108,9 +108,9 @@ def start_worker(processes: Processes, name: str, address: str) -> None:
 
 
 def measure(processes: Processes) -> None:
-    def show(what: str, goal: float | None, function: Callable[..., list[float]], cache: Any) -> None:
+    def show(what: str, function: Callable[..., list[float]], cache: Any) -> None:
         ours, theirs = client.submit(function, cache, path).result()
-        Row(what, ours, "µs", "Redis", theirs, goal=goal).report()
+        Row(what, ours, "µs", "Redis", theirs).report()
 
     path, port = start_redis(processes, "redis")
     processes.start("scheduler", COMMAND, "scheduler", "--directory", str(processes.folder))
@@ -118,23 +118,23 @@ def measure(processes: Processes) -> None:
     address = f"ipc://{processes.folder}/scheduler.ipc"
     start_worker(processes, "first", address)
     with isthmus.Client(address) as client:
-        show("`put`, one worker", 1, partial(put, waits=False), client.cache("alone"))
+        show("`put`, one worker", partial(put, waits=False), client.cache("alone"))
         sizes = [client.cache(name) for name in ("small", "large")]
         large, small = client.submit(by_size, *sizes).result()
         for cache in sizes:
             cache.destroy()
         start_worker(processes, "second", address)
         spread = client.cache("one", replicas=1)
-        show("`put`, one replica on either of two workers", 1, partial(put, waits=False), spread)
+        show("`put`, one replica on either of two workers", partial(put, waits=False), spread)
         for level in ("strong", "sequential", "weak", "eventual"):
             cache = client.cache(level, consistency=level)
-            show(f"repeated `get` of one key, {level}", 10, repeated_read, cache)
+            show(f"repeated `get` of one key, {level}", repeated_read, cache)
         strong = client.cache("strong")
-        show("`get` of a 10 MB array", 10, partial(array_read, sums=False), strong)
-        show("the same, and its sum", None, partial(array_read, sums=True), strong)
+        show("`get` of a 10 MB array", partial(array_read, sums=False), strong)
+        show("the same, and its sum", partial(array_read, sums=True), strong)
         start_redis(processes, "replica", "--replicaof", "127.0.0.1", port)
         wait_for(lambda: connect(path).wait(1, 100) == 1, "the replica follows")
-        show("`put`, two replicas", 0.7, partial(put, waits=True), strong)
+        show("`put`, two replicas", partial(put, waits=True), strong)
         Row("`get` and `put` among 1,000,000 keys", large, "µs", "among 100,000", small).report()
 
 

@@ -61,7 +61,7 @@ def main() -> None:
     for way, manner in zip(ways, ("one by one", f"{KEYS:,} at once"), strict=True):
         empty, *hits = (1e6 * statistics.median(times[name, way]) for name in cases)
         for name, hit in zip(list(cases)[1:], hits, strict=True):
-            Row(f"{name}, {manner}", hit, "µs", "an empty task", empty, goal=1).report()
+            Row(f"{name}, {manner}", hit, "µs", "an empty task", empty).report()
 
 
 if __name__ == "__main__":

@@ -91,14 +91,14 @@ def main() -> None:
         isthmus.celery.install(apps[0], client.address, import_name=APP)
         isthmus.celery.install(apps[1], client.address, import_name=APP, confirm=False)
         rates(apps, with_results, 200, 1)
-        for what, work, count, goal in (
-            ("Celery's tasks with `ignore_result`", without_results, given.tasks, 3),
-            ("Celery's tasks with results in Redis", with_results, given.tasks, 3),
-            ("chains of ten, one at a time", in_chains, CHAIN_STEPS * max(1, given.tasks // 100), None),
+        for what, work, count in (
+            ("Celery's tasks with `ignore_result`", without_results, given.tasks),
+            ("Celery's tasks with results in Redis", with_results, given.tasks),
+            ("chains of ten, one at a time", in_chains, CHAIN_STEPS * max(1, given.tasks // 100)),
         ):
             ours, unconfirmed, theirs = rates(apps, work, count, given.turns)
-            Row(what, ours, "tasks/s", "Celery on Redis", theirs, goal=goal).report()
-            if goal:
+            Row(what, ours, "tasks/s", "Celery on Redis", theirs).report()
+            if work is not in_chains:
                 Row(
                     f"{what}, and `confirm=False`", unconfirmed, "tasks/s", "Celery on Redis", theirs
                 ).report()

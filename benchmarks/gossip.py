@@ -47,7 +47,7 @@ def hour(lines: list[Line]) -> Iterator[Row]:
     (line,) = lines
     what = f"false suspicions in an hour, {members(line)}, {line['loss']} loss"
     yield Row(what, float(line["false suspicions"]), "", "the analysis", float(line["analytic"]))
-    yield Row("false deaths in that hour", float(line["false deaths"]), limit=0)
+    yield Row("false deaths in that hour", float(line["false deaths"]))
 
 
 SECTIONS = {"news": news, "stalls": stalls, "hour": hour}

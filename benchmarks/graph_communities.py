@@ -59,10 +59,9 @@ def compare(method: str, case: str, graph: Graph, peer: Any, turns: int, clock: 
         qualities = rated(ours.to_arrow()["community"].to_numpy()), rated(theirs.getVector())
         samples.append((middle - start, end - middle, *qualities))
     our_time, their_time, our_quality, their_quality = map(statistics.median, zip(*samples, strict=True))
-    speed, quality = (0.7, 0.99) if method == "leiden" else (None, None)
-    Row(f"`{method}`, {case}", our_time, "s", "NetworKit", their_time, goal=speed).report()
+    Row(f"`{method}`, {case}", our_time, "s", "NetworKit", their_time).report()
     what = f"modularity of `{method}`, {case}"
-    Row(what, our_quality, "", "NetworKit", their_quality, our_quality / their_quality, quality).report()
+    Row(what, our_quality, "", "NetworKit", their_quality, is_score=True).report()
 
 
 def main() -> None:

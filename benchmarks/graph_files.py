@@ -97,7 +97,7 @@ def main() -> None:
                 ours, theirs = seconds(
                     calls, cpu_seconds if arguments.cpu else time.perf_counter, arguments.turns
                 )
-                Row(f"{title}, {count:,} edges", ours, "s", "Polars with SciPy", theirs, goal=1).report()
+                Row(f"{title}, {count:,} edges", ours, "s", "Polars with SciPy", theirs).report()
 
 
 if __name__ == "__main__":

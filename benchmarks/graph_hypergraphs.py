@@ -25,7 +25,6 @@ from .graph_kernels import cpu_seconds
 from .rows import Row
 
 MEAN_SIZE = 5
-GOALS = {"line_graph": 20}
 #: What is measured: the call of Isthmus, that of XGI, and whether their answers agree.
 Contest = tuple[Callable[[], Any], Callable[[], Any], Callable[[Any, Any], bool]]
 
@@ -80,7 +79,7 @@ def compare(name: str, count: int, contest: Contest, turns: int, clock: Callable
         return middle - start, end - middle
 
     ours, theirs = map(statistics.median, zip(*(turn() for _ in range(turns)), strict=True))
-    Row(f"`{name}`, {count:,} incidences", ours, "s", "XGI", theirs, goal=GOALS.get(name)).report()
+    Row(f"`{name}`, {count:,} incidences", ours, "s", "XGI", theirs).report()
 
 
 def main() -> None:

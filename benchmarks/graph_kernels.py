@@ -34,7 +34,6 @@ SEED = 1
 
 class Contest(NamedTuple):
     peer: str
-    goal: float | None
     ours: Callable[[], Result]
     theirs: Callable[[], Any]
     #: Makes both answers comparable.
@@ -84,31 +83,27 @@ def contests(graph: Graph, edges: NDArray[np.int64], samples: int) -> dict[str, 
     others = np.setdiff1d(np.arange(count), sources)
     return {
         # igraph's tolerance is fixed at this value.
-        "pagerank": Contest("igraph", 2, lambda: graph.pagerank(tolerance=1e-10), ig.pagerank),
+        "pagerank": Contest("igraph", lambda: graph.pagerank(tolerance=1e-10), ig.pagerank),
         "betweenness": Contest(
             "igraph",
-            2,
             lambda: graph.betweenness(samples=samples, seed=SEED),
             lambda: ig.betweenness(sources=sources),
             lambda values: values[others] / values[others].sum(),
         ),
         "components": Contest(
             "NetworKit",
-            2,
             graph.components,
             lambda: networkit.components.ConnectedComponents(kit).run().getPartition().getVector(),
             lambda labels: np.bincount(labels)[labels],
         ),
         "triangles": Contest(
             "NetworKit",
-            1.5,
             graph.clustering,
             lambda: networkit.centrality.LocalClusteringCoefficient(kit, turbo=True).run().scores(),
         ),
-        "cores": Contest("igraph", None, graph.core_numbers, ig.coreness),
+        "cores": Contest("igraph", graph.core_numbers, ig.coreness),
         "closeness": Contest(
             "igraph",
-            None,
             lambda: graph.closeness(sorted(sources), harmonic=True),
             lambda: ig.harmonic_centrality(sorted(sources), normalized=False),
         ),
@@ -127,7 +122,7 @@ def compare(name: str, contest: Contest, turns: int, clock: Callable[[], float])
     expected = contest.common(np.array(answers[1]))
     np.testing.assert_allclose(contest.common(found), expected, rtol=1e-5, atol=1e-10)
     ours, theirs = map(statistics.median, samples)
-    Row(name, ours, "s", contest.peer, theirs, goal=contest.goal).report()
+    Row(name, ours, "s", contest.peer, theirs).report()
 
 
 def main() -> None:

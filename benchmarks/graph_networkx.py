@@ -67,7 +67,7 @@ def backend(edges: Any, turns: int) -> None:
                 partial(nx.pagerank, graph, backend="isthmus"),
             )
             what = f"`nx.pagerank`, {graph.number_of_edges():,} edges, {title}"
-            Row(what, ours, "s", "networkx", theirs, goal=5).report()
+            Row(what, ours, "s", "networkx", theirs).report()
             Row(f"{what}, converted before", cached, "s", "networkx", theirs).report()
 
 
@@ -80,7 +80,7 @@ def slots(edges: Any, turns: int, samples: int) -> None:
             raise SystemExit("the results differ")
         slow, fast = seconds(turns, *calls)
         what = f"`betweenness` on two slots, {graphs[0].edge_count:,} edges"
-        Row(what, fast, "s", "one slot", slow, goal=1.7).report()
+        Row(what, fast, "s", "one slot", slow).report()
 
 
 def main() -> None:

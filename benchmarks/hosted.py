@@ -105,9 +105,9 @@ def main() -> None:
                     store.relayed_bytes if int(store.session, 16) else store.received_bytes
                     for store in client.memory()
                 )
-        Row(f"small tasks on {name}", ours[0], "tasks/s", "its own client", theirs[0], goal=20).report()
-        Row(f"{STEPS} steps on 16 MB on {name}", ours[1], "ms", "its own client", theirs[1], goal=1).report()
-        Row(f"values from {name} that reach the client's machine", passed / 1e6, "MB", limit=0).report()
+        Row(f"small tasks on {name}", ours[0], "tasks/s", "its own client", theirs[0]).report()
+        Row(f"{STEPS} steps on 16 MB on {name}", ours[1], "ms", "its own client", theirs[1]).report()
+        Row(f"values from {name} that reach the client's machine", passed / 1e6, "MB").report()
 
 
 if __name__ == "__main__":

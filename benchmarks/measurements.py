@@ -169,11 +169,9 @@ def granularity(engine: Engine) -> Figures:
             curve.append((seconds, efficiency(engine, seconds, bare_speed)))
             if curve[-1][1] < 0.25:
                 break
-    ten = [value for seconds, value in curve if seconds == 0.01]
     return {
         "metg50_us": 1e6 * smallest(curve, 0.50),
         "metg95_us": 1e6 * smallest(curve, 0.95),
-        "overhead_10ms_percent": 100 * (1 / ten[0] - 1) if ten else float("nan"),
     }
 
 

@@ -106,7 +106,7 @@ def main() -> None:
     with isthmus.Client(slots=PROCESSES) as client:
         pairs = [(rate_of_cluster(client, *case), rate_of_processes(*case)) for _ in range(options.turns)]
     ours, theirs = map(statistics.median, zip(*pairs, strict=True))
-    Row(what, ours, "batches/s", "bare processes", theirs, goal=0.9).report()
+    Row(what, ours, "batches/s", "bare processes", theirs).report()
 
 
 if __name__ == "__main__":

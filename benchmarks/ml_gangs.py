@@ -102,7 +102,7 @@ def main() -> None:
                 imports.append(import_seconds(modules))
                 ours.append(max(client.gang(train, size=2, restarts=1)))
             gang, bare = statistics.median(ours), statistics.median(imports)
-            Row(f"a gang after a kill, {name}", gang, "s", "the imports alone", bare, limit=5).report()
+            Row(f"a gang after a kill, {name}", gang, "s", "the imports alone", bare).report()
 
 
 if __name__ == "__main__":

@@ -31,9 +31,7 @@ def search() -> Any:
     return list(fitted.cv_results_["mean_test_score"])
 
 
-def compare(
-    client: isthmus.Client, name: str, work: Callable[[], Any], turns: int, goal: float | None
-) -> None:
+def compare(client: isthmus.Client, name: str, work: Callable[[], Any], turns: int) -> None:
     scopes: list[Any] = [partial(isthmus.ml.joblib, client), partial(parallel_config, backend="loky")]
     samples: list[list[float]] = [[], []]
     for _ in range(turns + 1):
@@ -47,7 +45,7 @@ def compare(
             raise SystemExit(f"{name}: the results differ")
     # The first turn starts processes and imports modules.
     own, loky = (statistics.median(found[1:]) for found in samples)
-    Row(f"joblib, {name}", 1e3 * own, "ms", "loky", 1e3 * loky, goal=goal).report()
+    Row(f"joblib, {name}", 1e3 * own, "ms", "loky", 1e3 * loky).report()
 
 
 def main() -> None:
@@ -56,10 +54,10 @@ def main() -> None:
     turns = parser.parse_args().turns
     array = np.ones(12_500_000)
     with isthmus.Client(slots=len(os.sched_getaffinity(0))) as client:
-        compare(client, "2,000 calls, no batching", partial(calls, 2000, "", 1), turns, 3)
-        compare(client, "20,000 calls, automatic batches", partial(calls, 20_000, "", "auto"), turns, None)
-        compare(client, "500 calls with 100 MB, no batching", partial(calls, 500, array, 1), turns, 5)
-        compare(client, "`GridSearchCV`, 18 fits", search, turns, 0.95)
+        compare(client, "2,000 calls, no batching", partial(calls, 2000, "", 1), turns)
+        compare(client, "20,000 calls, automatic batches", partial(calls, 20_000, "", "auto"), turns)
+        compare(client, "500 calls with 100 MB, no batching", partial(calls, 500, array, 1), turns)
+        compare(client, "`GridSearchCV`, 18 fits", search, turns)
 
 
 if __name__ == "__main__":

@@ -53,7 +53,7 @@ def main() -> None:
                 samples[name].append(seconds_per_trial(*way, given.trials, given.folder))
     # The first turn starts processes and imports modules.
     costs = {name: 1e3 * statistics.median(found[1:]) for name, found in samples.items()}
-    Row("a trial, one at a time", costs["one"], "ms", "Optuna with SQLite", costs["SQLite"], goal=10).report()
+    Row("a trial, one at a time", costs["one"], "ms", "Optuna with SQLite", costs["SQLite"]).report()
     Row("a trial, two at a time", costs["two"], "ms", "Optuna with SQLite", costs["SQLite"]).report()
     Row("a trial, beside a study in memory", costs["one"], "ms", "Optuna", costs["memory"]).report()
 

@@ -39,7 +39,6 @@ CASES = {
     "1 browser": (True, 0),
     "1 browser, 49 readers": (True, 49),
 }
-GOALS = {"1 browser": 0.97, "1 browser, 49 readers": 0.9}
 
 
 def run_batch(client: Client) -> None:
@@ -106,9 +105,8 @@ def throughput(rounds: int, seconds: float) -> None:
                     rates[name].append(per_second(plain if name == "no monitor" else watched, seconds))
     plain_rates = rates.pop("no monitor")
     for name, found in rates.items():
-        ratio = statistics.median(rate / base for rate, base in zip(found, plain_rates, strict=True))
         ours, theirs = statistics.median(found), statistics.median(plain_rates)
-        Row(name, ours, "tasks/s", "no monitor", theirs, ratio, GOALS.get(name)).report()
+        Row(name, ours, "tasks/s", "no monitor", theirs).report()
 
 
 def memory(tasks: int) -> None:

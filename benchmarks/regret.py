@@ -205,7 +205,7 @@ def main() -> None:
                 results[tasks.title + when] = times
                 show(tasks.title + when, times)
     worst = max(map(regret, results.values()))
-    Row("the worst regret of a class", 100 * worst, "%", limit=100 * REGRET_MAX).report()
+    Row("the worst regret of a class", 100 * worst, "%").report()
     if found := problems(results):
         sys.exit("\n".join(found))
 

@@ -29,25 +29,14 @@ ROWS = [
     ("swift_map_ratio", "`map` of `x + 1` in Swift, rate relative to Python", ""),
     ("metg50_us", "METG(50 %)", "µs"),
     ("metg95_us", "METG(95 %)", "µs"),
-    ("overhead_10ms_percent", "overhead at tasks of 10 ms, in %", ""),
     ("chunks_s", "Dask array of 400 chunks of 8 MB", "s"),
     ("chunks_mb", "the same, peak memory", "MB"),
     ("moved_chunks_s", "the array with chunks passed between tasks", "s"),
     ("moved_chunks_mb", "with passed chunks, peak memory", "MB"),
 ]
 
-#: The least ratio that Isthmus aims at, by key and peer.
-GOALS = {
-    ("submit_gather_per_s", "ray"): 100,
-    ("map_per_s", "processpool"): 2,
-    ("round_trip_p50_us", "processpool"): 1.25,
-    ("round_trip_p99_us", "processpool"): 1,
-    ("array_10mb_ms", "ray"): 2,
-}
-#: The most that a figure of Isthmus should be.
-LIMITS = {"metg50_us": 50, "metg95_us": 1_000, "overhead_10ms_percent": 5}
-#: The kinds of tasks on a backend, with their titles and goals.
-THROUGH = {"10ms": ("tasks of 10 ms", 0.95), "small": ("calls that do nothing", 5)}
+#: The kinds of tasks on a backend, with their titles.
+THROUGH = {"10ms": "tasks of 10 ms", "small": "calls that do nothing"}
 
 
 def combine(runs: list[dict[str, float]]) -> dict[str, float]:
@@ -64,14 +53,13 @@ def rows(medians: dict[str, dict[str, float]]) -> Iterator[Row]:
     """Each figure of Isthmus beside that of each engine that has one, and then the engines as backends."""
     for key, title, unit in ROWS:
         figures = {name: found[key] for name, found in medians.items() if key in found}
-        ours, limit = figures.pop("isthmus", None), LIMITS.get(key)
+        ours = figures.pop("isthmus", None)
         for name, theirs in figures.items():
-            yield Row(title, ours, unit, title_of(name), theirs, goal=GOALS.get((key, name)), limit=limit)
+            yield Row(title, ours, unit, title_of(name), theirs)
         if ours is not None and not figures:
-            yield Row(title, ours, unit, limit=limit)
-    for kind, (title, goal) in THROUGH.items():
+            yield Row(title, ours, unit)
+    for kind, title in THROUGH.items():
         for name, found in medians.items():
-            if ratio := found.get(f"through_{kind}_ratio"):
-                ours, theirs = found[f"through_{kind}_per_s"], found[f"own_{kind}_per_s"]
+            if ours := found.get(f"through_{kind}_per_s"):
                 what = f"{title} on {title_of(name)}"
-                yield Row(what, ours, "tasks/s", "its own client", theirs, ratio, goal)
+                yield Row(what, ours, "tasks/s", "its own client", found[f"own_{kind}_per_s"])

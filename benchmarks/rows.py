@@ -22,26 +22,28 @@ class Row:
     """Of both figures. More is better if it ends with `/s`, and less otherwise."""
     peer: str = ""
     theirs: float | None = None
-    ratio: float | None = None
-    """How many times better Isthmus is. By default it follows from the figures, if they have a unit."""
-    goal: float | None = None
-    """The least ratio that Isthmus aims at. The chart shows the rows that have one."""
-    limit: float | None = None
-    """The most that `ours` should be."""
+    is_score: bool = False
+    """Whether more is better although the figures are not rates."""
 
     def __post_init__(self) -> None:
-        self.ours, self.theirs, self.ratio = map(_plain, (self.ours, self.theirs, self.ratio))
-        if self.ratio is None and self.unit and self.ours and self.theirs:
-            is_rate = self.unit.endswith("/s")
-            self.ratio = self.ours / self.theirs if is_rate else self.theirs / self.ours
+        self.ours, self.theirs = _plain(self.ours), _plain(self.theirs)
+
+    @property
+    def ratio(self) -> float | None:
+        """How many times better Isthmus is, from the figures as they are printed, so a reader can check it.
+
+        Counts and relative figures have none: half the overhead is not twice the speed.
+        """
+        if not self.ours or not self.theirs or (self.unit in ("", "%") and not self.is_score):
+            return None
+        ours, theirs = (float(number(one).replace(",", "")) for one in (self.ours, self.theirs))
+        return float(f"{ours / theirs if self.is_score or self.unit.endswith('/s') else theirs / ours:.2g}")
 
     def report(self) -> None:
         """Print the row, and hand it to the suite if that has started this program."""
         line = f"{self.what}: {number(self.ours)} {self.unit}".rstrip()
         line += f"; {self.peer} {number(self.theirs)}" if self.peer else ""
         line += f" ({times(self.ratio)})" if self.ratio else ""
-        line += f"; goal {self.goal:g}x" if self.goal else ""
-        line += f"; goal at most {self.limit:g}" if self.limit is not None else ""
         print(line, flush=True)
         _collect(asdict(self))
 
@@ -73,4 +75,4 @@ def number(value: float | None) -> str:
 def times(ratio: float) -> str:
     """A ratio with two significant digits, which is all that the noise allows, and without an exponent."""
     rounded = float(f"{ratio:.2g}")
-    return f"{rounded:,.{0 if rounded >= 10 else 1 if rounded >= 1 else 2}f}x"
+    return f"{rounded:,.{max(0, 1 - math.floor(math.log10(abs(rounded))))}f}x"

@@ -12,8 +12,8 @@ from isthmus import Client
 from .rows import Row
 
 TASKS = 64
-#: The times of a burst, with the most that each should be.
-LIMITS = {"the first result": 2, "the last result": None, "from then until no worker is left": None}
+#: The times of a burst.
+TIMES = ("the first result", "the last result", "from then until no worker is left")
 
 
 def burst() -> tuple[float, float, float]:
@@ -37,8 +37,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.scaling", description=__doc__)
     parser.add_argument("--rounds", type=int, default=5)
     columns = zip(*(burst() for _ in range(parser.parse_args().rounds)), strict=True)
-    for (what, limit), times in zip(LIMITS.items(), columns, strict=True):
-        Row(what, statistics.median(times), "s", limit=limit).report()
+    for what, times in zip(TIMES, columns, strict=True):
+        Row(what, statistics.median(times), "s").report()
 
 
 if __name__ == "__main__":

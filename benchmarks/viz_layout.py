@@ -93,10 +93,9 @@ def compare(kind: str, matrix: Any, client: isthmus.Client, program: str, turns:
         ours = np.column_stack([table["x"].to_numpy(), table["y"].to_numpy()])
         samples.append((our_time, their_time, *(neighbourhoods_kept(matrix, one) for one in (ours, theirs))))
     our_time, their_time, our_share, their_share = map(statistics.median, zip(*samples, strict=True))
-    Row(f"layout, {kind}, {count:,} nodes", our_time, "s", "sfdp", their_time, goal=3).report()
-    ratio = our_share / their_share
+    Row(f"layout, {kind}, {count:,} nodes", our_time, "s", "sfdp", their_time).report()
     Row(
-        f"neighbourhoods kept, {kind}, {count:,} nodes", our_share, "", "sfdp", their_share, ratio, 1
+        f"neighbourhoods kept, {kind}, {count:,} nodes", our_share, "", "sfdp", their_share, is_score=True
     ).report()
 
 

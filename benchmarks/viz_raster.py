@@ -91,7 +91,7 @@ def per_core(points: int, lines: int, turns: int) -> None:
 
     def contest(what: str, scene: viz.Scene, theirs: Callable[[], Any]) -> None:
         ours, peer = medians(turns, lambda: scene.aggregate(SIDE, SIDE, x_range=RANGE, y_range=RANGE), theirs)
-        Row(what, ours, "s", "datashader", peer, goal=1).report()
+        Row(what, ours, "s", "datashader", peer).report()
 
     def counts() -> Any:
         return canvas.points(frame, "x", "y")
@@ -124,7 +124,7 @@ def first_picture(turns: int) -> None:
             return lambda: subprocess.run([sys.executable, "-c", code], cwd=folder, check=True)
 
         ours, theirs = timed(turns, program("isthmus"), program("datashader"))
-    Row("first picture of a new process", ours, "s", "datashader", theirs, goal=3).report()
+    Row("first picture of a new process", ours, "s", "datashader", theirs).report()
 
 
 def beyond_the_store(points: int, store_mib: int) -> None:
@@ -156,9 +156,7 @@ def beyond_the_store(points: int, store_mib: int) -> None:
             done.set()
         if counted != points:
             raise SystemExit(f"{counted:,} of {points:,} points were counted")
-        Row(
-            f"{amount(points)} points, peak of the store", most.result() / 2**20, "MiB", limit=store_mib
-        ).report()
+        Row(f"{amount(points)} points, peak of the store", most.result() / 2**20, "MiB").report()
         Row(f"{amount(points)} points, bounds and grid", seconds, "s").report()
 
 

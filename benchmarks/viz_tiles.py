@@ -101,9 +101,7 @@ def their_tile(frame: pd.DataFrame, ranges: list[tuple[float, ...]]) -> bytes:
     return written.getvalue()
 
 
-def compare(
-    what: str, browser: Browser, frame: pd.DataFrame, places: list[Place], goal: float | None
-) -> None:
+def compare(what: str, browser: Browser, frame: pd.DataFrame, places: list[Place]) -> None:
     """The first place is not timed. It fits the level's colour scale, and compiles the peer."""
     ours, theirs = [], []
     for place in places:
@@ -116,7 +114,7 @@ def compare(
         if (filled != (np.asarray(Image.open(io.BytesIO(their_file)))[:, :, 3] > 0)).sum() > 2:
             raise SystemExit(f"the tile {place} differs from datashader's")
     medians = [1000 * statistics.median(times[1:]) for times in (ours, theirs)]
-    Row(what, medians[0], "ms", "datashader", medians[1], goal=goal).report()
+    Row(what, medians[0], "ms", "datashader", medians[1]).report()
 
 
 def main() -> None:
@@ -130,12 +128,12 @@ def main() -> None:
         seconds, served = timed(scene.serve)
         Row(f"sorting {size} for a map", seconds, "s").report()
         with served, contextlib.closing(Browser(served.url)) as browser:
-            for name, level, goal in (("deep tile", DEEP_LEVEL, 10), ("level 2 tile", 2, None)):
+            for name, level in (("deep tile", DEEP_LEVEL), ("level 2 tile", 2)):
                 # People look where the points are, so a tile is as likely as it is full.
                 points = frame.head(100 * options.turns).to_numpy()
                 places = list(dict.fromkeys(browser.place_of(level, point) for point in points))
                 places = places[: options.turns + 1]
-                compare(f"{name} of {size}", browser, frame, places, goal)
+                compare(f"{name} of {size}", browser, frame, places)
             again = statistics.median(timed(browser.tile, place)[0] for place in places)
             Row("tile from the cache", 1000 * again, "ms").report()
 

@@ -1,23 +1,23 @@
-"""The performance page, its chart and the README show the record, and the suite keeps them so."""
+"""The performance pages and the README show the record, and the suite keeps them so."""
 
 from __future__ import annotations
 
+import re
 import shutil
-from dataclasses import replace
 from pathlib import Path
-from xml.etree import ElementTree as ET
 
 import pytest
+from benchmarks import overhead
 from benchmarks.rows import Row, times
-from benchmarks.suite import pages, record, running
+from benchmarks.suite import pages, record, running, summary
 from benchmarks.suite.__main__ import measure
-from benchmarks.suite.chart import chart
 from benchmarks.suite.parts import PARTS, Part
 from benchmarks.suite.tables import table
 
 ROOT = Path(__file__).resolve().parents[2]
-FILES = [pages.PAGE, pages.README, pages.CHART]
-REPORTS = "from benchmarks.rows import *; Row('chain', 12345, 'steps/s', 'Ray', 5, goal=3000).report()"
+FILES = list(pages.contents(ROOT, {}))
+TASKS, CACHE = f"{pages.FOLDER}/tasks.md", f"{pages.FOLDER}/cache.md"
+REPORTS = "from benchmarks.rows import *; Row('chain', 12345, 'steps/s', 'Ray', 5).report()"
 
 
 @pytest.fixture
@@ -46,17 +46,18 @@ def test_the_record_has_every_headline_and_no_unknown_part():
     assert results.keys() <= {one.name for one in PARTS}
     measured = [line for lines in pages.HEADLINES for line in lines if line[1] in results]
     assert not [line for line in measured if not pages.headline(line, results)]
+    rows = {(name, row.what, row.peer) for name in results for row in results[name].rows if row.ratio}
+    assert not [case for case in summary.CASES if case[0] in results and case not in rows]
 
 
 def test_a_part_updates_only_itself(root):
     before = record.read(root)
     assert measure([part(root, "tasks", REPORTS)], root) == []
     after = record.read(root)
-    assert after.pop("tasks").rows == [Row("chain", 12345, "steps/s", "Ray", 5, 2469, 3000)]
+    assert after.pop("tasks").rows == [Row("chain", 12345, "steps/s", "Ray", 5)]
     assert after == {name: result for name, result in before.items() if name != "tasks"}
-    assert "| chain | 12,345 steps/s | 5 (2,500x) | 3000x: **missed** |" in (root / pages.PAGE).read_text()
+    assert "| chain | 12,345 steps/s | 5 (2,500x) |" in (root / TASKS).read_text()
     assert "| 12,345 steps/s | 5 (2,500x) |" in (root / pages.README).read_text()
-    assert ">2,500x<" in (root / pages.CHART).read_text()
 
 
 def test_failing_parts_lose_neither_their_earlier_rows_nor_the_other_parts(root):
@@ -76,7 +77,7 @@ def test_failing_parts_lose_neither_their_earlier_rows_nor_the_other_parts(root)
     assert (after["actors"], after["scaling"]) == (before["actors"], before["scaling"])
     assert after["cache"].rows == after["tasks"].rows
     assert (after["cache"].is_complete, after["tasks"].is_complete) == (False, True)
-    assert "`cache_program`.* **The run failed" in (root / pages.PAGE).read_text()
+    assert "`cache_program`.* **The run failed" in (root / CACHE).read_text()
 
 
 def test_a_part_that_hangs_is_stopped(root):
@@ -93,7 +94,7 @@ def test_a_dry_run_changes_no_file(root):
 
 
 def test_a_missing_mark_is_refused_before_anything_runs(root):
-    page = root / pages.PAGE
+    page = root / CACHE
     page.write_text(page.read_text().replace("<!-- cache: end -->", ""))
     with pytest.raises(SystemExit, match="add the lines <!-- cache: begin -->"):
         measure([part(root, "tasks", "open('ran', 'w')")], root)
@@ -101,27 +102,65 @@ def test_a_missing_mark_is_refused_before_anything_runs(root):
 
 
 def test_a_record_of_another_version_is_refused(root):
-    (root / record.RECORD).write_text('{"version": 2}')
-    with pytest.raises(SystemExit, match="has version 2"):
+    (root / record.RECORD).write_text('{"version": 1}')
+    with pytest.raises(SystemExit, match="has version 1"):
         record.read(root)
 
 
 def test_peers_of_one_figure_share_a_line():
-    rows = [Row("a", 2, "s", "Ray", 6, goal=2), Row("a", 2, "s", "Dask", 1), Row("b", 7, "MiB", limit=5)]
+    rows = [Row("a", 2, "s", "Ray", 6), Row("a", 2, "s", "Dask", 1), Row("b", 7, "MiB")]
     assert table(rows).splitlines()[::2] == [
-        "|  | Isthmus | Ray | Dask | goal |",
-        "| a | 2 s | 6 (3.0x) | 1 (0.50x) | 2x Ray |",
+        "|  | Isthmus | Ray | Dask |",
+        "| a | 2 s | 6 (3.0x) | 1 (0.50x) |",
     ]
-    assert table(rows).endswith("| b | 7 MiB | - | - | at most 5: **missed** |")
+    assert table(rows).endswith("| b | 7 MiB | - | - |")
 
 
-def test_the_chart_shows_the_rows_with_a_goal_as_text():
-    row = Row("`a < b`", 1, "s", "R&D", 2, goal=3)
-    drawing = ET.fromstring(chart({"title": [row, replace(row, what="no goal", goal=None)]}))
-    texts = [one.text for one in drawing.iter("{http://www.w3.org/2000/svg}text")]
-    assert texts[-4:] == ["title", "a < b, beside R&D", "2.0x", "missed"]
+@pytest.mark.parametrize(
+    ("row", "cells"),
+    [
+        (Row("a", 133, "tasks/s", "Ray", 142), "133 tasks/s | 142 (0.94x)"),
+        # Before rounding, the quotient is nearer to 1.0.
+        (Row("a", 101.49, "µs", "Ray", 106.51), "101 µs | 107 (1.1x)"),
+        (Row("a", 0.6, "", "Ray", 0.3, is_score=True), "0.6 | 0.3 (2.0x)"),
+        (Row("a", 2, "%", "Ray", 4), "2 % | 4"),
+        (Row("a", 2, "", "Ray", 4), "2 | 4"),
+        (Row("a", 0, "s", "Ray", 4), "0 s | 4"),
+    ],
+)
+def test_a_ratio_is_the_quotient_of_the_printed_figures(row: Row, cells: str) -> None:
+    assert table([row]).endswith(f"| a | {cells} |")
+
+
+def test_each_ratio_on_a_page_agrees_with_the_figures_beside_it() -> None:
+    text = "".join((ROOT / name).read_text() for name in FILES).replace(",", "")
+    found = [
+        (line, float(line.split("|")[2].split()[0]) / float(theirs), float(ratio))
+        for line in text.splitlines()
+        for theirs, ratio in re.findall(r"(\S+) \(([\d.]+)x\)", line)
+    ]
+    assert found
+    for line, quotient, ratio in found:
+        # Two digits are off by at most a twentieth.
+        assert pytest.approx(ratio, rel=0.051) in (quotient, 1 / quotient), line
+
+
+@pytest.mark.parametrize(
+    ("rate", "verdict"), [(120, "Faster"), (114, "Equal"), (90, "Equal"), (89, "Slower")]
+)
+def test_the_record_decides_where_a_case_stands_in_the_summary(rate: int, verdict: str) -> None:
+    results = record.read(ROOT)
+    results["tasks"].rows = [Row("submit each, gather all", rate, "tasks/s", "Ray", 100)]
+    above, found, _ = pages.contents(ROOT, results)[pages.SUMMARY].partition(f"tasks.md) | {rate} tasks/s")
+    assert found
+    assert re.findall(r"\*\*(\w+)\*\*", above)[-1] == verdict
+
+
+def test_the_overhead_is_the_time_of_the_slots_beyond_that_of_the_tasks() -> None:
+    sample = overhead.Sample(tasks=200, slots=2, wall_seconds=1.05, spun_seconds=2, usage=overhead.Usage())
+    assert sample.overhead_percent == pytest.approx(5)
 
 
 def test_ratios_have_two_digits_and_no_exponent():
-    ratios = [0.4251, 0.999, 4.995, 9.97, 171.2, 6534.6]
-    assert [times(one) for one in ratios] == ["0.43x", "1.0x", "5.0x", "10x", "170x", "6,500x"]
+    ratios = [0.0386, 0.4251, 0.999, 4.995, 9.97, 171.2, 6534.6]
+    assert [times(one) for one in ratios] == ["0.039x", "0.43x", "1.0x", "5.0x", "10x", "170x", "6,500x"]

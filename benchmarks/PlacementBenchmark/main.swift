@@ -2,7 +2,7 @@
 // makespan, the bytes that are sent to workers, and the decisions per second of real time.
 //
 //     PlacementBenchmark                            prints the tables
-//     PlacementBenchmark docs/performance.md        also writes them between the two marks of that file
+//     PlacementBenchmark FILE                       also writes them between the two marks of that file
 //     PlacementBenchmark --only NAME                uses only one graph
 
 import Foundation

@@ -15,16 +15,15 @@ SPEED_ROWS = [
     ("round_trip_p50_us", "round trip p50", "µs"),
     ("round_trip_p99_us", "round trip p99", "µs"),
 ]
-#: Each store with its title, and the share of the rate without a store that it should keep.
-STORES = [("journal", "a journal", 0.6), ("redis", "Redis", 0.4)]
+#: Each store with its title.
+STORES = [("journal", "a journal"), ("redis", "Redis")]
 
 
 def _speed(figures: Figures) -> Iterator[Row]:
     for key, title, unit in SPEED_ROWS:
-        for store, name, share in STORES:
+        for store, name in STORES:
             what, ours = f"{title}, with {name}", figures[f"{store} {key}"]
-            goal = share if unit.endswith("/s") else None
-            yield Row(what, ours, unit, "no store", figures[f"none {key}"], goal=goal)
+            yield Row(what, ours, unit, "no store", figures[f"none {key}"])
             if store == "redis":
                 yield Row(what, ours, unit, "Celery", figures[f"celery {key}"])
     yield Row("a small write with `fdatasync` on this disk", figures["fdatasync_us"], "µs")

@@ -1,4 +1,4 @@
-"""Run the benchmarks, record their results, and write them to the performance page and the README.
+"""Run the benchmarks, record their results, and write them to the performance pages and the README.
 
 The files are written after each part. A part that fails does not stop the others: the rows that it has
 reported are recorded as incomplete, and without any it keeps its earlier ones.

@@ -1,4 +1,4 @@
-"""The parts of the suite. Each has a table on the performance page, between marks with its name."""
+"""The parts of the suite. Each has a table on a page in docs/performance, between marks with its name."""
 
 from __future__ import annotations
 
@@ -37,6 +37,13 @@ _KINDS = "benchmarks --only graphs,own,swift,metg,chunks"
 #: The most important parts come first, so that a run that is cut short has them.
 PARTS = [
     Part("tasks", "Small tasks", 170, ["benchmarks --only start,submit,map,chain,roundtrip,array"]),
+    Part(
+        "overhead",
+        "Tasks of 1 to 100 ms",
+        60,
+        ["benchmarks.overhead"],
+        ["benchmarks.overhead --turns 7 --seconds 3"],
+    ),
     Part("swift_calls", "Swift calls Python", 150, ["benchmarks.swift_calls"]),
     Part("transfers", "Large values", 330, ["benchmarks.transfers"]),
     Part(

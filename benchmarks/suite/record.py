@@ -1,4 +1,4 @@
-"""The latest result of each part. The pages and the chart are written from it alone."""
+"""The latest result of each part. The pages are written from it alone."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from pathlib import Path
 from ..rows import Row
 
 RECORD = "benchmarks/results.json"
-VERSION = 1
+VERSION = 2
+_DEFAULTS = [("theirs", None), ("is_score", False)]
 
 
 @dataclass
@@ -52,9 +53,8 @@ def write(root: Path, record: Record) -> None:
 
 
 def _given(fields: list[tuple[str, object]]) -> dict[str, object]:
-    """The fields of a row that it may lack are left out, which halves the file."""
-    optional = ("theirs", "ratio", "goal", "limit")
-    return {name: value for name, value in fields if value is not None or name not in optional}
+    """The fields of a row that it may lack are left out."""
+    return {name: value for name, value in fields if (name, value) not in _DEFAULTS}
 
 
 def machine() -> str:

@@ -25,8 +25,6 @@ PLANS = {
     "handle": (500, 11),
     "memory": (1_000_000, 1),
 }
-#: What counts as flat. A leak of one pointer for each handle would exceed it.
-GROWTH_MIB_MAX = 5
 
 
 @contextlib.contextmanager
@@ -48,19 +46,19 @@ def rows(measurement: str, size: int, figures: dict[str, float]) -> Iterator[Row
     if measurement == "memory":
         for side in ("Swift", "Python"):
             what = f"growth of the {side} process over {figures['handles']:,.0f} handles"
-            yield Row(what, figures[side.lower()] / 2**20, "MiB", limit=GROWTH_MIB_MAX)
+            yield Row(what, figures[side.lower()] / 2**20, "MiB")
     elif measurement == "handle":
         yield Row("a call of an actor", figures["actor"] * 1e6, "µs")
         yield Row("a call on a handle", figures["handle"] * 1e6, "µs")
-        yield Row("the handle's time over the actor's", figures["handle"] / figures["actor"], limit=1.2)
+        yield Row("the handle's time over the actor's", figures["handle"] / figures["actor"])
     else:
-        what, unit, factor, goal = {
-            "single": ("one call at a time", "µs", 1e6, 3),
-            "many": ("many calls at once", "µs", 1e6, 10),
-            "array": (f"an array of {size * 8 / 1e6:g} MB, there and back", "ms", 1e3, 20),
+        what, unit, factor = {
+            "single": ("one call at a time", "µs", 1e6),
+            "many": ("many calls at once", "µs", 1e6),
+            "array": (f"an array of {size * 8 / 1e6:g} MB, there and back", "ms", 1e3),
         }[measurement]
         ours = figures["isthmus"] * factor
-        yield Row(what, ours, unit, "FastAPI, URLSession", figures["session"] * factor, goal=goal)
+        yield Row(what, ours, unit, "FastAPI, URLSession", figures["session"] * factor)
         yield Row(what, ours, unit, "FastAPI, bare socket", figures["socket"] * factor)
 
 

@@ -32,11 +32,6 @@ ROWS = [
     ("unix svd_s", "Dask: `da.linalg.svd` of 128 MB", "s"),
 ]
 
-#: The least ratio that Isthmus aims at, by key and peer.
-GOALS = {(f"tcp {name}_s", peer): 1 for name in ("broadcast", "shuffle") for peer in ("ray", "dask_tls")}
-GOALS |= {(f"unix {name}_s", "ray"): 1 for name in ("broadcast", "shuffle")}
-GOALS |= {(f"unix {name}_s", "dask"): 1 for name in ("rechunk", "groupby", "merge", "frame_shuffle", "svd")}
-
 
 def rows(results: dict[str, Figures]) -> Iterator[Row]:
     """Each figure of Isthmus beside that of each peer that has one."""
@@ -44,6 +39,6 @@ def rows(results: dict[str, Figures]) -> Iterator[Row]:
         ours = results.get("isthmus", {}).get(key)
         peers = [name for name, figures in results.items() if name != "isthmus" and key in figures]
         for name in peers:
-            yield Row(title, ours, unit, title_of(name), results[name][key], goal=GOALS.get((key, name)))
+            yield Row(title, ours, unit, title_of(name), results[name][key])
         if ours is not None and not peers:
             yield Row(title, ours, unit)
