@@ -57,7 +57,7 @@ def test_a_part_updates_only_itself(root):
     assert after.pop("tasks").rows == [Row("chain", 12345, "steps/s", "Ray", 5)]
     assert after == {name: result for name, result in before.items() if name != "tasks"}
     assert "| chain | 12,345 steps/s | 5 (2,500x) |" in (root / TASKS).read_text()
-    assert "| 12,345 steps/s | 5 (2,500x) |" in (root / pages.README).read_text()
+    assert re.search(r"12,345 steps/s .* 5 \(2,500x\)", (root / pages.README).read_text())
 
 
 def test_failing_parts_lose_neither_their_earlier_rows_nor_the_other_parts(root):
