@@ -25,6 +25,21 @@ extension WorkerStateMachine {
         }
     }
 
+    /// Reports the attempts that will run for long enough together with an outcome. Each would otherwise wake
+    /// this worker, the scheduler and its client once more.
+    mutating func reportExpectedStarts(into actions: inout [Action]) {
+        hasOutcome = false
+        for number in slots.indices where slots[number].backlog >= Limits.startedReportAfter {
+            let index = slots[number].pipeline.head
+            guard case .running = attempts[index].phase, !attempts[index].reportedStarted,
+                !attempts[index].isHost,
+                (Limits.startedReportAfter..<Limits.prefetchRunTimeMax).contains(attempts[index].estimate)
+            else { continue }
+            attempts[index].reportedStarted = true
+            actions.append(.reportStarted(attempts.handle(index)))
+        }
+    }
+
     private mutating func runTimers(ofSlot number: Int, now: Instant, into actions: inout [Action]) {
         let index = slots[number].pipeline.head
         switch attempts[index].phase {

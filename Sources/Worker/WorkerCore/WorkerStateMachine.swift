@@ -26,6 +26,8 @@ package struct WorkerStateMachine: ~Copyable {
     var suspects: [TaskID] = []
     /// The attempts that keep their executors for guests; see `Guests.swift`. Nil for an unused place.
     var hosts: [Host?] = []
+    /// Whether an attempt has ended since the last decision, so that the scheduler gets a frame anyway.
+    var hasOutcome = false
     var draining = false
     var left = false
     /// Whether the number of spares has to be checked.
@@ -129,6 +131,7 @@ package struct WorkerStateMachine: ~Copyable {
         if attempt.isGuest { return finish(guest: index, status: status, now: now, into: &actions) }
         if attempt.isHost { hostFinished(index, in: executor, into: &actions) }
         if let ran { estimates.learn(attempt.function, ran: ran) }
+        hasOutcome = true
         let handle = attempts.handle(index)
         if !suspects.isEmpty { acquit(id.task, in: executor) }
         takeFromPipeline(index, now: now, into: &actions)
@@ -213,6 +216,7 @@ package struct WorkerStateMachine: ~Copyable {
         if hasQueued { for kind in ExecutorKind.allCases { failUnservable(kind, into: &actions) } }
         fillPipelines(now: now, into: &actions)
         sendFollowers(now: now, into: &actions)
+        if hasOutcome { reportExpectedStarts(into: &actions) }
         if !hosts.isEmpty { tendHosts(now: now, into: &actions) }
         startOnDemand(now: now, into: &actions)
         steal(now: now, into: &actions)
