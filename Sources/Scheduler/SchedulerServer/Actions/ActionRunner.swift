@@ -96,7 +96,7 @@ final class ActionRunner: Part {
             outcomes.deliver(task)
         case .notifyStarted(let task):
             guard let client = peers.client(tasks[task].client) else { return }
-            outbox.notifyStart(of: AttemptID(task: tasks[task].id, number: tasks[task].attempt), to: client)
+            outbox.notifyStart(of: task, to: client)
         case .forget(let task):
             forget(task)
         case .dropValue(let task, let handle):

@@ -1,5 +1,6 @@
 // The records that cover many tasks, and are written once at the end of a turn.
 
+import SchedulerCore
 import SessionTransport
 import TaskModel
 import Wire
@@ -11,6 +12,7 @@ struct PendingForClient {
     fileprivate var acceptedUpTo: UInt64 = 0
     fileprivate var acceptedSent: UInt64 = 0
     fileprivate var started: [AttemptID] = []
+    fileprivate var startedDue = Instant.distantFuture
     fileprivate var isDirty = false
     /// Whether other records than `accepted` are sent in this turn, so that `accepted` is sent as well.
     fileprivate var hasRecords = false
@@ -61,8 +63,9 @@ final class Outbox: Part {
         markDirty(client)
     }
 
-    func notifyStart(of attempt: AttemptID, to client: ClientPeer) {
-        client.pending.started.append(attempt)
+    func notifyStart(of task: TaskHandle, to client: ClientPeer) {
+        client.pending.started.append(AttemptID(task: tasks[task].id, number: tasks[task].attempt))
+        client.pending.startedDue = min(client.pending.startedDue, core.reportDue(of: task, now: now) ?? now)
         noteRecord(for: client)
     }
 
@@ -123,7 +126,10 @@ final class Outbox: Part {
                 client.link.writer.uint64(client.pending.acceptedUpTo)
                 client.link.endRecord()
             }
+            if client.pending.started.isEmpty { continue }
             Self.send(.started, &client.pending.started, over: client.link)
+            client.link.letLastRecordWait(until: client.pending.startedDue)
+            client.pending.startedDue = .distantFuture
         }
         dirtyClients.removeSubrange(waiting...)
         if waiting == 0 { acceptDue = .distantFuture }

@@ -117,9 +117,15 @@ final class OutcomeWriter: Part {
             } else if omitsValue {
                 client.link.write(outcome, tasks[task], with: .left)
             } else if objectBytes != nil {
-                fetchValue(of: task, for: client)
+                return fetchValue(of: task, for: client)
             } else {
                 client.link.write(outcome, tasks[task])
+            }
+            // A client makes room for a large value by releasing it, and is waiting for one that it wants.
+            if !omitsValue, !tasks[task].isWanted, let due = core.reportDue(of: task, now: now),
+                outcome.head().status == .value
+            {
+                client.link.letLastRecordWait(until: due)
             }
         } else {
             preconditionFailure("an outcome is delivered before it exists")

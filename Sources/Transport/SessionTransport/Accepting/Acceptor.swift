@@ -31,6 +31,8 @@ package final class Acceptor {
     /// No lease expires before this time, because the loop was stalled and has not read what its peers sent.
     private var graceUntil = Instant.origin
     private var plannedTurn = Instant.distantFuture
+    /// When the first frame is due that `flush` has held back.
+    private var heldDue = Instant.distantFuture
 
     /// Tokens below this one are those of the caller.
     private static let firstToken = UInt64(UInt64.bitWidth)
@@ -109,7 +111,7 @@ package final class Acceptor {
     /// When the loop must run again even if nothing arrives. It is in the past if input is already waiting.
     package var wakeUp: Instant {
         if !events.isEmpty || authenticator?.hasInput == true { return .origin }
-        var due = scanDue
+        var due = min(scanDue, heldDue)
         for listener in listeners {
             if listener.channel.hasInput { return .origin }
             due = min(due, listener.wakeUp)
@@ -157,11 +159,19 @@ package final class Acceptor {
             events.append(.troubled(.unknownKey(from: origin)))
         }
         // The indices stay valid if a session ends during this loop. No records are written meanwhile.
-        for place in table.touched.places {
+        var held = 0
+        heldDue = .distantFuture
+        for position in table.touched.places.indices {
+            let place = table.touched.places[position]
             guard let entry = table.at(place), entry.link.isTouched else { continue }
-            flush(entry, now)
+            if entry.link.due <= now {
+                flush(entry, now)
+            } else {
+                table.touched.places[held] = place
+                (held, heldDue) = (held + 1, min(heldDue, entry.link.due))
+            }
         }
-        table.touched.places.removeAll(keepingCapacity: true)
+        table.touched.places.removeSubrange(held...)
         if now >= scanDue && turn.hasRoom { scan(now) }
         for listener in listeners {
             listener.endTurn(now: now, reserve) { trouble in

@@ -19,6 +19,8 @@ private struct OpenFrame {
     var attachedBytes = 0
     var recordStart: Int?
     var attachmentsBefore = 0
+    /// How many of the records may wait for others, and until when.
+    var patient: (records: UInt32, due: Instant) = (0, .distantFuture)
 
     var isFull: Bool {
         records >= Limits.recordsPerFrameMax || attachments.count >= Limits.attachmentsPerRecordMax
@@ -121,6 +123,19 @@ package final class OutgoingLink {
             touched.places.append(place)
         }
         if isFull { closeFrame() }
+    }
+
+    /// Lets the last record wait for others. An acceptor holds a frame back only while all of its records may
+    /// wait, so the order of records never changes.
+    package func letLastRecordWait(until due: Instant) {
+        guard open.patient.records + 1 == open.records, open.attachments.isEmpty else { return }
+        open.patient = (open.records, min(open.patient.due, due))
+    }
+
+    /// When what has been written has to be sent.
+    var due: Instant {
+        closed.isEmpty && open.records > 0 && open.patient.records == open.records
+            ? open.patient.due : .origin
     }
 
     /// Adds an attachment to the open record. The array is shared, not copied.

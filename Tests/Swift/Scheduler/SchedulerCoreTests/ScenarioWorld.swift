@@ -78,6 +78,9 @@ struct ScenarioWorld: ~Copyable {
                 ExpectedWorker(
                     resources: try resources(command, Resources()),
                     labels: words(command, "labels").map { label($0) }))
+        case "report":
+            let due = scheduler.reportDue(of: try handle(command.first()), now: now)
+            output.append(due.map { "within \(($0 - now).nanoseconds / 1_000_000) ms" } ?? "at once")
         case "wakeup":
             output.append(scheduler.wakeUp.map { "at \($0.nanoseconds / 1_000_000) ms" } ?? "never")
         case "recorded":

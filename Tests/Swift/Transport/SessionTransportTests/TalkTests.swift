@@ -32,6 +32,26 @@ func removeTree(_ path: String) { try? FileManager.default.removeItem(atPath: pa
         try harness.until("acknowledgements") { peer.connector.link.isDrained && link.isDrained }
     }
 
+    @Test(arguments: Transport.allCases) func aRecordMayWaitForOthers(over transport: Transport) throws {
+        let place = try Place(transport)
+        let harness = try place.harness()
+        let peer = harness.join(try place.peer())
+        try harness.until("welcome") { peer.isWelcome }
+        let link = try #require(harness.acceptor.link(harness.opened[0].handle))
+        let now = MonotonicClock.now
+        harness.heldTime = now
+        // The third one cannot wait, and the others go when the first of them is due.
+        for (number, milliseconds) in [(1, 20), (2, 20), (3, 0), (4, 10), (5, 20)] as [(UInt64, Int64)] {
+            link.say(number)
+            if milliseconds > 0 { link.letLastRecordWait(until: now + .milliseconds(milliseconds)) }
+            harness.turn()
+        }
+        #expect(harness.acceptor.wakeUp <= now + .milliseconds(10))
+        harness.heldTime = now + .milliseconds(10)
+        try harness.until("frames") { peer.received.count >= 2 }
+        #expect(try peer.received.map { try $0.numbers() } == [[1, 2, 3], [4, 5]])
+    }
+
     @Test(arguments: Transport.allCases) func attachmentsOfAnySizeArriveWithTheirRecords(
         over transport: Transport
     ) throws {

@@ -1,0 +1,35 @@
+// Waking a client costs more than anything else that is done for a task of some milliseconds. So while a
+// backlog is deep, the starts and values of its tasks may wait a little, to share a frame.
+
+package import TaskModel
+
+extension Limits {
+    /// Too short for a person to notice, and long enough for several tasks.
+    package static let gatheringMax = Interval.milliseconds(25)
+    /// Nor does a report wait for more than this part of the time since its task was submitted.
+    static let gatheringShare: Int64 = 8
+    /// With fewer ready tasks, their client may have to submit more soon, or waits for the last ones.
+    static let gatheringBacklogMin: UInt32 = 4
+    /// The outcomes of shorter tasks share frames anyway.
+    static let gatheringRunTimeMin = Interval.microseconds(200)
+}
+
+extension Scheduler {
+    /// Until when the client need not hear that this task has started, or has a value; nil if it has to now.
+    package func reportDue(of task: TaskHandle, now: Instant) -> Instant? {
+        guard tasks.isCurrent(task) else { return nil }
+        let (function, lane) = (tasks[task.row].function, tasks[task.row].lane)
+        let run = estimates.expected(function)
+        guard run >= Limits.gatheringRunTimeMin, run < Limits.gatheringMax, estimates.isKnown(function),
+            lane != .none, queues.lanes[lane].count >= Limits.gatheringBacklogMin
+        else { return nil }
+        let row = tasks[task.row]
+        // A client takes a task for cancelled unless it has heard of its start. That matters most for one
+        // with effects. A nested client keeps a process while it waits.
+        guard row.flags.contains(.idempotent), row.flags.isDisjoint(with: .unwanted),
+            queues.lanes[lane].session == row.session, !sessions[row.session].isNested
+        else { return nil }
+        let share = Interval(nanoseconds: (now - row.submitted).nanoseconds / Limits.gatheringShare)
+        return now + min(share, Limits.gatheringMax)
+    }
+}
