@@ -5,7 +5,7 @@ extension ReceivedRecord {
     /// Decodes what a record asks the runner to do; nil for records that are not handled by the runner.
     func work() throws(WireError) -> Work? {
         var reader = unsafe ByteReader(body.span.bytes)
-        guard let known = RecordType.ToExecutor(type) else {
+        guard let known = RecordType.ToExecutor(rawValue: type.rawValue) else {
             throw WireError("record \(type) on an executor's socket")
         }
         switch known {

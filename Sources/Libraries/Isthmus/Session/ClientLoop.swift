@@ -429,7 +429,7 @@ extension ClientLoop {
     /// Handles a record that is not an outcome. Most say how far unfinished tasks have got: if the scheduler
     /// is lost, their errors report it.
     private func note(_ record: Record, _ bytes: RawSpan, _ frame: ReceivedFrame) throws(WireError) {
-        guard let type = RecordType.ToClient(record.type) else {
+        guard let type = RecordType.ToClient(rawValue: record.type.rawValue) else {
             throw WireError("a scheduler does not send records of type \(record.type) to a client")
         }
         var body = ByteReader(body: record, of: bytes)

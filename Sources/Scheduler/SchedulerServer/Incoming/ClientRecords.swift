@@ -46,7 +46,7 @@ final class ClientRecords: Part {
     func take(
         _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame, from client: ClientPeer
     ) throws(WireError) {
-        guard let type = RecordType.OfClient(record.type) else {
+        guard let type = RecordType.OfClient(rawValue: record.type.rawValue) else {
             throw WireError("a client does not send records of type \(record.type)")
         }
         var body = record.reader(bytes)

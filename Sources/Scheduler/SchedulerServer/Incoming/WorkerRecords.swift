@@ -32,7 +32,7 @@ final class WorkerRecords: Part {
     func take(
         _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame, from worker: WorkerPeer
     ) throws(WireError) {
-        guard let type = RecordType.OfWorker(record.type) else {
+        guard let type = RecordType.OfWorker(rawValue: record.type.rawValue) else {
             throw WireError("a worker does not send records of type \(record.type)")
         }
         switch type {

@@ -26,7 +26,7 @@ extension WorkerLoop {
     }
 
     private func absorb(_ record: ExecutorRecord, of process: ExecutorProcess) throws(WireError) {
-        guard let type = RecordType.OfExecutor(record.type) else {
+        guard let type = RecordType.OfExecutor(rawValue: record.type.rawValue) else {
             throw WireError("an executor does not send \(record.type)")
         }
         switch type {

@@ -26,7 +26,7 @@ extension WorkerLoop {
     }
 
     private func absorb(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
-        guard let type = RecordType.OfScheduler(record.type) else {
+        guard let type = RecordType.OfScheduler(rawValue: record.type.rawValue) else {
             throw WireError("a scheduler does not send \(record.type) to a worker")
         }
         switch type {
