@@ -50,19 +50,17 @@ package struct SchedulerLoop: ~Copyable {
         (self.acceptor, leadership) = (acceptor, Leadership(trouble: trouble))
         tables = Tables(configuration, logger, keepsFacts: state.isDurable, now: now)
         objects = ObjectTables(tables)
-        let history = TaskHistory(tables)
+        let (history, losses) = (TaskHistory(tables), WorkerLosses(tables))
         telemetry = Telemetry(tables, acceptor, backends, history)
-        let losses = WorkerLosses(tables)
         outbox = Outbox(tables, backends, telemetry)
         let placements = Placements(tables, leadership, requirements, backends)
         let definitions = Definitions(tables, leadership, requirements)
-        let causes = Causes(tables, objects, losses)
+        let (causes, chunks) = (Causes(tables, objects, losses), ChunkSender(tables, objects, outbox))
         let actors = ActorDirectory(tables, causes)
         let payloads = Payloads(tables, objects, telemetry, definitions, actors)
         let lineages = Lineages(tables, objects, outbox, definitions, causes)
         results = BatchResults(tables, state, leadership, objects, payloads)
         let readers = BatchReaders(tables, objects, outbox, definitions, causes, payloads, results)
-        let chunks = ChunkSender(tables, objects, outbox)
         let inspector = Inspector(
             tables, acceptor, state, leadership, requirements, backends, objects, history, telemetry)
         hosting = ServiceHosting(tables, state, objects, causes, actors, inspector)
@@ -112,7 +110,6 @@ package struct SchedulerLoop: ~Copyable {
             tables, acceptor, signal, state, leadership, objects, telemetry, results, chunks, returning)
         desk = ControlDesk(
             tables, mailbox, leadership, objects, telemetry, placements, inspector, explainer, hosting, watch)
-        acceptor.standBy(now: now)
     }
 
     /// Gives the scheduler a store for objects. Call it before the first turn.

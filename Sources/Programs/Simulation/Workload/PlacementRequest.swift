@@ -60,8 +60,6 @@ struct PlacementRequest: Hashable, BitwiseCopyable {
     var isSpread = false
     /// The engine that the task asks for; 0 for none.
     var backend: UInt8 = 0
-
-    var hasLabels: Bool { labels | avoids != 0 }
 }
 
 extension PlacementRequest {

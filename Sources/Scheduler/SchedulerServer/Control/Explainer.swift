@@ -110,8 +110,7 @@ final class Explainer: Part {
                 refusedAt.map { "; it is refused in \(wholeSeconds(until: $0)) s unless one joins" } ?? ""
             return describeMissingWorker(requirements[requirement], workers: workers, draining: draining)
                 + refusal
-        case .waitsForExpectedWorker(let requirement):
-            return describeExpectedWorker(requirement)
+        case .waitsForExpectedWorker(let requirement): return describeExpectedWorker(requirement)
         case .waitsForBackend(let requirement, let since, let until, let mayFallBack):
             return shortages.describeAbsence(
                 requirement, since: since, until: until, mayFallBack: mayFallBack)

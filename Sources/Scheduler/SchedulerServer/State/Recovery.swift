@@ -80,6 +80,7 @@ final class Recovery: Part {
         (self.hosting, self.recorder, self.runner, self.departures) = (hosting, recorder, runner, departures)
         (self.batches, self.batchRequests, self.returning) = (batches, batchRequests, returning)
         (self.joining, self.jobs, self.restorer) = (joining, jobs, restorer)
+        acceptor.standBy(now: now)
     }
 
     /// Whether the journal may still turn out to be damaged. A standby reads nothing; its trouble says so.

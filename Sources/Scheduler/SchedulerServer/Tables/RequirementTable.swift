@@ -200,25 +200,7 @@ extension RequirementTable {
     }
 
     func amount(_ amount: UInt64, _ kind: Int) -> String {
-        if kind == Resources.memory { return "\(describeMemory(amount)) of memory" }
+        if kind == Resources.memory { return "\(sizeText(amount, .exact)) of memory" }
         return "\(decimal(thousandths: amount)) \(resourceNames[kind])"
     }
-}
-
-/// Formats a size the way people write it, for example "2 GiB" or "1.5 GB". The result is exact, so it is in
-/// bytes if no unit fits.
-func describeMemory(_ bytes: UInt64) -> String {
-    let binary: [(String, UInt64)] = [
-        ("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10),
-    ]
-    let decimal: [(String, UInt64)] = [
-        ("TB", 1_000_000_000_000), ("GB", 1_000_000_000), ("MB", 1_000_000), ("kB", 1_000),
-    ]
-    if bytes == 0 { return "0 bytes" }
-    for (unit, size) in binary where bytes.isMultiple(of: size) { return "\(bytes / size) \(unit)" }
-    for (unit, size) in decimal where bytes >= size && bytes.isMultiple(of: size / 10) {
-        let tenth = bytes / (size / 10) % 10
-        return tenth == 0 ? "\(bytes / size) \(unit)" : "\(bytes / size).\(tenth) \(unit)"
-    }
-    return "\(bytes) bytes"
 }

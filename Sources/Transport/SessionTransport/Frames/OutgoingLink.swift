@@ -11,8 +11,7 @@ package protocol RecordObserver: AnyObject {
     func wrote(_ record: [UInt8], _ attachments: [MessagePart], to session: SessionID)
 }
 
-/// The frame that is being written, without its bytes. It is one value, because each access to a field of a
-/// class is checked at run time, and every record needs all of these.
+/// The frame that is being written, without its bytes.
 private struct OpenFrame {
     var records: UInt32 = 0
     var attachments: [MessagePart] = []
