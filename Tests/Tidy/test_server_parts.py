@@ -19,7 +19,7 @@ def test_a_loop_has_few_fields_and_is_never_an_argument(server, fields_max):
     text = source(server)
     loop = re.search(rf"(?:struct|class) {server}Loop\b.*?^}}", text, re.MULTILINE | re.DOTALL)[0]
     assert 0 < len(FIELD.findall(loop)) <= fields_max
-    assert not re.findall(rf": (?:inout |borrowing )?{server}Loop\b", text)
+    assert not re.findall(rf": (?:inout |borrowing )?{server}Loop[^.\w]", text)
 
 
 def test_a_part_of_the_scheduler_is_one_declaration_and_alone_sets_its_fields():

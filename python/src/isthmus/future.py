@@ -155,8 +155,7 @@ class Future(Entry[T], pickling.Dependency):
     def cancel(self, *, running: bool = False) -> bool:
         """Cancel the task if it has not started. Returns whether the future is now cancelled.
 
-        This does not wait for the cluster, so a task that has just started may still run. In a backlog of
-        short tasks, the news of a start takes up to 25 ms longer.
+        This does not wait for the cluster, so a task that has started in the last 30 ms may still run.
 
         With `running`, a running task is stopped too: by an exception inside it, then by killing its
         executor. This also happens when an asyncio future that wraps this one is cancelled, unless the task
