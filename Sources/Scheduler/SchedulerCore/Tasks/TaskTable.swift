@@ -233,6 +233,9 @@ extension Scheduler {
     /// The memory of a task without dependencies, except for a few bytes in the index of its session.
     package static var bytesPerTask: Int { MemoryLayout<TaskRecord>.stride }
 
+    /// The number of stored timers, including void ones.
+    package var timersKept: Int { timers.heap.count }
+
     /// The number of pages in use for sequence numbers. Each takes a kilobyte.
     package var indexPages: Int { sequences.pagesInUse }
 }
