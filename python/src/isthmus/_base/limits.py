@@ -118,6 +118,8 @@ FORWARDED_BYTES_MAX: Final = 64 << 20
 #: How often the background thread checks whether a waiting thread still drives the link.
 TICK_SECONDS: Final = 2e-3
 TICK_SECONDS_MAX: Final = 0.25
+#: If it has nothing else to do, its second nap outlasts the pause between two frames of a backlog.
+TICK_GROWTH: Final = 16
 
 #: The first sleep of a thread that starts to wait, before it checks whether anything else has to be done.
 REST_SECONDS: Final = 10e-3

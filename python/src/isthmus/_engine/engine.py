@@ -303,9 +303,9 @@ class Engine:
                 # Another thread is waiting, or was a moment ago, and drives the link; two threads would only
                 # compete for it. The longer it waits, the longer this thread sleeps; the other one wakes it
                 # when it stops waiting.
-                nap = min(2 * nap, limits.TICK_SECONDS_MAX) if lead.count == seen else limits.TICK_SECONDS
-                seen = lead.count
-                self._napping = nap > limits.TICK_SECONDS
+                longer = nap * (2 if ledger.released or look < math.inf else limits.TICK_GROWTH)
+                nap = min(longer, limits.TICK_SECONDS_MAX) if lead.count == seen else limits.TICK_SECONDS
+                seen, self._napping = lead.count, nap > limits.TICK_SECONDS
                 # `push_soon` may have looked just before.
                 if not self._callbacks and not (self._napping and link.can_push()):
                     lead.sleep(nap_poller, self._waker, nap)
