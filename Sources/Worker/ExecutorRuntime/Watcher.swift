@@ -8,8 +8,6 @@ internal import Wire
 extension ExecutorChannel {
     func watch() {
         var quietLooks = 0
-        // A long task is usually followed by another, so a second look would only cost a wake-up.
-        var wasLong = false
         while state.withLock({ !$0.isOver }) {
             if quietLooks < ExecutorLimits.quietLooksMax {
                 wake.wait(atMost: ExecutorLimits.takeOverDelay)
@@ -25,13 +23,13 @@ extension ExecutorChannel {
                 quietLooks = 0
             }
             let since = busySince.load(ordering: .relaxed)
-            quietLooks = since == 0 ? quietLooks + 1 : 0
-            let began = Instant(nanoseconds: since)
-            if since != 0, wasLong || MonotonicClock.now - began >= ExecutorLimits.takeOverDelay {
-                takeOver()
-                wasLong = MonotonicClock.now - began >= ExecutorLimits.takeOverDelay * 2
+            if since == 0 {
+                quietLooks += 1
             } else {
-                wasLong = false
+                quietLooks = 0
+                if MonotonicClock.now - Instant(nanoseconds: since) >= ExecutorLimits.takeOverDelay {
+                    takeOver()
+                }
             }
         }
     }
