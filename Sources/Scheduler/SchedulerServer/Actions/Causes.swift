@@ -130,8 +130,8 @@ final class Causes: Part {
             return describeLostWorker(entry)
         case .notIdempotent:
             return
-                "\(task) may have started\(place) when that worker or its executor was lost, and it was "
-                + "submitted "
+                "\(task) may have started\(place) when its worker, its executor or the scheduler was lost, "
+                + "and it was submitted "
                 + "with idempotent=False, so it is not started again; check what it has done, then submit "
                 + "it anew"
         case .executorCrashed, .memoryLimit:
