@@ -24,12 +24,12 @@ WITHOUT_FORM = {
     "it waits for no answer": """
         command current get_client get_devices get_task swift task *.options Actor.method Client.cancel_all
         Client.counter Client.event Client.lock Client.semaphore Client.restart_executors Queue.consume
-        Client.job Client.as_dask_default Message.context
+        Client.job Client.as_dask_default Message.context NodeInfo.capacity
         TaskFunction.captured TaskFunction.decorated TaskFunction.delayed TaskFunction.importable
         TaskFunction.merged_options TaskFunction.reduce_by_value""",
     "it only submits": "*.stream ActorPool.submit Client.actor_pool Client.compute Client.persist",
     "a future is awaited": "Future.* Confirmation.* output show_output Message.ack Message.nack Queue.ack",
-    "it is for a library that blocks": "dask_get Client.dask_get progress",
+    "it is for a library that blocks": "choose_client dask_get Client.dask_get progress",
 }
 #: Exceptions that our own code catches, and which no program sees. A task must not catch `TaskCancelled`.
 SIGNALS = """

@@ -137,9 +137,9 @@ final class ActorDirectory: Part {
         }
         if reason == .notIdempotent {
             return (
-                "task \(entry.id), a call of the actor \(id), may have run when the actor's process, its worker "
-                    + "or the scheduler was lost, so it is not repeated; check the actor's state, or allow "
-                    + "repeats", nil
+                "task \(entry.id), a call of the actor \(id), may have run when the actor's process, its "
+                    + "worker or the scheduler was lost, so it is not repeated; check the actor's state, or "
+                    + "allow repeats", nil
             )
         }
         guard reason == .dependencyFailed, cause.map({ tasks.holds($0) && tasks[$0].id == id }) ?? true else {
