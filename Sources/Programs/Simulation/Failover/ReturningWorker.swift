@@ -95,6 +95,7 @@ final class ReturningWorker: SlotWorker<SlotAttempt>, FailoverPeer {
         } else if let held = sent.heldWork {
             world.auditor.returns(life, as: session, from: held.epoch.rawValue, to: epoch)
         } else if sent.record.type == .returned, let id = try? sent.attempts.first {
+            // If it cannot be read, the real scheduler refuses it, so the task is not returned either.
             world.note("worker \(life) returns \(id)")
             world.auditor.tasks[id.task]?.mayBeHeld = false
         }

@@ -15,6 +15,7 @@ struct LineRecord {
 
     var body: [UInt8] { frame.withBytes(of: 0) { $0.copied(record.body) } }
     var heldWork: HeldWork? {
+        // A record that cannot be read is sent all the same, and the real scheduler refuses it.
         record.type == .holding ? try? read { body, _ in try HeldWork(decoding: &body) } : nil
     }
     var attempts: [AttemptID] { get throws { try read { body, _ in try body.attempts() } } }

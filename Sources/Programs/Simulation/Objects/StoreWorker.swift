@@ -152,6 +152,7 @@ final class StoreWorker: SlotWorker<StoreAttempt> {
     // MARK: Records
 
     override func send(_ sent: LineRecord, _ written: Line.Written) -> UInt64 {
+        // This only watches. A record that cannot be read is sent too, and the real scheduler refuses it.
         if sent.record.type == .store, let (message, _) = try? sent.frame.storeMessage(sent.record) {
             store?.sends(message)
             world.auditor.workerSends(message, from: line.session, isAnnouncing: isAnnouncing)

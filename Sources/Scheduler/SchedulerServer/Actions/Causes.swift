@@ -212,6 +212,7 @@ extension StoredRecord {
         var found: NeutralValue?
         forEachPart { part, bytes in
             guard part.kind == .exceptionSummary, part.payload.codec == .neutral else { return }
+            // A summary that cannot be read counts as none. The outcome still reaches its client whole.
             found = try? NeutralValue(decoding: bytes())
         }
         return found
