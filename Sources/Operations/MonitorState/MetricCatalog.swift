@@ -118,6 +118,7 @@ package enum MetricCatalog {
         entry(.gauge, "store_spilled_bytes", "What an object store has on its disk.", by: "node"),
         entry(.gauge, "store_used_ratio", "Share in use of a store's memory and disk.", by: "node"),
         entry(.counter, "store_received_bytes_total", "Received from other stores.", by: "node"),
+        entry(.counter, "client_sealed_bytes_total", "Moved for clients through the chunk port."),
         entry(.counter, "dependency_bytes_sent_total", "Values sent to workers for dependent tasks."),
         entry(.counter, "dependency_bytes_saved_total", "Values not sent, because the worker held them."),
         entry(.counter, "values_lost_total", "Large values whose last copy was lost."),

@@ -67,6 +67,8 @@ final class ClientPeer {
     fileprivate(set) var isClosed = false
     /// Whether objects cross its link in chunks. Its hello asks for that.
     var takesChunks = false
+    /// Whether it can use the chunk port for them.
+    var takesSealedChunks = false
     /// Why submissions were refused, for tasks that are submitted later and depend on them. Refused
     /// submissions have no row.
     var refused = BoundedTable<UInt64, FirstCause>(capacity: Limits.refusedTasksKeptMax)
@@ -98,6 +100,7 @@ final class ClientPeer {
     var owed = OwedOutcomes()
     var uploads = ClientUploads()
     var deliveries = ClientDeliveries()
+    var sealing = ClientSealing()
     var jobTasks = JobTasks()
     var membership = BatchMembership()
 

@@ -55,8 +55,8 @@ package struct SchedulerLoop: ~Copyable {
         outbox = Outbox(tables, backends, telemetry)
         let placements = Placements(tables, leadership, requirements, backends)
         let definitions = Definitions(tables, leadership, requirements)
-        let (causes, chunks) = (Causes(tables, objects, losses), ChunkSender(tables, objects, outbox))
-        let actors = ActorDirectory(tables, causes)
+        let (causes, sealed) = (Causes(tables, objects, losses), SealedClients(tables, objects, telemetry))
+        let (chunks, actors) = (ChunkSender(tables, objects, outbox, sealed), ActorDirectory(tables, causes))
         let payloads = Payloads(tables, objects, telemetry, definitions, actors)
         let lineages = Lineages(tables, objects, outbox, definitions, causes)
         results = BatchResults(tables, state, leadership, objects, payloads)
@@ -65,7 +65,7 @@ package struct SchedulerLoop: ~Copyable {
             tables, acceptor, state, leadership, requirements, backends, objects, history, telemetry)
         hosting = ServiceHosting(tables, state, objects, causes, actors, inspector)
         outcomes = OutcomeWriter(tables, objects, outbox, causes, results, readers, chunks, hosting)
-        let values = ClientValues(tables, objects, payloads, lineages, chunks, outcomes)
+        let values = ClientValues(tables, objects, payloads, lineages, sealed, chunks, outcomes)
         let assigner = AssignWriter(tables, objects, telemetry, outbox, definitions, payloads, lineages)
         let staging = Staging(tables, objects, placements, definitions, assigner)
         let ends = AttemptEnds(
@@ -98,7 +98,7 @@ package struct SchedulerLoop: ~Copyable {
             tables, history, telemetry, outbox, ends, traffic, hosting, batches, returning, watch)
         input = PeerInput(
             tables, acceptor, telemetry, outcomes, departures, batches, returning, watch, joining,
-            clientRecords, workerRecords)
+            clientRecords, workerRecords, values)
         jobs = JobSessions(tables, state, hosting, departures, clientRecords)
         let restorer = Restorer(
             tables, state, leadership, requirements, backends, objects, placements, definitions, payloads,

@@ -146,9 +146,10 @@ package final class SchedulerService: Service {
         return store
     }
 
-    /// Workers fetch sealed chunks from it on the host of the first tcp address.
+    /// Workers and clients reach its chunk port on the host of the first tcp address.
     private func objectStore() throws(TransportError) -> LocalStore {
         let store = try LocalStore(configuration.objects, cachesCopies: false)
+        store.isOfScheduler = true
         for case .tcp(let host, _)? in configuration.addresses.map({ try? Address($0) }) {
             try store.listenForSealedReads(host: host)
             break

@@ -34,6 +34,7 @@ package struct ChunkWindow {
     }
 
     package var hasRoom: Bool { open.count < size }
+    package var unanswered: Int { open.count }
 
     /// Returns the number of the next chunk.
     package mutating func add(now: Instant) -> UInt64 {
@@ -52,7 +53,13 @@ package struct ChunkWindow {
         return true
     }
 
-    mutating func answerOldest(now: Instant) {
+    /// These chunks will never be answered. Their numbers are not used again.
+    package mutating func forgetUnanswered() {
+        answered += UInt64(open.count)
+        open = []
+    }
+
+    package mutating func answerOldest(now: Instant) {
         answered += 1
         isInBurst = false
         let chunk = open.removeFirst()

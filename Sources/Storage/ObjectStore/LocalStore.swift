@@ -39,6 +39,7 @@ package final class LocalStore {
     /// Made when it is first needed, because it has threads.
     private(set) var port: TransferPort?
     private(set) var sealedPort: TransferPort?
+    var clientBoxes: [ClientBox] = []
     /// Nil if objects are always copied.
     let neighbours: Neighbours?
     private let disk: any Disk
@@ -104,7 +105,9 @@ package final class LocalStore {
 
     func openSealedPort() throws -> TransferPort {
         if let sealedPort { return sealedPort }
-        let made = try TransferPort(requestBytesMax: Limits.storeRequestBytesMax, usesCurve: false)
+        // Clients send their chunks to the scheduler's port.
+        let bytesMax = Limits.storeRequestBytesMax + (isOfScheduler ? Limits.pieceBytesMax : 0)
+        let made = try TransferPort(requestBytesMax: bytesMax, usesCurve: false)
         try poller.watch(made.descriptor, token: 0)
         sealedPort = made
         return made

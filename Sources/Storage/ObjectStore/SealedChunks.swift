@@ -23,7 +23,9 @@ extension LocalStore {
     package func listenForSealedReads(host: String) throws(TransportError) {
         guard let number = settings.sealing?.port else { return }
         do {
-            try openSealedPort().listen(host: host, port: number)
+            // Anybody can connect, and the messages to a scheduler are large.
+            let queuedMax: Int? = isOfScheduler ? Limits.directWindowChunks : nil
+            try openSealedPort().listen(host: host, port: number, queuedMax: queuedMax)
         } catch {
             throw TransportError("cannot serve chunks on port \(number) (--chunk-port): \(error)")
         }
@@ -38,14 +40,26 @@ extension LocalStore {
     /// For an owner that calls no `turn` at present. A stranger's connection keeps `pollDescriptor` readable.
     package func dropSealedRequests() { _ = sealedPort?.receiveParts() }
 
+    /// What has arrived for a `SealedLink`. The scheduler calls it after each `turn`.
+    package func takeClientBoxes() -> [ClientBox] {
+        defer { clientBoxes = [] }
+        return clientBoxes
+    }
+
     /// Gives the upload a key. Nil if this store has no port for sealed chunks.
     func offerSealed(_ upload: Upload) -> SealedOffer? {
+        guard let (offer, cipher) = newSealedOffer() else { return nil }
+        upload.cipher = cipher
+        return offer
+    }
+
+    func newSealedOffer() -> (SealedOffer, any TransferCipher)? {
         guard let cipher = settings.sealing?.cipher, let address = sealedAddress,
             case .tcp(_, let number) = try? Address(address)
         else { return nil }
         let key = cipher.newKey()
-        upload.cipher = cipher.init(key: key)
-        return SealedOffer(port: number, key: key)
+        let made: any TransferCipher = cipher.init(key: key)
+        return (SealedOffer(port: number, key: key), made)
     }
 
     private func serveSealed(_ request: MessagePart, of transfer: UInt64, to receiver: [UInt8]) {
@@ -120,6 +134,8 @@ extension LocalStore {
         for (parts, sender) in port.receiveParts() {
             guard parts.count == 2, let transfer = Self.transfer(parts[0]) else { continue }
             switch sender {
+            case .receiver(let route) where isOfScheduler && transfer & SealedLink.numberBit != 0:
+                clientBoxes.append(ClientBox(link: transfer, box: parts[1], route: route))
             case .receiver(let receiver): serveSealed(parts[1], of: transfer, to: receiver)
             case .holder: receiveSealed(parts[1], of: transfer)
             }
@@ -127,7 +143,7 @@ extension LocalStore {
         }
     }
 
-    private static func head(_ transfer: UInt64) -> [UInt8] {
+    static func head(_ transfer: UInt64) -> [UInt8] {
         var writer = ByteWriter()
         writer.uint64(transfer)
         return writer.take()

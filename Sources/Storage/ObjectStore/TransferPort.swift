@@ -58,8 +58,10 @@ package final class TransferPort {
     }
 
     /// - Parameter port: 0 lets the system choose.
-    package func listen(host: String, port: UInt16) throws {
+    /// - Parameter queuedMax: how many messages of one connection may wait in memory.
+    package func listen(host: String, port: UInt16, queuedMax: Int? = nil) throws {
         let line = try Line(.router, in: context, bytesMax: requestBytesMax)
+        if let queuedMax { try line.socket.set(.receiveHighWaterMark, Int32(queuedMax)) }
         try line.socket.set(.ipv6, host.contains(":") ? 1 : 0)
         if let keys {
             try line.socket.set(.curveServer, 1)

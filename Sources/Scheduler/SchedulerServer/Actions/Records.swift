@@ -39,7 +39,7 @@ extension OutgoingLink {
         case left
         case whole(StoredValue)
         /// The client has its parts already.
-        case transferred(StoredValue)
+        case transferred(Codec, buffers: Int)
 
         var flags: UInt8 {
             switch self {
@@ -71,9 +71,9 @@ extension OutgoingLink {
         case .whole(let value):
             writer.outcomePartHead(.value, cpu: cpu)
             appendPayload(value)
-        case .transferred(let value):
+        case .transferred(let codec, let buffers):
             writer.outcomePartHead(.value, cpu: cpu)
-            writer.payloadHeader(value.codec, .attached, buffers: value.buffers, count: 0)
+            writer.payloadHeader(codec, .attached, buffers: buffers, count: 0)
         }
         append(parts, of: outcome, cpu: cpu)
         endRecord()

@@ -82,6 +82,8 @@ package struct SchedulerCounters: Hashable, Sendable {
     /// Stored values whose last copy was lost, and tasks that ran again for a missing value.
     package var valuesLost: UInt64 = 0
     package var recomputed: UInt64 = 0
+    /// Bytes that clients have sent or fetched through the chunk port.
+    package var clientSealedBytes: UInt64 = 0
     package var turns: UInt64 = 0
 
     package init() {}

@@ -37,7 +37,7 @@ final class Departures: Part {
         if hosting.isInUse { hosting.services.left(client.about.session) }
         if client.transport == nil { stopAwaiting(client) }
         absorb(.sessionClosed(client.handle))
-        if !client.deliveries.sequences.isEmpty { chunks.reviewDeliveries() }
+        chunks.noteClosed(client)
         peers.disconnect(client)
         closedPeers.append(.client(client))
         let lost = departure != .closed

@@ -89,12 +89,13 @@ final class Joining: Part {
             hello,
             known: [
                 "python", "cloudpickle", "host", "pid", "name", "parent", "value_bytes", "lease_ms",
-                "transfers", "durability", "batch", "detached", "discard", "user",
+                "transfers", "sealed", "durability", "batch", "detached", "discard", "user",
             ])
         let takesChunks = objects.hasStore && hello.fields["transfers"]?.flag == true
+        let takesSealedChunks = hello.fields["sealed"]?.flag == true
         if let client = client(hello.session), client.transport == nil, client.hello.keyName == hello.keyName
         {
-            client.takesChunks = takesChunks
+            (client.takesChunks, client.takesSealedChunks) = (takesChunks, takesSealedChunks)
             return takeBack(client, transport)
         }
         try checkUnknown(hello)
@@ -106,7 +107,7 @@ final class Joining: Part {
         let handle = tables.openSession(hello.session)
         observer?.accepted(hello.session, link)
         let client = ClientPeer(hello.withExpiry, handle, transport, link, isDurable: isDurable, now: now)
-        client.takesChunks = takesChunks
+        (client.takesChunks, client.takesSealedChunks) = (takesChunks, takesSealedChunks)
         peers.insert(client)
         if isDurable { unwelcomed.append((client, nil)) } else { welcome(client, transport) }
         logger.info("client connected", metadata: about.metadata)

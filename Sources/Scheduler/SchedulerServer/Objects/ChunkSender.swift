@@ -32,7 +32,9 @@ struct ClientDeliveries {
     /// Those that are being fetched or sent. At most one of them is offered.
     var active: [ChunkedDelivery] = []
     var waiting: ArraySlice<ChunkedDelivery> = []
-    /// The tasks of both.
+    /// Those whose outcomes wait until their chunks have arrived, which they could overtake otherwise.
+    var sent: [(delivery: ChunkedDelivery, value: OutgoingLink.OutcomeValue)] = []
+    /// The tasks of all three.
     var sequences: Set<UInt64> = []
     var window = ChunkWindow()
     /// After it has given way, the client claims nothing in a store that lacks room until then.
@@ -43,13 +45,14 @@ final class ChunkSender: Part {
     let tables: Tables
     private let objects: ObjectTables
     private let outbox: Outbox
+    private let sealed: SealedClients
 
     /// The clients that wait for values, and when something has to be done for them.
     private(set) var receivers: [ClientPeer] = []
     private(set) var due = Instant.distantFuture
 
-    init(_ tables: Tables, _ objects: ObjectTables, _ outbox: Outbox) {
-        (self.tables, self.objects, self.outbox) = (tables, objects, outbox)
+    init(_ tables: Tables, _ objects: ObjectTables, _ outbox: Outbox, _ sealed: SealedClients) {
+        (self.tables, self.objects, self.outbox, self.sealed) = (tables, objects, outbox, sealed)
     }
 
     func queueDelivery(of task: TaskHandle, to client: ClientPeer) {
@@ -94,10 +97,16 @@ final class ChunkSender: Part {
         due = .origin
     }
 
+    func noteClosed(_ client: ClientPeer) {
+        sealed.dropLink(of: client)
+        if !client.deliveries.sequences.isEmpty { reviewDeliveries() }
+    }
+
     /// The link of the client has ended. On its next one, it asks again for what it lacks.
     func dropDeliveries(to client: ClientPeer) {
         for delivery in client.deliveries.active { end(delivery, to: client) }
         client.deliveries = ClientDeliveries()
+        sealed.dropLink(of: client)
         for task in core.tasks(of: client.handle) where objects[task].isDeliveryOwed {
             objects[task].isDeliveryOwed = false
         }
@@ -150,6 +159,7 @@ final class ChunkSender: Part {
     }
 
     private func sendChunks(to client: ClientPeer) {
+        sendOutcomes(to: client)
         while client.deliveries.window.hasRoom {
             let active = client.deliveries.active
             guard let delivery = active.first(where: { $0.offered != nil }) ?? active.first(where: \.isReady),
@@ -157,6 +167,8 @@ final class ChunkSender: Part {
             else { return }
             // A value that was computed again may have other bytes.
             if delivery.offered?.object != object {
+                // The client would take a repeated chunk of the earlier offer for one of this.
+                if client.sealing.mayRepeat(delivery.sequence) { return }
                 let start = ChunkCursor(value.layout, chunkBytes: configuration.objects.chunkBytes)
                 delivery.offered = (object, start)
                 client.link.write(.offer(delivery.sequence, sizes: value.layout.sizes))
@@ -167,13 +179,28 @@ final class ChunkSender: Part {
                     number: client.deliveries.window.add(now: now), sequence: delivery.sequence,
                     part: next.part, range: next.range)
                 // A copy, because a shared part would stay in memory until the client acknowledges it.
-                client.link.write(.chunk(chunk), value.copy(next.range, ofPart: next.part))
+                sealed.send(chunk, value.copy(next.range, ofPart: next.part), to: client)
                 delivery.offered?.next.advance()
             }
             guard delivery.offered?.next.isAtEnd == true else { continue }
+            releaseClaim(of: delivery)
+            client.deliveries.active.removeAll { $0 === delivery }
+            client.deliveries.sent.append((delivery, .transferred(value.codec, buffers: value.buffers)))
+            due = .origin
+            sendOutcomes(to: client)
+        }
+    }
+
+    private func sendOutcomes(to client: ClientPeer) {
+        while let next = client.deliveries.sent.first, !client.sealing.mayRepeat(next.delivery.sequence) {
+            let delivery = client.deliveries.sent.removeFirst().delivery
+            if core.isReleased(delivery.task) {
+                abandon(delivery, to: client)
+                continue
+            }
             if let outcome = tasks[delivery.task].outcome {
                 outbox.noteRecord(for: client)
-                client.link.write(outcome, tasks[delivery.task], with: .transferred(value))
+                client.link.write(outcome, tasks[delivery.task], with: next.value)
             }
             end(delivery, to: client, isComplete: true)
         }

@@ -40,15 +40,16 @@ final class ClientValues: Part {
     private let objects: ObjectTables
     private let payloads: Payloads
     private let lineages: Lineages
+    private let sealed: SealedClients
     private let chunks: ChunkSender
     private let outcomes: OutcomeWriter
 
     init(
         _ tables: Tables, _ objects: ObjectTables, _ payloads: Payloads, _ lineages: Lineages,
-        _ chunks: ChunkSender, _ outcomes: OutcomeWriter
+        _ sealed: SealedClients, _ chunks: ChunkSender, _ outcomes: OutcomeWriter
     ) {
         (self.tables, self.objects, self.payloads, self.lineages) = (tables, objects, payloads, lineages)
-        (self.chunks, self.outcomes) = (chunks, outcomes)
+        (self.sealed, self.chunks, self.outcomes) = (sealed, chunks, outcomes)
     }
 
     /// Reads the payload of a submission with the flag `isUploaded`.
@@ -87,45 +88,81 @@ final class ClientValues: Part {
             let bytes = frame.share(part: 1 + record.firstAttachment)
             // Other records of the frame may be kept for long.
             frame.dropAttachments(of: record)
+            if let first = client.sealing.requested.first, chunk.number >= first.number {
+                throw WireError("chunk \(chunk.number) was requested at the chunk port")
+            }
             guard try client.uploads.window.answer(chunk.number, now: now) else { return }
             try take(chunk, bytes, from: client)
             requestChunks(from: client)
         case .received(let number):
             try record.expectEnd(body)
-            if try client.deliveries.window.answer(number, now: now) { chunks.reviewDeliveries() }
+            guard try client.deliveries.window.answer(number, now: now) else { return }
+            sealed.noteReceived(number, by: client)
+            chunks.reviewDeliveries()
         case .offer, .read, .ended: throw WireError("a client only answers in transfers")
         }
     }
 
+    /// When `tendSealed` has something to do, unless the store gets input before.
+    var sealedDue: Instant { sealed.due }
+
+    /// Takes what clients have sent to the chunk port, and notices what they have not.
+    func tendSealed() {
+        for box in objects.store.takeClientBoxes() {
+            let sender = sealed.take(box) { client, chunk, bytes in
+                if let upload = awaitedUpload(chunk.sequence, from: client) { append(bytes, to: upload) }
+            }
+            if let sender { requestChunks(from: sender) }
+        }
+        for client in sealed.giveUpSilent() { requestChunks(from: client) }
+    }
+
+    /// A client closes its connection to the chunk port together with that of its session.
+    func noteReconnect(of client: ClientPeer) {
+        sealed.returnToSession(client)
+        requestChunks(from: client)
+        if !client.deliveries.sequences.isEmpty { chunks.reviewDeliveries() }
+    }
+
     private func requestChunks(from client: ClientPeer) {
-        while client.uploads.window.hasRoom,
+        while client.uploads.window.hasRoom, sealed.mayRequest(from: client),
             let upload = client.uploads.queue.first(where: { !$0.requested.isAtEnd })
         {
             let chunk = ClientTransfer.Chunk(
                 number: client.uploads.window.add(now: now), sequence: upload.sequence,
                 part: upload.requested.part, range: upload.requested.range)
             upload.requested.advance()
-            client.link.write(.read(chunk))
+            sealed.request(chunk, from: client)
         }
+    }
+
+    /// Nil if the task has ended since its chunk was requested.
+    private func awaitedUpload(_ sequence: UInt64, from client: ClientPeer) -> ClientUpload? {
+        client.uploads.queue.first { $0.sequence == sequence && core.awaitsUpload($0.task) }
     }
 
     private func take(
         _ chunk: ClientTransfer.Chunk, _ bytes: MessagePart, from client: ClientPeer
     ) throws(WireError) {
-        // The task may have ended since the chunk was requested.
-        guard let upload = client.uploads.queue.first(where: { $0.sequence == chunk.sequence }),
-            core.awaitsUpload(upload.task)
-        else { return }
+        guard let upload = awaitedUpload(chunk.sequence, from: client) else { return }
         let next = upload.builder.next
         guard chunk.part == next.part, chunk.range == next.range,
             bytes.message.count + bytes.missingBytes == chunk.count
         else { throw WireError("chunk \(chunk.number) is not the one that was requested") }
-        guard bytes.missingBytes == 0, (try? bytes.message.withBytes(upload.builder.append)) != nil else {
-            objects.endUpload(of: upload.task)
-            objects[upload.task].lackedBytes = upload.builder.layout.byteCount
-            return absorb(.upload(.failed(upload.task)))
-        }
+        guard bytes.missingBytes == 0 else { return failForMemory(upload) }
+        bytes.message.withBytes { append($0, to: upload) }
+    }
+
+    private func append(_ bytes: RawSpan, to upload: ClientUpload) {
+        // The only error is a lack of memory, which the outcome reports.
+        guard (try? upload.builder.append(bytes)) != nil else { return failForMemory(upload) }
         if upload.builder.next.isAtEnd { finish(upload) }
+    }
+
+    private func failForMemory(_ upload: ClientUpload) {
+        objects.endUpload(of: upload.task)
+        objects[upload.task].lackedBytes = upload.builder.layout.byteCount
+        absorb(.upload(.failed(upload.task)))
     }
 
     private func finish(_ upload: ClientUpload) {

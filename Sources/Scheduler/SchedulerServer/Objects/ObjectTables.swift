@@ -8,6 +8,7 @@
 //     Lineages.swift      what is kept to compute a value again
 //     Staging.swift       attempts that need objects
 //     ChunkSender.swift   values for clients over TCP
+//     SealedClients.swift the chunk port, for the chunks of clients
 //     ClientValues.swift  what clients upload or put, also in sessions that outlive them
 
 import Logging

@@ -120,12 +120,13 @@ final class StoreTraffic: Part {
     }
 
     /// When `tend` has something to do. Only while objects are in use.
-    var objectsDue: Instant { min(objects.due, chunks.due) }
+    var objectsDue: Instant { min(objects.due, chunks.due, values.sealedDue) }
 
     /// Lets directory and store work once.
     func tend() {
         for action in objects.decide() { run(action) }
         if now >= objects.store.wakeUp { objects.store.turn(now: now) }
+        values.tendSealed()
         let lacksRoom = objects.store.lacksRoom
         while let output = objects.store.nextOutput() { take(output) }
         chunks.tendDeliveries(lacksRoom: lacksRoom)

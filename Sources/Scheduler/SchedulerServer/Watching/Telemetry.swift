@@ -34,6 +34,7 @@ private struct SchedulerMeters {
         (\.dependencyBytesSaved, Counter(label: "isthmus_dependency_bytes_saved_total")),
         (\.valuesLost, Counter(label: "isthmus_values_lost_total")),
         (\.recomputed, Counter(label: "isthmus_values_recomputed_total")),
+        (\.clientSealedBytes, Counter(label: "isthmus_client_sealed_bytes_total")),
     ]
     private let waitingTasks = Gauge(label: "isthmus_tasks_unfinished")
     private let outputBytesKept = Gauge(label: "isthmus_output_bytes_kept")
