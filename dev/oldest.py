@@ -36,9 +36,10 @@ TRAINING = "python/tests/ml/test_ml_gangs_training.py"
 ENGINES = "bridge/tests/backends/test_contract.py bridge/tests/backends/test_native_features.py"
 INTEGRATIONS = {
     "client": Integration(
-        "cloudpickle pyzmq tqdm",
+        "cloudpickle cryptography pyzmq tqdm",
         "python/tests/client/test_by_value.py python/tests/client/test_watching.py "
-        "python/tests/programs/test_children.py python/tests/transport",
+        "python/tests/programs/test_children.py python/tests/transport "
+        "Tests/Cluster/transport/test_client_chunk_port.py",
     ),
     "packages": Integration("uv", "Tests/Cluster/client/test_packages.py"),
     "optuna": Integration("optuna", "python/tests/ml/test_ml_optuna.py"),

@@ -10,38 +10,19 @@ import contextlib
 import hashlib
 import random
 import struct
-import threading
 
 import pytest
 import zmq
+from kit.chunk_relay import DETOUR, flipped, relabelled, running
 from kit.cluster import cpu_seconds, eventually
 from kit.network import Network
 from kit.ports import free_port
 from kit.proxy import Proxy
 from kit.stores import MEBIBYTE, block, number_of, on, wait_for
 
-DETOUR = "127.0.0.2"
 CHUNK = 256 << 10
 VALUE = random.Random(1).randbytes(24 * MEBIBYTE)
 DIGEST = hashlib.sha256(VALUE).hexdigest()
-
-
-@contextlib.contextmanager
-def running(step):
-    """Call `step` over and over in a thread."""
-    stop = threading.Event()
-
-    def loop():
-        while not stop.is_set():
-            step()
-
-    thread = threading.Thread(target=loop)
-    thread.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        thread.join()
 
 
 class ChunkRelay:
@@ -115,16 +96,6 @@ def test_chunks_are_unreadable_and_each_transfer_has_its_own_key(client, port, c
     assert not any(box[1000:1032] in VALUE for _, box in whole[:20])
     assert wait_for(client, "scheduler", sent_bytes=3 * len(VALUE)).sent_bytes < 3 * len(VALUE) + CHUNK
     assert "slower way" not in cluster.log("user")
-
-
-def flipped(chunk):
-    head, box = chunk
-    return [head, box[:100] + bytes([box[100] ^ 1]) + box[101:]]
-
-
-def relabelled(chunk, like):
-    """The content of one chunk with the nonce, and so the position, of another."""
-    return [chunk[0], like[1][:12] + chunk[1][12:]]
 
 
 #: What is delivered instead of the fifth and the sixth chunk, given the chunks up to it, and what is logged.

@@ -54,6 +54,8 @@ def remote(cluster: Cluster) -> Iterator[Remote]:
     keys = cluster.make_keys()
     port = free_port()
     arguments = ["--listen", f"tcp://127.0.0.1:{port}", "--keys", str(keys), "--object-memory", "64MiB"]
+    # The chunks would pass by the proxy.
+    arguments += ["--chunk-port", "none"]
     cluster.scheduler(*arguments)
     cluster.worker()
     proxy = Proxy(port, SLOW)

@@ -16,6 +16,7 @@ OLDEST: Final = {
     "celery": "5.2.3",
     "cloudpickle": "3.0",
     "cmap": "0.7",
+    "cryptography": "42",
     "dask": "2025.4",
     "defusedxml": "0.7.1",
     "distributed": "2025.4",

@@ -29,6 +29,10 @@ FRAME_BYTES_ACCEPTED_MAX: Final = 16 << 20
 RECORDS_PER_FRAME_MAX: Final = 65_536
 #: Over TCP, larger attachments are sent in pieces of this size.
 PIECE_BYTES_MAX: Final = 256 << 10
+#: The largest message from the chunk port: a chunk with its nonce and tag, or the handshake.
+BOX_BYTES_MAX: Final = PIECE_BYTES_MAX + 1_024
+#: The most chunks that a scheduler leaves unanswered.
+WINDOW_CHUNKS_MAX: Final = 64
 ATTACHMENTS_PER_RECORD_MAX: Final = 16_384
 #: A call with more buffers has them joined, which leaves the other attachments to the values of its futures.
 CALL_BUFFERS_MAX: Final = 1_000

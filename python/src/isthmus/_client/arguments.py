@@ -133,9 +133,11 @@ def introduction(
 ) -> dict[str, Any]:
     """The fields of a client's hello."""
     parent = current_attempt()
+    is_remote = all(one.startswith("tcp:") for one in split(address))
     optional = {
         "lease_ms": lease and int(lease * 1_000),
-        "transfers": all(one.startswith("tcp:") for one in split(address)),
+        "transfers": is_remote,
+        "sealed": is_remote,
         "durability": durability,
         "batch": name,
         "detached": is_detached,

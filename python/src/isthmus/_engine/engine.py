@@ -325,9 +325,7 @@ class Engine:
                 wait = link.turn()
                 lead.drained(link.messages - before)
             if wait > 0 and not self._callbacks and not lead.is_taken:
-                channel = link.channel
-                if poller is None or poller[0] != channel.descriptor or poller[1] != channel.has_unsent:
-                    poller = lead.make_poller(self._waker)
+                poller = lead.fitting_poller(poller, self._waker)
                 lead.sleep(poller[2], self._waker, min(wait, look))
             self._thread_sleeps = False
 

@@ -30,6 +30,7 @@ from .joining import Joining
 from .outage import Outage
 from .outbox import Frame, Outbox
 from .receiving import Receiver
+from .transfers import Transfers
 from .unfetched import UnfetchedValues
 
 _monotonic = time.monotonic
@@ -62,7 +63,7 @@ class Link:
         #: Values that stay in the cluster until they are requested.
         self.unfetched = UnfetchedValues(ledger, outbox)
         fallbacks = Fallbacks(ledger, outage.later, lambda: self.quote_log())
-        self.receiver = Receiver(ledger, self.unfetched, fallbacks)
+        self.receiver = Receiver(ledger, self.unfetched, fallbacks, Transfers(ledger, search, outage.later))
         self.ending = Ending(search, ledger, outbox, self.unfetched, self.receiver.transfers)
         self.joining = Joining(hello, search, ledger, outbox, outage, self.ending)
         self.receiver.when_refused = self.joining.task_refused
@@ -286,9 +287,12 @@ class Link:
         for _ in range(limits.FRAMES_PER_TURN_MAX):
             if not channel.is_readable():
                 self._sent_something = False
-                return
+                break
             self._message(*channel.receive())
-        self._sent_something = True
+        else:
+            self._sent_something = True
+        if channel.sealed_descriptor >= 0:
+            self.receiver.transfers.collect()
 
     def _message(self, frame: bytes, attachments: Sequence[wire.Bytes]) -> None:
         self.messages += 1

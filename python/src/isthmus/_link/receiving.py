@@ -52,11 +52,13 @@ class _Found:
 class Receiver:
     """Processes the records of data frames. The caller holds the lock of the link."""
 
-    def __init__(self, ledger: Ledger, unfetched: UnfetchedValues, fallbacks: Fallbacks) -> None:
+    def __init__(
+        self, ledger: Ledger, unfetched: UnfetchedValues, fallbacks: Fallbacks, transfers: Transfers
+    ) -> None:
         self._ledger = ledger
         self._unfetched = unfetched
         self._fallbacks = fallbacks
-        self.transfers = Transfers(ledger)
+        self.transfers = transfers
         #: The function of the next task that is to run here.
         self._definition: Received | None = None
         #: Prints the output of tasks, if this was requested.

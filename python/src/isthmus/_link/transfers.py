@@ -3,18 +3,30 @@
 The scheduler sets the pace in both directions, and the client only answers. After an interrupt, a frame is
 processed again. It then finds the state that its own later records left, so a chunk or a request that does
 not fit is ignored. The scheduler ignores repeated answers.
+
+The bytes of a chunk may take the chunk port instead. If that connection is gone, the record is ignored too,
+because the scheduler then repeats it for the session.
 """
 
 from __future__ import annotations
 
+import logging
 from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Final, cast
 
 from .._ledger import Ledger
 from .._protocol import transfer_records as records
 from .._protocol import wire
 from .._transport.memory import allocate
+from .._transport.search import Search
 from .outbox import Frame
+
+if TYPE_CHECKING:
+    from .._transport.tcp import ZeroMQChannel
+
+_logger: Final = logging.getLogger("isthmus")
 
 
 class _Download:
@@ -47,8 +59,12 @@ class _Download:
 class Transfers:
     """The transfers of one session. The caller holds the lock of the link."""
 
-    def __init__(self, ledger: Ledger) -> None:
-        self._uploads = ledger.uploads
+    def __init__(
+        self, ledger: Ledger, search: Search, later: Callable[[Callable[[], object]], object]
+    ) -> None:
+        self._uploads, self._search, self._later = ledger.uploads, search, later
+        #: The number of the last chunk that was sealed. It is part of the nonce, and the bytes may change.
+        self._last_sealed = 0
         self._downloads: dict[int, _Download] = {}
         #: They bypass the outbox, where a frame may wait for the credit that only these uploads can free.
         self.answers: deque[Frame] = deque()
@@ -59,19 +75,50 @@ class Transfers:
         if isinstance(message, records.Offer):
             self._downloads.pop(message.sequence, None)
             self._downloads[message.sequence] = _Download(message.sizes)
+        elif isinstance(message, records.Chunk) and record.flags & records.IS_SEALED:
+            if line := self._channel.sealed:
+                line.awaited.append(message)
         elif isinstance(message, records.Chunk):
             if len(attachments) != 1:
                 raise wire.WireError("a chunk without its bytes")
-            if message.sequence in self._downloads:
-                self._downloads[message.sequence].store(message, attachments[0])
-            self.answers.append(Frame(1, 0, 0, records.received(message.number), ()))
+            if (line := self._channel.sealed) and line.awaited:
+                # The scheduler has given up on the chunk port, and repeats these.
+                self._channel.close_sealed()
+            self._store(message, attachments[0])
         elif isinstance(message, records.Read):
-            self._serve(message.chunk)
+            self._serve(message.chunk, bool(record.flags & records.IS_SEALED))
+        elif isinstance(message, records.Invitation):
+            if trouble := self._channel.open_sealed(message):
+                self._give_up(trouble)
         else:
             self._uploads.pop(message.sequence, None)
             self._downloads.pop(message.sequence, None)
 
-    def _serve(self, chunk: records.Chunk) -> None:
+    @property
+    def _channel(self) -> ZeroMQChannel:
+        # Only a client whose addresses all use TCP asks for transfers.
+        return cast("ZeroMQChannel", self._search.channel)
+
+    def collect(self) -> None:
+        """Take what has arrived from the chunk port. Call it between frames, and after the last of a turn."""
+        if (line := self._channel.sealed) is None:
+            return
+        while arrived := line.receive():
+            self._store(*arrived)
+        if line.trouble:
+            self._give_up(line.trouble)
+
+    def _give_up(self, why: str) -> None:
+        self._channel.close_sealed()
+        words = "the chunk port of the scheduler at %s cannot be used (%s); large values take a slower way"
+        self._later(partial(_logger.warning, words, self._channel.address, why))
+
+    def _store(self, chunk: records.Chunk, data: wire.Bytes) -> None:
+        if chunk.sequence in self._downloads:
+            self._downloads[chunk.sequence].store(chunk, data)
+        self.answers.append(Frame(1, 0, 0, records.received(chunk.number), ()))
+
+    def _serve(self, chunk: records.Chunk, is_sealed: bool) -> None:
         parts = self._uploads.get(chunk.sequence)
         if parts is None:
             return
@@ -79,7 +126,12 @@ class Transfers:
         if chunk.part >= len(parts) or end > len(parts[chunk.part]):
             raise wire.WireError("a request for bytes that were not announced")
         data = memoryview(parts[chunk.part])[chunk.offset : end]
-        self.answers.append(Frame(1, 0, 0, records.chunk(chunk), (data,)))
+        if not is_sealed:
+            self.answers.append(Frame(1, 0, 0, records.chunk(chunk), (data,)))
+        elif (line := self._channel.sealed) and chunk.number > self._last_sealed:
+            # Do this first; see `interrupts`.
+            self._last_sealed = chunk.number
+            line.send(chunk.number, data)
 
     def parts(self, sequence: int) -> Sequence[wire.Bytes]:
         """The parts of a value whose outcome has arrived; none if its future has them already."""

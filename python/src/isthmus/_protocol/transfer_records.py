@@ -12,11 +12,15 @@ from typing import Final, NamedTuple
 from .._base import limits
 from . import wire
 
-_OFFER, _CHUNK, _RECEIVED, _READ, _ENDED = range(1, 6)
+#: The flag of a `Chunk` or a `Read` whose bytes take the chunk port.
+IS_SEALED: Final = 1
+
+_OFFER, _CHUNK, _RECEIVED, _READ, _ENDED, _INVITATION = range(1, 7)
 _KIND: Final = Struct("<B")
 _NUMBER: Final = Struct("<BQ")
 _OFFER_HEAD: Final = Struct("<BQI")
 _RANGE: Final = Struct("<BQQIIQ")
+_PORT_AND_KEY: Final = Struct("<B8sH32s")
 
 
 class Offer(NamedTuple):
@@ -48,7 +52,16 @@ class Ended(NamedTuple):
     sequence: int
 
 
-def decode(data: wire.Bytes, record: wire.Record) -> Offer | Chunk | Read | Ended:
+class Invitation(NamedTuple):
+    """The client may connect to the scheduler's chunk port."""
+
+    #: The first part of each message there.
+    head: bytes
+    port: int
+    key: bytes
+
+
+def decode(data: wire.Bytes, record: wire.Record) -> Offer | Chunk | Read | Ended | Invitation:
     """Decode what a scheduler sends."""
     body = data[record.start : record.end]
     (kind,) = wire.unpack(_KIND, body, 0, "transfer")
@@ -57,6 +70,8 @@ def decode(data: wire.Bytes, record: wire.Record) -> Offer | Chunk | Read | Ende
         return found if kind == _CHUNK else Read(found)
     if kind == _ENDED:
         return Ended(wire.unpack(_NUMBER, body, 0, "end of a transfer")[1])
+    if kind == _INVITATION:
+        return Invitation(*wire.unpack(_PORT_AND_KEY, body, 0, "invitation")[1:])
     if kind != _OFFER:
         raise wire.WireError(f"unknown kind of transfer {kind}")
     _, sequence, parts = wire.unpack(_OFFER_HEAD, body, 0, "offer")

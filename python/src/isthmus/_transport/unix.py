@@ -52,6 +52,7 @@ class UnixChannel:
     """
 
     signals_once = False
+    sealed_descriptor = -1
     is_patient = False
 
     def __init__(self, address: str) -> None:
