@@ -91,6 +91,9 @@ class SealedLine:
             self.trouble = str(error)
             return
         self._cipher = AESGCM(self._key)
+        # Once glibc has freed a block of this size, it keeps smaller ones. Otherwise each chunk gets new
+        # pages, which takes four times as long as the cipher.
+        bytes(limits.TRANSFER_HEAP_BYTES)
         self._send(_GREETING, b"")
 
     def _send(self, nonce: bytes, data: Bytes) -> None:
