@@ -6,6 +6,9 @@ package import TaskModel
 /// Each read and write specifies whether it may block, so that two threads can share the socket.
 package struct ExecutorSocket: Sendable {
     package let rawValue: Int32
+    /// An epoll descriptor, through which `wait` sees the input. Unlike the list of `poll`, it can be changed
+    /// without waking the thread that waits.
+    private let input: Int32
 
     /// Takes over a connected stream socket that nobody will close. Programs that tasks start do not inherit
     /// it. This also makes the process the leader of its own process group.
@@ -14,7 +17,22 @@ package struct ExecutorSocket: Sendable {
         let flags = try checked(
             "fcntl(F_GETFD) of the executor's socket \(rawValue)", fcntl(rawValue, F_GETFD))
         _ = try checked("fcntl(F_SETFD)", fcntl(rawValue, F_SETFD, flags | FD_CLOEXEC))
+        input = try checked("epoll_create1", cposix_epoll_create())
+        _ = try checked("epoll_ctl(add)", cposix_epoll_add(input, rawValue, UInt32(POLLIN), 0))
         if getpgrp() != getpid() { _ = setpgid(0, 0) }
+    }
+
+    /// Whether `wait` returns for input from now on, also in a thread that is waiting already.
+    package func showInput(_ isShown: Bool) throws(PosixError) {
+        let events = isShown ? UInt32(POLLIN) : 0
+        _ = try checked("epoll_ctl(change)", cposix_epoll_change(input, rawValue, events, 0))
+    }
+
+    /// Blocks until there is input. A blocking `read` would also be woken when the worker takes the output.
+    package func awaitInput() {
+        var watched = pollfd(fd: rawValue, events: Int16(POLLIN), revents: 0)
+        // Safe: the record outlives the call. After a signal or an error, the `read` that follows waits.
+        _ = unsafe poll(&watched, 1, -1)
     }
 
     /// Reads into `buffer[start...]`. A segment that comes with the bytes is added to `segments`; nil is
@@ -107,14 +125,14 @@ package struct ExecutorSocket: Sendable {
     package func wait(
         readable: Bool, writable: Bool, wake: borrowing EventFD, atMost time: Interval
     ) -> Poller.Readiness {
-        let events = Int16((readable ? POLLIN : 0) | (writable ? POLLOUT : 0))
         var watched = [
-            pollfd(fd: rawValue, events: events, revents: 0),
+            pollfd(fd: rawValue, events: Int16(writable ? POLLOUT : 0), revents: 0),
             pollfd(fd: wake.rawValue, events: Int16(POLLIN), revents: 0),
+            pollfd(fd: input, events: Int16(readable ? POLLIN : 0), revents: 0),
         ]
-        guard unsafe poll(&watched, 2, milliseconds(time)) > 0 else { return [] }
+        guard unsafe poll(&watched, 3, milliseconds(time)) > 0 else { return [] }
         if watched[1].revents != 0 { wake.drain() }
-        return Poller.Readiness(rawValue: UInt32(watched[0].revents))
+        return Poller.Readiness(rawValue: UInt32(watched[0].revents | watched[2].revents))
     }
 }
 

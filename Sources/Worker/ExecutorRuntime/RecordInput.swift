@@ -29,8 +29,6 @@ struct RecordInput: ~Copyable, Sendable {
 
     /// Reads once. Afterwards, call `next` until it returns nil.
     mutating func read(_ socket: ExecutorSocket, waiting: Bool) throws(PosixError) -> Transferred {
-        // There is time for it if the caller may wait, and the values of earlier tasks have been freed.
-        if waiting { trimHeap() }
         if let filling, filling.missing == 0, start == end {
             let rest = unsafe UnsafeMutableRawBufferPointer(rebasing: filling.buffer[filled...])
             let read = try unsafe socket.read(into: rest, waiting: waiting)
@@ -43,7 +41,8 @@ struct RecordInput: ~Copyable, Sendable {
         return read
     }
 
-    private mutating func trimHeap() {
+    /// There is time for it before a wait, when the values of earlier tasks have been freed.
+    mutating func trimHeap() {
         guard untrimmed > ExecutorLimits.untrimmedBytesMax else { return }
         untrimmed = 0
         Heap.trim()

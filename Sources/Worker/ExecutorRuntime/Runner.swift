@@ -18,8 +18,13 @@ extension ExecutorChannel {
         exitIfDetached()
         let now = MonotonicClock.now
         let since = busySince.load(ordering: .relaxed)
-        if since != 0, now - Instant(nanoseconds: since) >= ExecutorLimits.programStartMin {
-            olderProcess.store(StartedPrograms.newest(), ordering: .relaxed)
+        if since != 0 {
+            let ran = now - Instant(nanoseconds: since)
+            if ran >= ExecutorLimits.programStartMin {
+                olderProcess.store(StartedPrograms.newest(), ordering: .relaxed)
+            }
+            // After long work, the next is likely to be long too, so the watcher stays.
+            if ran < ExecutorLimits.takeOverDelay { callWatcherBack() }
         }
         let work = state.withLock { state -> Work? in
             while let work = state.queue.popFirst() {
@@ -57,15 +62,22 @@ extension ExecutorChannel {
             busySince.store(0, ordering: .sequentiallyConsistent)
             return state.input.take()
         }
-        callWatcherBack()
         guard input != nil else { return }
+        input!.trimHeap()
         do {
+            // What the runner reads itself must not wake the watcher.
+            let isWatched = tookOver.load(ordering: .relaxed)
+            if isWatched {
+                try socket.showInput(false)
+                socket.awaitInput()
+            }
             var isOver = false
             if case .endOfFile = try input!.read(socket, waiting: true) { isOver = true }
             try state.withLock { state throws(any Error) in
                 state.input = input.take()
                 try absorb(&state)
             }
+            if isWatched { try socket.showInput(true) }
             if isOver { abandoned() }
         } catch {
             broken(error)
@@ -83,10 +95,13 @@ extension ExecutorChannel {
     private func becomeBusy(_ now: Instant) {
         if busySince.load(ordering: .relaxed) != 0 {
             busySince.store(now.nanoseconds, ordering: .relaxed)
-            callWatcherBack()
         } else {
             busySince.store(now.nanoseconds, ordering: .sequentiallyConsistent)
             if watcherSleeps.load(ordering: .sequentiallyConsistent) { wake.signal() }
+        }
+        // A watcher that stays would sleep while data is pending.
+        if tookOver.load(ordering: .relaxed), output.withLockIfAvailable({ $0.isEmpty }) != true {
+            callWatcherBack()
         }
     }
 

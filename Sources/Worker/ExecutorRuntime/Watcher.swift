@@ -4,7 +4,8 @@ internal import TaskModel
 internal import Wire
 
 /// The watcher's thread. It regularly checks whether the runner has been busy for long, and then serves the
-/// socket until the runner is idle again.
+/// socket until the runner has finished something short, or stays idle. So it sleeps through a series of long
+/// tasks.
 extension ExecutorChannel {
     func watch() {
         var quietLooks = 0
@@ -45,6 +46,8 @@ extension ExecutorChannel {
                 abandoned()
             } else if found.contains(.readable) {
                 readWhatIsThere()
+            } else if busySince.load(ordering: .relaxed) == 0 {
+                tookOver.store(false, ordering: .relaxed)
             } else {
                 repeatStop()
             }

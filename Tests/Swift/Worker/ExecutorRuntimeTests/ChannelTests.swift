@@ -114,6 +114,29 @@ import Wire
         }
     }
 
+    /// Only the watcher can answer a request while an attempt runs, so each of these is a long one.
+    @Test(arguments: [false, true]) func theWatcherServesEachOfASeriesOfLongTasks(isQueued: Bool) throws {
+        let worker = try WorkerEnd.greeted()
+        worker.assign(1)
+        for sequence in 1...20 as ClosedRange<UInt64> {
+            #expect(try worker.takeAttempt().attempt == WorkerEnd.attempt(sequence))
+            if sequence > 1 { #expect(try worker.outcome().head.attempt == WorkerEnd.attempt(sequence - 1)) }
+            let long = MonotonicClock.now + .milliseconds(2)
+            if isQueued { worker.assign(sequence + 1) }
+            worker.assign(100 + sequence)
+            worker.attempts(.retract, [100 + sequence])
+            #expect(try worker.receive()?.type == .returned)
+            while MonotonicClock.now < long {}
+            _ = worker.channel.append(TaskOutcome(.value))
+            if isQueued { continue }
+            // The runner finds nothing, and reads the next attempt itself.
+            if worker.channel.nextWaiting() != nil { Issue.record("work from nobody") }
+            let sender = try OSThread(name: "test-worker") { worker.assign(sequence + 1) }
+            worker.channel.waitForWork()
+            sender.join()
+        }
+    }
+
     @Test(arguments: [(UInt8(0), StopReason.cancelled), (Record.stopIsTimeout, .timedOut)])
     func aRunningAttemptIsToldToStopOnce(flags: UInt8, reason: StopReason) async throws {
         let worker = try WorkerEnd.greeted()
