@@ -54,7 +54,9 @@ do {
     if paths.isEmpty || paths.contains(where: { $0.hasPrefix("-") }) { throw BadInput(description: usage) }
     for path in paths {
         let arrivals = try Trace(path: path).arrivals(days: days, nodes: nodes, isSmooth: isSmooth)
-        print("\n\(path): \(rounded(Double(arrivals.count) * Replay.step / 86_400)) days\n")
+        let length = rounded(Double(arrivals.count) * Replay.step / 86_400)
+        let peak = rounded(arrivals.reduce(0, max) / arrivals.reduce(0, +) * Double(arrivals.count))
+        print("\n\(path): \(length) days, with up to \(peak) times the mean load\n")
         compare(Replay(arrivals: arrivals, startTime: start))
     }
 } catch {

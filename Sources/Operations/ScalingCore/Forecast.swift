@@ -4,7 +4,7 @@
 // latest change (the trend), the distance from the recent mean, and the change at this time of earlier
 // seasons (days) and of earlier runs of seven seasons (weeks). Each prediction is compared with what came.
 // The forecast is trusted only while it clearly beats "nothing changes", which the reactive policy assumes,
-// and "back to the recent mean", which is all that can be said of noise.
+// and "back to the recent mean", which is all that can be said of noise. Otherwise the usual peak stands in.
 
 struct Forecast {
     private struct Prediction {
@@ -19,6 +19,7 @@ struct Forecast {
     private var steps = 0
     private var open = (work: 0.0, time: 0.0)
     private var regression = Regression()
+    private var usualPeak: UsualPeak
     private var pending: [Prediction] = []
     /// Fading sums over the predictions that have become due.
     private var score = (
@@ -30,6 +31,7 @@ struct Forecast {
     init(season: Double) {
         period = max(1, min(1_440, Int(season)))
         step = season / Double(period)
+        usualPeak = UsualPeak(period: period)
     }
 
     var value: Double? { pending.last?.value }
@@ -38,6 +40,9 @@ struct Forecast {
     var error: Double? { score.count >= 20 && score.load > 1e-6 ? score.absolute / score.load : nil }
 
     var isTrusted: Bool { error ?? 1 < 0.2 && score.squared < 0.8 * score.squaredOfNaive.min() }
+
+    /// The load for which nodes should be ready.
+    var target: Double { (isTrusted ? value : usualPeak.value) ?? 0 }
 
     mutating func add(_ load: Double, lasting time: Double, lookingAhead lead: Double) {
         // Whole seasons of a pause are left out, which keeps the time of day.
@@ -55,6 +60,7 @@ struct Forecast {
         history.append(load)
         steps += 1
         while let first = pending.first, first.due <= steps { judge(pending.removeFirst(), by: load) }
+        usualPeak.close(history, step: steps, ahead: ahead)
         let recent = history.suffix(4 * ahead)
         let inputs = Regression.Inputs(
             load - history[max(0, history.count - 1 - ahead)],

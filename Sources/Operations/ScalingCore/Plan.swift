@@ -41,7 +41,7 @@ extension Scaler {
             let predicted = workload.forecast.value ?? 0
             plans[first].forecast += predicted / Double(workload.demand.tasksPerNode[first])
             let reactive = needs[index] + workload.spare(settings)
-            let ahead = workload.forecast.isTrusted ? predicted * (1 + settings.headroom) : 0
+            let ahead = workload.forecast.target * (1 + settings.headroom)
             let extra = max(reactive, ahead) - max(needs[index], workload.demand.servedElsewhere)
             spread(extra, of: workload, over: &plans) { plan, nodes in
                 if ahead > reactive, nodes >= 0.5 { plan.cause = .forecast(workload: index) }
@@ -119,7 +119,9 @@ extension Scaler {
         case .kept: return "its last node is still in use"
         case .demand(let workload): return workloads[workload].description
         case .forecast(let workload):
-            let tasks = counted(wholeNodes(workloads[workload].forecast.value ?? 0), "task")
+            let forecast = workloads[workload].forecast
+            let tasks = counted(wholeNodes(forecast.target), "task")
+            guard forecast.isTrusted else { return "the usual peak at this time is \(tasks) at once" }
             return "the forecast is \(tasks) at once in \(spoken(seconds: pool.startTime))"
         case .usage:
             let scale = 100 / Double(max(1, pool.count(.serving)))

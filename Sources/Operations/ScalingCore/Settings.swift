@@ -59,7 +59,7 @@ extension Limits {
     static let providerPauseMax = 600.0
     /// How far repeated spikes may stretch the cooldown.
     static let cooldownFactorMax = 16.0
-    /// Kinds of demand whose history is kept while they have no tasks. Each takes up to 400 kB.
+    /// Kinds of demand whose history is kept while they have no tasks. Each takes up to 500 kB.
     static let demandHistoriesMax = 64
 }
 

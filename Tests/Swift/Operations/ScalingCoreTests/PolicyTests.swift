@@ -129,7 +129,7 @@ struct ScalingPolicyTests {
         #expect(replay.optimum().wait == 0 && replay.optimum().nodes < predictive.nodes)
     }
 
-    @Test(arguments: [0, 60]) func aForecastOfNoiseIsNotUsed(floor: Int) {
+    @Test(arguments: [0, 60]) func aForecastOfNoiseIsNotUsedOnItsFirstDay(floor: Int) {
         var dice = Dice(state: 3)
         let arrivals = (0..<150).flatMap { _ in repeatElement(Double(floor + dice.below(40)), count: 20) }
         let replay = Replay(arrivals: arrivals, startTime: 240)
