@@ -40,6 +40,12 @@ extension WorkerStateMachine {
 
     var hasQueued: Bool { queues.contains { !$0.isEmpty } }
 
+    /// The attempts that wait for a slot; 0 while a slot is idle, which none of them can use.
+    package var reserve: Int {
+        if slots.contains(where: { $0.pipeline.isEmpty && !$0.isAside }) { return 0 }
+        return ExecutorKind.allCases.reduce(0) { $0 + queues[$1].count }
+    }
+
     private func hasRoom(_ slot: Slot, now: Instant) -> Bool {
         guard !slot.isAside, !slot.pipeline.isEmpty, slot.pipeline.count < Limits.lookaheadMax,
             slot.backlog < Limits.lookaheadTarget, now < overdue(slot)

@@ -36,7 +36,9 @@ extension WorkerLoop {
         case .reportReturned(let handle):
             link.giveBack(values[handle].id)
             release(handle)
-        case .reportStarted(let handle): link.reportStarted(CollectionOfOne(values[handle].id))
+        case .reportStarted(let handle):
+            link.reportStarted(CollectionOfOne(values[handle].id))
+            if values[handle].payload.mayGather { link.gather(isOutcome: false, now: now) }
         case .conclude(let handle, let status, let reason, let executor):
             conclude(handle, status, reason, executor)
             release(handle)

@@ -4,9 +4,7 @@
 package import TaskModel
 
 extension Limits {
-    /// Too short for a person to notice, and long enough for several tasks.
-    package static let gatheringMax = Interval.milliseconds(25)
-    /// Nor does a report wait for more than this part of the time since its task was submitted.
+    /// No report waits here for more than this part of the time since its task was submitted.
     static let gatheringShare: Int64 = 8
     /// With fewer ready tasks, their client may have to submit more soon, or waits for the last ones.
     static let gatheringBacklogMin: UInt32 = 4
@@ -31,5 +29,12 @@ extension Scheduler {
         else { return nil }
         let share = Interval(nanoseconds: (now - row.submitted).nanoseconds / Limits.gatheringShare)
         return now + min(share, Limits.gatheringMax)
+    }
+
+    /// Whether the worker too may gather the reports of this attempt. It cannot tell the age of a task, nor
+    /// whether others depend on it.
+    package func mayGather(_ task: TaskHandle, now: Instant) -> Bool {
+        guard let due = reportDue(of: task, now: now) else { return false }
+        return (due - now) * 2 >= Limits.gatheringMax && tasks[task.row].consumers == .none
     }
 }

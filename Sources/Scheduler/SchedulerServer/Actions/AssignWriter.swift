@@ -73,11 +73,15 @@ final class AssignWriter: Part {
         if !client.defined.setups.isEmpty { setUp(client, assignment.kind, on: worker) }
         let isWhole = client.isLasting && worker.store != nil && lineages.needsWholeValue(task, of: client)
         let wholeFlag = isWhole ? Record.needsWholeValue : 0
-        let engineFlags = worker.about.backend.isEmpty ? 0 : flagsForEngine(task)
-        worker.link.beginRecord(.assign, flags: assignment.flags | flags | wholeFlag | engineFlags)
+        let kindFlags = worker.about.backend.isEmpty ? flagsForWorker(task) : flagsForEngine(task)
+        worker.link.beginRecord(.assign, flags: assignment.flags | flags | wholeFlag | kindFlags)
         write(assignment, of: task, plan, over: worker.link, at: worker)
         if !worker.about.backend.isEmpty { append(options.placement.engineFields, over: worker.link) }
         worker.link.endRecord()
+    }
+
+    private func flagsForWorker(_ task: TaskHandle) -> UInt8 {
+        core.mayGather(task, now: now) ? Record.mayGather : 0
     }
 
     /// Tells an engine what to do with a call that turns out to need the cluster's own workers.

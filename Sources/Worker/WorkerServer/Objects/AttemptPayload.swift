@@ -50,6 +50,7 @@ package struct AttemptPayload {
     var resultBytes = 0
 
     package var needsWholeValue: Bool { record.flags & Record.needsWholeValue != 0 }
+    var mayGather: Bool { record.flags & Record.mayGather != 0 }
 
     /// The objects that its record names.
     package func neededObjects() throws(WireError) -> [SizedObject] {

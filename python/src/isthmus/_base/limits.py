@@ -122,7 +122,8 @@ TICK_SECONDS_MAX: Final = 0.25
 TICK_GROWTH: Final = 16
 
 #: The first sleep of a thread that starts to wait, before it checks whether anything else has to be done.
-REST_SECONDS: Final = 10e-3
+#: It outlasts the pause between two frames of a backlog.
+REST_SECONDS: Final = 40e-3
 
 #: How often a waiting thread checks whether the thread that drives the link has stopped.
 FOLLOW_SECONDS: Final = 0.05
