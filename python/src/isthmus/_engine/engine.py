@@ -197,7 +197,7 @@ class Engine:
                 except RuntimeError:
                     # Another thread holds the lock.
                     is_free = False
-            if channel.has_unsent or link.answers:
+            if channel.has_unsent or link.owes_answers():
                 # The sleeping thread must now wait for the descriptor to become writable, or send answers.
                 (lead.waker if lead.is_taken else self._waker).wake()
             if is_free and not link.can_push():

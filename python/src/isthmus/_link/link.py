@@ -135,6 +135,10 @@ class Link:
             self.outbox.add(wire.cancel(future.sequence, running))
         return self.ledger.give_up(future)
 
+    def owes_answers(self) -> bool:
+        """Whether a transfer waits for the next turn."""
+        return bool(self.answers) or (self.channel.sealed_descriptor >= 0 and self.receiver.transfers.is_busy)
+
     def can_push(self) -> bool:
         """Whether a queued frame may be sent now."""
         if not self.outbox or self.session.phase != "established" or self.session.is_blocked:
@@ -174,6 +178,7 @@ class Link:
             self._release()
         if self.outbox:
             self._push()
+        has_more = self.channel.sealed_descriptor >= 0 and self.receiver.transfers.move_chunks()
         if self.answers:
             self._answer()
         if session.phase != "established" and self._has_given_up(now):
@@ -188,7 +193,7 @@ class Link:
             session.connection_lost(_monotonic_ns())
             self._act()
             channel.close()
-        if self._sent_something and channel.has_received():
+        if has_more or (self._sent_something and channel.has_received()):
             return 0.0
         return self._sleep_limit()
 
@@ -287,12 +292,9 @@ class Link:
         for _ in range(limits.FRAMES_PER_TURN_MAX):
             if not channel.is_readable():
                 self._sent_something = False
-                break
+                return
             self._message(*channel.receive())
-        else:
-            self._sent_something = True
-        if channel.sealed_descriptor >= 0:
-            self.receiver.transfers.collect()
+        self._sent_something = True
 
     def _message(self, frame: bytes, attachments: Sequence[wire.Bytes]) -> None:
         self.messages += 1

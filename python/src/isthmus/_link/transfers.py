@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final, cast
 
+from .._base import limits
 from .._ledger import Ledger
 from .._protocol import transfer_records as records
 from .._protocol import wire
@@ -63,7 +64,7 @@ class Transfers:
         self, ledger: Ledger, search: Search, later: Callable[[Callable[[], object]], object]
     ) -> None:
         self._uploads, self._search, self._later = ledger.uploads, search, later
-        #: The number of the last chunk that was sealed. It is part of the nonce, and the bytes may change.
+        #: No chunk up to this number is sealed again: that is its nonce, and its bytes may have changed.
         self._last_sealed = 0
         self._downloads: dict[int, _Download] = {}
         #: They bypass the outbox, where a frame may wait for the credit that only these uploads can free.
@@ -99,14 +100,27 @@ class Transfers:
         # Only a client whose addresses all use TCP asks for transfers.
         return cast("ZeroMQChannel", self._search.channel)
 
-    def collect(self) -> None:
-        """Take what has arrived from the chunk port. Call it between frames, and after the last of a turn."""
+    @property
+    def is_busy(self) -> bool:
+        """Whether chunks are on their way at the chunk port. For any thread."""
+        line = self._channel.sealed
+        return line is not None and bool(line.awaited or line.requested)
+
+    def move_chunks(self) -> bool:
+        """Send and receive at the chunk port. Returns true if that may be possible again at once."""
         if (line := self._channel.sealed) is None:
-            return
-        while arrived := line.receive():
-            self._store(*arrived)
-        if line.trouble:
-            self._give_up(line.trouble)
+            return False
+        for _ in range(limits.SEALED_CHUNKS_PER_TURN_MAX):
+            if line.requested:
+                line.send(*line.requested.popleft())
+            if arrived := line.receive():
+                self._store(*arrived)
+            elif line.trouble:
+                self._give_up(line.trouble)
+                return False
+            elif not line.requested:
+                return False
+        return True
 
     def _give_up(self, why: str) -> None:
         self._channel.close_sealed()
@@ -131,7 +145,7 @@ class Transfers:
         elif (line := self._channel.sealed) and chunk.number > self._last_sealed:
             # Do this first; see `interrupts`.
             self._last_sealed = chunk.number
-            line.send(chunk.number, data)
+            line.requested.append((chunk.number, data))
 
     def parts(self, sequence: int) -> Sequence[wire.Bytes]:
         """The parts of a value whose outcome has arrived; none if its future has them already."""

@@ -39,6 +39,8 @@ class SealedLine:
         self._address = f"{host}:{invitation.port}"
         #: The chunks whose records have arrived, but not their bytes.
         self.awaited: deque[Chunk] = deque()
+        #: The chunks that the scheduler waits for, with their numbers.
+        self.requested: deque[tuple[int, Bytes]] = deque()
         #: Why it has to be closed, or empty.
         self.trouble = ""
         self._head, self._key = invitation.head, invitation.key
@@ -67,7 +69,7 @@ class SealedLine:
         self._send(_NONCE.pack(_FROM_CLIENT, number), data)
 
     def receive(self) -> tuple[Chunk, bytes] | None:
-        """The first awaited chunk, if it is there. Call it until it returns None."""
+        """The first awaited chunk, if it is there. Otherwise the descriptor signals the next change."""
         socket = self._socket
         while not self.trouble:
             events = int(socket.get(_EVENTS))
@@ -103,7 +105,8 @@ class SealedLine:
         # Without a connection, the scheduler notices the silence.
         with contextlib.suppress(zmq.Again):
             self._socket.send(self._head, _MORE)
-            self._socket.send(box, _NOBLOCK, copy=False)
+            # A copy costs less than the thread with which pyzmq would release the box.
+            self._socket.send(box, _NOBLOCK)
 
     def _open(self, cipher: AESGCM, chunk: Chunk) -> bytes | None:
         """Read a message. Returns None unless it is this chunk, and genuine."""
