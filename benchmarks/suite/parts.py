@@ -49,7 +49,7 @@ PARTS = [
     Part(
         "behind",
         "Small tasks behind a large value",
-        40,
+        55,
         ["benchmarks.behind --value 2"],
         ["benchmarks.behind"],
     ),

@@ -33,8 +33,8 @@ PIECE_BYTES_MAX: Final = 256 << 10
 BOX_BYTES_MAX: Final = PIECE_BYTES_MAX + 1_024
 #: The most chunks that a scheduler leaves unanswered.
 WINDOW_CHUNKS_MAX: Final = 64
-#: Chunks that one turn seals, and opens. Outcomes wait for them, but a turn for each lowers the rate.
-SEALED_CHUNKS_PER_TURN_MAX: Final = 2
+#: Sealed chunks that one turn opens. Outcomes wait for them, but a turn for each lowers the rate.
+OPENED_CHUNKS_PER_TURN_MAX: Final = 2
 #: The cipher allocates several blocks for each chunk. `malloc` should reuse those up to this size.
 TRANSFER_HEAP_BYTES: Final = 4 << 20
 ATTACHMENTS_PER_RECORD_MAX: Final = 16_384

@@ -110,17 +110,16 @@ class Transfers:
         """Send and receive at the chunk port. Returns true if that may be possible again at once."""
         if (line := self._channel.sealed) is None:
             return False
-        for _ in range(limits.SEALED_CHUNKS_PER_TURN_MAX):
-            if line.requested:
-                line.send(*line.requested.popleft())
-            if arrived := line.receive():
-                self._store(*arrived)
-            elif line.trouble:
-                self._give_up(line.trouble)
-                return False
-            elif not line.requested:
-                return False
-        return True
+        # Only one, because small tasks also wait while the scheduler stores what arrives together.
+        if line.requested:
+            line.send(*line.requested.popleft())
+        for _ in range(limits.OPENED_CHUNKS_PER_TURN_MAX):
+            if (arrived := line.receive()) is None:
+                break
+            self._store(*arrived)
+        if line.trouble:
+            self._give_up(line.trouble)
+        return bool(arrived or line.requested)
 
     def _give_up(self, why: str) -> None:
         self._channel.close_sealed()
