@@ -65,10 +65,8 @@ extension ExecutorChannel {
         guard input != nil else { return }
         input!.trimHeap()
         do {
-            // What the runner reads itself must not wake the watcher.
-            let isWatched = tookOver.load(ordering: .relaxed)
-            if isWatched {
-                try socket.showInput(false)
+            if tookOver.load(ordering: .relaxed) {
+                hideInput(true)
                 socket.awaitInput()
             }
             var isOver = false
@@ -77,7 +75,6 @@ extension ExecutorChannel {
                 state.input = input.take()
                 try absorb(&state)
             }
-            if isWatched { try socket.showInput(true) }
             if isOver { abandoned() }
         } catch {
             broken(error)
@@ -99,10 +96,18 @@ extension ExecutorChannel {
             busySince.store(now.nanoseconds, ordering: .sequentiallyConsistent)
             if watcherSleeps.load(ordering: .sequentiallyConsistent) { wake.signal() }
         }
+        hideInput(false)
         // A watcher that stays would sleep while data is pending.
         if tookOver.load(ordering: .relaxed), output.withLockIfAvailable({ $0.isEmpty }) != true {
             callWatcherBack()
         }
+    }
+
+    /// Between two tasks, the runner reads for itself, and that must not wake the watcher.
+    private func hideInput(_ isHidden: Bool) {
+        guard inputIsHidden.load(ordering: .relaxed) != isHidden else { return }
+        inputIsHidden.store(isHidden, ordering: .relaxed)
+        do { try socket.showInput(!isHidden) } catch { broken(error) }
     }
 
     private func callWatcherBack() {
@@ -269,6 +274,8 @@ extension ExecutorChannel {
             if state.hosting?.host.attempt == running.attempt { state.hosting = nil }
             return (running, state.cpu.end(ran: now - running.started, now: now))
         }
+        // Already now, because the worker may answer the outcome before the runner gets its core back.
+        if tookOver.load(ordering: .relaxed) { hideInput(true) }
         if running.wasStopped {
             StartedPrograms.end(since: running.started, after: olderProcess.load(ordering: .relaxed))
         } else {

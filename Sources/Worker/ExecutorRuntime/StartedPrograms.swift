@@ -53,11 +53,16 @@ enum StartedPrograms {
     /// The worker gives each executor another value, which its descendants inherit.
     private static let markVariable = "ISTHMUS_EXECUTOR_LIFE"
 
+    /// It stays open, because opening it costs several times as much as reading it. Safe: the path is a literal.
+    private static let loadFile = unsafe open("/proc/loadavg", O_RDONLY | O_CLOEXEC)
+
     /// The id of the machine's newest process; 0 if that is unknown.
     static func newest() -> Int32 {
-        let line = ((try? readSmallFile("/proc/loadavg")) ?? []).dropLast()
-        guard let space = line.lastIndex(of: UInt8(ascii: " ")) else { return 0 }
-        return Int32(String(decoding: line[(space + 1)...], as: UTF8.self)) ?? 0
+        var line = [UInt8](repeating: 0, count: 128)
+        // Safe: the array has this size.
+        let end = unsafe pread(loadFile, &line, 128, 0) - 1
+        guard end > 0, let space = line[..<end].lastIndex(of: UInt8(ascii: " ")) else { return 0 }
+        return Int32(String(decoding: line[(space + 1)..<end], as: UTF8.self)) ?? 0
     }
 
     /// - Parameter older: `newest` from before the attempt. Start times have steps of 10 ms, and this tells

@@ -49,6 +49,8 @@ extension ExecutorChannel {
             } else if busySince.load(ordering: .relaxed) == 0 {
                 tookOver.store(false, ordering: .relaxed)
             } else {
+                // The input is hidden if the runner is held up between two tasks.
+                readWhatIsThere()
                 repeatStop()
             }
             for stream in captured { stream.trim() }

@@ -83,6 +83,7 @@ extension Scheduler {
             charge = expected(row, on: worker) ?? charge
             weight = self.weight(of: row, in: workers[worker].backend)
         }
+        if isSentFurtherAhead(task, to: worker, now: now) { weight = (weight + 1) / 2 }
         queues.take(task, charge: charge, now: now, &tasks)
         hold(task, by: worker, weight: weight, charged: charge, now: now, into: &actions)
         return true

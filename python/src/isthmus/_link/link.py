@@ -114,7 +114,7 @@ class Link:
         ):  # fmt: skip
             return 0.0
         self._was_short = False
-        return limits.REST_SECONDS
+        return limits.RELEASE_SECONDS_MAX if self.ledger.released else limits.REST_SECONDS
 
     def ask_to_cancel(self) -> None:
         """Ask the scheduler to cancel all tasks that have not started.
