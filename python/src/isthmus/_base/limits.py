@@ -151,6 +151,9 @@ SHUFFLE_BRANCHES_MAX: Final = 32
 #: The run time of a chunk. It is also read from the input for at most this time, and so is the input while a
 #: result is ready.
 CHUNK_SECONDS: Final = 5e-3
+#: Later chunks may run for this part of the time that all earlier ones take. Each wakes several processes.
+CHUNK_SHARE: Final = 8
+CHUNK_SECONDS_MAX: Final = 50e-3
 #: `map` judges the speed of its input by about this much of the recent past.
 INPUT_SECONDS: Final = 10.0
 CHUNK_ELEMENTS_MAX: Final = 16_384

@@ -66,6 +66,7 @@ class Pace:
         self.is_single = False
         self.element_seconds = 0.0
         self.element_bytes = 0.0
+        self._submitted = 0
 
     def next_length(self) -> int:
         """The number of elements of the next chunk."""
@@ -79,6 +80,7 @@ class Pace:
 
     def submitted(self, chunk: Chunk) -> None:
         """A chunk was submitted."""
+        self._submitted += chunk.length
         if self.remaining is not None:
             self.remaining = max(0, self.remaining - chunk.length)
 
@@ -97,7 +99,9 @@ class Pace:
         if outcome.waited < max(outcome.ran, limits.CHUNK_SECONDS):
             # The chunk hardly waited, so the cluster can take more chunks at once.
             self.chunks = min(self.chunks + 1, max(self.chunks, self._chunks_max))
-        wanted = limits.CHUNK_SECONDS / max(self.element_seconds, 1e-9)
+        earlier = self._submitted * self.element_seconds / self.slots
+        run = min(max(earlier / limits.CHUNK_SHARE, limits.CHUNK_SECONDS), limits.CHUNK_SECONDS_MAX)
+        wanted = run / max(self.element_seconds, 1e-9)
         wanted = min(wanted, limits.CHUNK_BYTES_MAX / max(self.element_bytes, 1.0))
         self.length = max(1, min(int(wanted), 8 * self.length, limits.CHUNK_ELEMENTS_MAX))
 
