@@ -53,7 +53,7 @@ enum StartedPrograms {
     /// The worker gives each executor another value, which its descendants inherit.
     private static let markVariable = "ISTHMUS_EXECUTOR_LIFE"
 
-    /// It stays open, because opening it costs several times as much as reading it. Safe: the path is a literal.
+    /// It stays open, because opening it costs more than reading it. Safe: the path is a literal.
     private static let loadFile = unsafe open("/proc/loadavg", O_RDONLY | O_CLOEXEC)
 
     /// The id of the machine's newest process; 0 if that is unknown.

@@ -155,7 +155,7 @@ class Future(Entry[T], pickling.Dependency):
     def cancel(self, *, running: bool = False) -> bool:
         """Cancel the task if it has not started. Returns whether the future is now cancelled.
 
-        This does not wait for the cluster, so a task that has started in the last 30 ms may still run.
+        This does not wait for the cluster, so a task that has started in the last 60 ms may still run.
 
         With `running`, a running task is stopped too: by an exception inside it, then by killing its
         executor. This also happens when an asyncio future that wraps this one is cancelled, unless the task

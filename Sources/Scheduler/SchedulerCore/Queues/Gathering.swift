@@ -38,8 +38,8 @@ extension Scheduler {
         return (due - now) * 2 >= Limits.gatheringMax && tasks[task.row].consumers == .none
     }
 
-    /// A worker can only gather as many outcomes as it has attempts in reserve. So it gets twice as many, unless
-    /// other tasks are ready, which would wait behind them.
+    /// A worker can only gather as many outcomes as it has attempts in reserve. So it gets twice as many,
+    /// unless other tasks are ready, which would wait behind them.
     func isSentFurtherAhead(_ task: TaskRow, to worker: WorkerRow, now: Instant) -> Bool {
         workers[worker].backend == Backends.native && mayGather(tasks.handle(task), now: now)
             && queues.lanes[tasks[task].lane].count == queues.tasksReady && !shared.isHost(task)

@@ -81,6 +81,8 @@ struct ScenarioWorld: ~Copyable {
         case "report":
             let due = scheduler.reportDue(of: try handle(command.first()), now: now)
             output.append(due.map { "within \(($0 - now).nanoseconds / 1_000_000) ms" } ?? "at once")
+        case "gathers":
+            output.append(scheduler.mayGather(try handle(command.first()), now: now) ? "yes" : "no")
         case "wakeup":
             output.append(scheduler.wakeUp.map { "at \($0.nanoseconds / 1_000_000) ms" } ?? "never")
         case "recorded":

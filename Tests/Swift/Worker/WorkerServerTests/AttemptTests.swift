@@ -19,6 +19,21 @@ import WorkerServer
         #expect(outcome.head.worker == harness.hello?.session)
     }
 
+    /// Each has a function of its own, so that it stays in the worker's reserve until the slot is free.
+    @Test func aGatheredOutcomeDoesNotWaitForALongTaskBehindIt() async throws {
+        let harness = try Harness(slots: 1)
+        try await harness.joined()
+        for (number, text) in ["first", "sleep 60", "third", "fourth"].enumerated() {
+            harness.assign(
+                UInt64(number + 1), Array(text.utf8), function: UInt32(number + 1), flags: Record.mayGather)
+        }
+        #expect(try await harness.outcome(of: 1).text == "first")
+        try await harness.wait("the start of the long task") { harness.started[2] == 1 }
+        harness.say(.stop, 2)
+        #expect(try await harness.outcome(of: 4).text == "fourth")
+        #expect(harness.outcomeCount == 4)
+    }
+
     @Test func largePayloadsArriveWhole() async throws {
         let harness = try Harness(slots: 1)
         try await harness.joined()
