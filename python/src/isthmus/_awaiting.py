@@ -6,10 +6,12 @@ Each way to await a future wraps it in one of asyncio, and asyncio passes a canc
 
 from __future__ import annotations
 
-import asyncio
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from ._ledger import Ledger, Watchers, outcome_lock
+
+if TYPE_CHECKING:
+    import asyncio
 
 ASYNCIO: Final = "asyncio.futures"
 
@@ -32,5 +34,7 @@ def _wrapper_of(callback: Any) -> asyncio.Future[Any] | None:
     """The future to which a callback of `asyncio.wrap_future` passes the outcome."""
     if getattr(callback, "__module__", None) != ASYNCIO:
         return None
+    import asyncio
+
     captured = (cell.cell_contents for cell in getattr(callback, "__closure__", None) or ())
     return next((value for value in captured if asyncio.isfuture(value)), None)

@@ -7,16 +7,18 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from functools import partial
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from ._base import limits
 from ._link.option_sets import DEFAULTS
 from ._protocol import wire
 from ._protocol.wire_fields import check_text
 from ._requests import questions
-from ._submitter import Submitter
 from .errors import ClusterError, UnknownBatch
 from .future import Future
+
+if TYPE_CHECKING:
+    from ._submitter import Submitter
 
 T = TypeVar("T")
 

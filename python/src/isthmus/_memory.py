@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, fields
+from typing import TYPE_CHECKING
 
 from ._protocol import wire
 from ._requests import questions
-from ._submitter import Submitter
 from .errors import ClusterError
+
+if TYPE_CHECKING:
+    from ._submitter import Submitter
 
 
 @dataclass(frozen=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import pickle
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import CancelledError, process
@@ -12,7 +11,7 @@ from typing import Any, Literal, NamedTuple
 from isthmus_bridge.runtime.guests import WARNING, warn_once
 
 from . import errors
-from ._base.interrupts import raise_if_from_handler
+from ._base.interrupts import is_cancellation, raise_if_from_handler
 from ._base.source_lines import with_source
 from ._command_outcomes import as_result, error_class
 from ._protocol import wire
@@ -185,12 +184,12 @@ def result_of(
 
 #: If `Future.result` raised one of these directly, it would silently end the calling generator, iterator or
 #: coroutine, and an event loop could wait for ever.
-_ENDS_WHO_ASKS = (StopIteration, StopAsyncIteration, GeneratorExit, asyncio.CancelledError)
+_ENDS_WHO_ASKS = (StopIteration, StopAsyncIteration, GeneratorExit)
 
 
 def contained(error: BaseException) -> BaseException:
     """Wrap the exception of a task if raising it directly would have side effects in the caller."""
-    if not isinstance(error, _ENDS_WHO_ASKS):
+    if not isinstance(error, _ENDS_WHO_ASKS) and not is_cancellation(type(error)):
         return error
     made = RuntimeError(f"the task raised {type(error).__name__}")
     made.__cause__ = error

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
-from ._engine.engine import Engine
-from ._submitter import Submitter
 from .options import TaskOptions
+
+if TYPE_CHECKING:
+    from ._engine.engine import Engine
+    from ._submitter import Submitter
 
 
 class Connected(Protocol):

@@ -2,24 +2,22 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
-import secrets
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Executor
 from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Literal, ParamSpec, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar, cast
 
 from . import _batches, _memory
 from ._base import import_guard as _import_guard
 from ._base.durations import Duration, in_seconds
-from ._base.interrupts import is_interactive
+from ._base.interrupts import is_interactive, is_interrupt
 from ._base.threaded import ThreadedCall, awaitable, leave_block, request
 from ._client import arguments as _arguments
+from ._client import process_events as _process_events
 from ._client.arguments import Durability
-from ._client.connection import Connection, Settings
-from ._client.embedded import Cluster
+from ._client.embedded import Cluster, during_start
 from ._client.hosted import check_host
 from ._client.view import View
 from ._code.files import Module
@@ -27,26 +25,24 @@ from ._code.nested import tenant_at
 from ._code.report import RestartReport
 from ._code.shipment import shipment_of
 from ._completion import gather
-from ._completion_async import gather_async
 from ._current import enter, leave, offer
+from ._hyperlink import html_table
 from ._methods import services as _services
 from ._protocol.wire_fields import check_text
 from ._requests import questions as _questions
 from ._transport.addresses import joined
 from ._transport.keys import read_keys
-from .future import Future, html_table
+from .future import Future
 from .options import TaskOptions
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
+    from ._client.connection import Connection
     from .options import Options
 
 P = ParamSpec("P")
 T = TypeVar("T")
-
-#: Exceptions that interrupt a program. Under `asyncio.run`, Ctrl-C cancels the running task.
-_INTERRUPTS: Final = (KeyboardInterrupt, asyncio.CancelledError)
 
 
 class TaskView(View):
@@ -122,7 +118,8 @@ class Client(View, Executor):  # type: ignore[misc]
         ClusterError: no cluster could be started or reached, or the scheduler refused this client.
     """
 
-    _connection: Connection
+    if TYPE_CHECKING:
+        _connection: Connection
 
     def __init__(
         self,
@@ -168,11 +165,14 @@ class Client(View, Executor):  # type: ignore[misc]
         if address is None:
             _import_guard.check("starts a cluster")
             cluster = Cluster(slots, python, swift, backends, autoscale, dashboard, on)
-            cluster.wait_until_ready()
+        # The engine takes long to import, so that is done while the cluster starts.
+        with during_start(cluster), _process_events.importing:
+            from ._client.connection import Connection, Settings
+        if cluster is not None:
             address, folder = cluster.address, cluster.folder
         settings = Settings(
-            address, loaded, name, lease, durability, timeout, forward_output, initializer, initargs,
-            renew_session,
+            cast("str", address), loaded, name, lease, durability, timeout, forward_output, initializer,
+            initargs, renew_session,
         )  # fmt: skip
         self._use(Connection(settings, shipment, cluster, folder))
         offer(self)
@@ -304,7 +304,7 @@ class Client(View, Executor):  # type: ignore[misc]
         With `discard_results`, the scheduler drops each outcome, also a failure, as soon as the new client
         has dropped its future or has left. The batch then only has the tasks that have not ended.
         """
-        name = f"batch-{secrets.token_hex(4)}" if name is None else name
+        name = f"batch-{os.urandom(4).hex()}" if name is None else name
         _batches.check_name(name)
         if not isinstance(discard_results, bool):
             raise TypeError(f"discard_results is True or False, not {discard_results!r}")
@@ -384,15 +384,16 @@ class Client(View, Executor):  # type: ignore[misc]
         The same happens when the asyncio task that contains the `with` block is cancelled.
         """
         leave(self)
-        if kind is not None and issubclass(kind, _INTERRUPTS):
+        if kind is not None and is_interrupt(kind):
             self._engine.interrupt(wait=True)
             return False
         if error is not None and not (isinstance(error, SystemExit) and not error.code):
             self._engine.limit_patience()
         try:
             self.shutdown(wait=True)
-        except _INTERRUPTS:
-            self._engine.interrupt(wait=True)
+        except BaseException as raised:
+            if is_interrupt(type(raised)):
+                self._engine.interrupt(wait=True)
             raise
         return False
 
@@ -447,6 +448,8 @@ class Client(View, Executor):  # type: ignore[misc]
 
     async def gather_async(self, futures: Any, timeout: Duration | None = None) -> Any:
         """Like `gather`, without blocking the event loop. If this is cancelled, the tasks go on."""
+        from ._completion_async import gather_async
+
         return await gather_async(futures, timeout)
 
     async def detached_async(self, name: str | None = None, *, discard_results: bool = False) -> Self:

@@ -7,15 +7,13 @@ outcome is decoded when it is read.
 
 from __future__ import annotations
 
-import asyncio
-import html
 import logging
 import pickle
 import sys
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Generator, Iterable, Mapping
+from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import InvalidStateError
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED, PENDING, RUNNING
@@ -27,7 +25,7 @@ from . import _outcomes as outcomes
 from ._awaiting import ASYNCIO, blocked_on, goes_on
 from ._base.durations import Duration, in_seconds
 from ._base.limits import INLINE_BYTES_MAX
-from ._hyperlink import as_html
+from ._hyperlink import html_table
 from ._ledger import (
     EXCEPTION,
     NOTHING,
@@ -45,6 +43,9 @@ from ._ledger import (
 )
 from ._pickling import packing as pickling
 from ._protocol import wire
+
+if TYPE_CHECKING:
+    import asyncio
 
 T = TypeVar("T")
 
@@ -276,6 +277,8 @@ class Future(Entry[T], pickling.Dependency):
         return head.output if isinstance(head, outcomes.Details) else outcomes.Output()
 
     def __await__(self) -> Generator[Any, None, T]:
+        import asyncio
+
         wrapped = asyncio.wrap_future(self)
         noted = self._owner.noted_await(wrapped.get_loop())
         try:
@@ -476,16 +479,6 @@ def cancel_interrupted(futures: Iterable[Any]) -> None:
             by_owner.setdefault(future._owner, []).append(future.sequence)
     for owner, sequences in by_owner.items():
         owner.cancel_interrupted(sequences)
-
-
-def html_table(title: str, facts: Mapping[str, object]) -> str:
-    """Format names and values as a table for a notebook."""
-    rows = "".join(
-        f"<tr><th style='text-align:left'>{html.escape(name)}</th>"
-        f"<td style='text-align:left'>{as_html(value)}</td></tr>"
-        for name, value in facts.items()
-    )
-    return f"<b>{html.escape(title)}</b><table>{rows}</table>"
 
 
 def run_callbacks(functions: list[Callable[[Any], object]], future: Any) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import difflib
 import os
 import warnings
 from collections.abc import Mapping
@@ -260,6 +259,8 @@ _NAMES: Final = tuple(one.name for one in fields(TaskOptions) if one.name not in
 
 def _instead_of(name: str) -> str:
     """Suggest a similar option, or list all of them."""
+    import difflib
+
     # By its letters, `retry` is nearer to `retry_on`.
     near = ["retries"] if name == "retry" else difflib.get_close_matches(name, _NAMES, 1)
     return f"; did you mean {near[0]!r}?" if near else f"; there are {', '.join(_NAMES)}"

@@ -30,6 +30,16 @@ def is_interactive() -> bool:
     return "ps1" in vars(sys)
 
 
+def is_cancellation(kind: type[BaseException]) -> bool:
+    """Whether it is the `CancelledError` of asyncio, which takes long to import."""
+    return issubclass(kind, getattr(sys.modules.get("asyncio.exceptions"), "CancelledError", ()))
+
+
+def is_interrupt(kind: type[BaseException]) -> bool:
+    """Whether it interrupts a program. Under `asyncio.run`, Ctrl-C cancels the running task."""
+    return issubclass(kind, KeyboardInterrupt) or is_cancellation(kind)
+
+
 class TasksByCell:
     """Records which cell submitted each task of a session."""
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
 from functools import partial
 from typing import Any, Final, TypeVar
@@ -18,6 +17,8 @@ class AsyncResults(AsyncIterator[T]):
     """The result of `map_async`. One thread reads the iterables, which may block, and waits for results."""
 
     def __init__(self, start: Callable[[], Iterator[T]]) -> None:
+        import asyncio
+
         def results() -> Iterator[T]:
             yield from start()
 

@@ -6,7 +6,6 @@ and the program could then neither resolve a name nor end.
 
 from __future__ import annotations
 
-import asyncio
 import concurrent.futures
 import functools
 import os
@@ -15,9 +14,12 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from contextvars import ContextVar, copy_context
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from . import limits
+
+if TYPE_CHECKING:
+    import asyncio
 
 P = ParamSpec("P")
 S = TypeVar("S")
@@ -34,6 +36,8 @@ class Stop:
     def raise_if_cancelled(self) -> None:
         """Raise `CancelledError` once, because the thread may wait again while it cleans up."""
         if self.is_asked:
+            import asyncio
+
             self.is_asked = False
             raise asyncio.CancelledError
 
@@ -90,6 +94,8 @@ class ThreadedCall(Generic[T]):
     """A call in one of `threads`, or in a thread of its own. It has the context of its coroutine."""
 
     def __init__(self, call: Callable[[], T], threads: Threads | None = None) -> None:
+        import asyncio
+
         self.future: concurrent.futures.Future[T] = concurrent.futures.Future()
         #: Unlike `asyncio.wrap_future`, waiting for this neither cancels the call nor changes its exception.
         self.ended = ended = asyncio.Event()
@@ -114,6 +120,8 @@ class ThreadedCall(Generic[T]):
 
     async def result(self, *, stops: bool = False) -> T:
         """The result. If this is cancelled, the call is made all the same, unless it `stops`."""
+        import asyncio
+
         try:
             await self.ended.wait()
         except asyncio.CancelledError:
@@ -137,6 +145,8 @@ async def request(call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) ->
 
 async def leave_block(manager: Any, *exception: object) -> None:
     """The `__aexit__` for an `__exit__` that waits for tasks. They belong to the block, and end with it."""
+    import asyncio
+
     try:
         await ThreadedCall(functools.partial(manager.__exit__, *exception)).result()
     except asyncio.CancelledError:

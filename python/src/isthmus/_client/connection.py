@@ -1,4 +1,8 @@
-"""What a client and its views share: a session with a cluster, and the sessions that follow it."""
+"""What a client and its views share: a session with a cluster, and the sessions that follow it.
+
+The first client imports this while its cluster starts. It brings `_graph` and `_map` along, so that a fork
+cannot come in the middle of their import; see `process_events.importing`.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +20,10 @@ from .._base.folder import FolderWatch
 from .._code.shipment import Shipment
 from .._code.stale import StaleWatch
 from .._engine.engine import Engine
+from .._graph import run as _run  # noqa: F401
 from .._link.outage import Timeout
 from .._link.output import Forwarder, is_watched
+from .._map import feed as _feed  # noqa: F401
 from .._outcomes import surveyors
 from .._submitter import Submitter, makes_cached_calls
 from .._ties.values import Tie

@@ -12,7 +12,6 @@ import fcntl
 import json
 import os
 import re
-import secrets
 import select
 import shutil
 import signal
@@ -23,7 +22,7 @@ import sysconfig
 import threading
 import time
 import weakref
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import IO, Final
 
@@ -101,7 +100,7 @@ def make_directory() -> Path:
         if owner.st_uid != os.getuid() or owner.st_mode & 0o077:
             raise ClusterError(f"{base} must belong to you and to nobody else: `chmod 700 {base}`")
         sweep(base)
-        directory = base / f"embedded-{secrets.token_hex(4)}"
+        directory = base / f"embedded-{os.urandom(4).hex()}"
         directory.mkdir(mode=0o700)
     except OSError as error:
         raise ClusterError(f"no folder for the sockets of a cluster: {error}") from None
@@ -310,6 +309,19 @@ class Cluster:
         """The end of the log, to be appended to a sentence; empty if there is none."""
         tail = self._log_tail()
         return f". The end of its log:\n{tail}" if tail else ""
+
+
+@contextlib.contextmanager
+def during_start(cluster: Cluster | None) -> Iterator[None]:
+    """Run a block, and then wait until the cluster is ready. If the block raises, the cluster is stopped."""
+    try:
+        yield
+    except BaseException:
+        if cluster is not None:
+            cluster.stop()
+        raise
+    if cluster is not None:
+        cluster.wait_until_ready()
 
 
 def _open_process(pid: int) -> int:

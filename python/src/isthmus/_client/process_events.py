@@ -7,18 +7,22 @@ import signal
 import sys
 import threading
 import weakref
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from isthmus_bridge.runtime import client_features
 
 from .._base.interrupts import is_interactive
 from .._base.locks import reentrant_lock
-from .._engine.engine import Engine
 from .._ledger import reset_outcome_lock
+
+if TYPE_CHECKING:
+    from .._engine.engine import Engine
 
 live: weakref.WeakSet[Engine] = weakref.WeakSet()
 #: Held while a forked child opens a session of its own, so that its threads open only one.
 leaving: Final = reentrant_lock()
+#: Held while the first client imports the engine. A child that was forked meanwhile could never import it.
+importing: Final = reentrant_lock()
 
 
 def _has_own_threads() -> bool:
@@ -68,3 +72,6 @@ def _forked() -> None:
 threading._register_atexit(_finish_at_exit)  # type: ignore[attr-defined]
 client_features.when_replaced.append(_finish_at_exit)
 os.register_at_fork(after_in_child=_forked)
+os.register_at_fork(
+    before=importing.acquire, after_in_parent=importing.release, after_in_child=importing._at_fork_reinit
+)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import threading
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
@@ -14,30 +13,27 @@ from .._base.durations import Duration, in_seconds
 from .._base.results import AsyncResults
 from .._base.threaded import awaitable
 from .._batches import map_calls
-from .._engine.engine import Engine
-from .._graph.run import compute, start
 from .._link.option_sets import option_set
-from .._map.feed import map_chunks
 from .._methods import actors as _actors
 from .._methods import collections, gangs
 from .._progress import shown
-from .._requests.put import put, put_argument
 from .._signatures.calls import Calls
 from .._task import Node, TaskFunction, TaskMethod
 from .._ties.functions import ORDINARY, find, resolved
 from ..errors import ClusterError
 from ..future import Future, set_limits
 from ..options import SwiftFunction, TaskOptions
-from .connection import Connection
 from .hosted import on_host
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
+    from .._engine.engine import Engine
     from .._signatures.argument_types import DaskCollection
     from .._signatures.calls import Reading
     from .._streams.stream import Stream
     from ..options import Options
+    from .connection import Connection
 
 T = TypeVar("T")
 
@@ -55,6 +51,8 @@ class _Turn(threading.local):
     async def pause(self) -> None:
         """If the event loop was blocked for too long, let other coroutines run first."""
         while time.monotonic() - self.since > limits.LOOP_SECONDS:
+            import asyncio
+
             if not self.is_ending:
                 self.is_ending = True
                 asyncio.get_running_loop().call_soon(self.begin)
@@ -147,6 +145,8 @@ class View(Calls):
             ledger, size = engine.ledger, limits.COUNTED_PAYLOAD_BYTES_MAX
             if not engine.is_inherited and ledger.credit.allows(size, ledger.sequence):
                 return self.submit(fn, *args, **kwargs)
+            import asyncio
+
             return await asyncio.to_thread(self.submit, fn, *args, **kwargs)
 
         def map(
@@ -185,6 +185,8 @@ class View(Calls):
             if submitter.engine.ledger.detached:
                 results = map_calls(partial(self.submit, fn), iterables, timeout, buffersize)
             else:
+                from .._map.feed import map_chunks
+
                 how = timeout, chunksize, buffersize
                 results = map_chunks(self, submitter, self._task_options, self._slots, fn, iterables, *how)
             return shown(results, iterables, progress, fn) if progress else results
@@ -203,6 +205,8 @@ class View(Calls):
         futures or the option `result` asks for another codec: then a task makes it. The option `replicas`
         says how many copies of a large value are kept. Blocks and fails like `submit`.
         """
+        from .._requests.put import put
+
         return put(self._connection.session(), value, self._option_set)
 
     def put_argument(self, value: object, /) -> Any:
@@ -211,6 +215,8 @@ class View(Calls):
         A value of `put` does not change a class that an executor knows. This one brings its classes, and the
         globals of their methods, as they are now. The result is only good as an argument of Python tasks.
         """
+        from .._requests.put import put_argument
+
         return put_argument(self._connection.session().engine, self.put, value)
 
     def get(self, graph: Mapping[Any, Any] | Any, keys: Any, *, callbacks: Any = None, **how: Any) -> Any:
@@ -229,6 +235,8 @@ class View(Calls):
         as `dask_get`. It calls Dask's callbacks, either the given ones or the active ones. Of the arguments
         that Dask passes on from `compute`, those that are annotations, such as `retries`, apply to each node.
         """
+        from .._graph.run import compute
+
         return compute(self._connection.session(), self._task_options, graph, keys, callbacks, how)
 
     @overload
@@ -249,6 +257,8 @@ class View(Calls):
         Values of inner nodes are not sent to this process. `options` are those of `Client.options`, for
         example `backend="dask"`. They apply to each task and have precedence over those of its function.
         """
+        from .._graph.run import start
+
         asked = self._task_options.changed(options, "compute")
         return start(self._connection.session(), asked, nodes)
 

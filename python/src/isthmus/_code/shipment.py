@@ -10,17 +10,19 @@ import threading
 import weakref
 from collections.abc import Mapping, Sequence
 from hashlib import blake2b
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge.shipping import sessions
 from isthmus_bridge.shipping.folders import File
 from isthmus_bridge.shipping.modules import WORKING
 
-from .._engine.engine import Engine
 from .._protocol import wire
 from ..errors import LimitExceeded
 from . import files
 from .limits import RESTARTS_MAX, SENT_BYTES_MAX, VARIABLE_BYTES_MAX
+
+if TYPE_CHECKING:
+    from .._engine.engine import Engine
 
 #: A flag of a setup: the task that contains this client has had the same, so tasks can run inside it.
 _IS_INHERITED: Final = 1

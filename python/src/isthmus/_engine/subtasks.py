@@ -9,13 +9,15 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from isthmus_bridge import cancellation
 from isthmus_bridge.runtime import guests, task_end
 
 from .._ledger import Ledger
-from .cancelling import Cancelling
+
+if TYPE_CHECKING:
+    from .cancelling import Cancelling
 
 #: Session and sequence number of the running task, and the number of the attempt.
 Attempt = tuple[int, int, int]

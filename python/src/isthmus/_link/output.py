@@ -7,14 +7,16 @@ import threading
 from collections import deque
 from contextlib import suppress
 from contextvars import copy_context
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from .._base import limits
 from .._ledger import label_of
 from .._outcomes import Output, RawOutcome, decode
 from ..future import Future
 from ..options import TaskOptions
-from .outbox import Outbox
+
+if TYPE_CHECKING:
+    from .outbox import Outbox
 
 
 def is_watched() -> bool:

@@ -9,8 +9,6 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from isthmus_bridge import arrays
 
-from .._graph import run
-from .._graph.parts import persist_caller
 from .._owner import AnyView, client_and_options, engine_of, session_of
 
 if TYPE_CHECKING:
@@ -58,6 +56,9 @@ def persist(
     freed with the last collection that uses them, or when the client is shut down. `options` are those of
     `Client.options`.
     """
+    from .._graph import run
+    from .._graph.parts import persist_caller
+
     is_many = isinstance(collections, (list, tuple))
     asked: list[Any] = list(collections) if is_many else [collections]  # type: ignore[call-overload]
     for one in asked:

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from concurrent.futures import TimeoutError as FutureTimeoutError
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from .._engine.engine import Engine
-from .._engine.waiting import Condition
-from .._submitter import Submitter
 from ..errors import ClusterError, TaskRefused
+
+if TYPE_CHECKING:
+    from .._engine.engine import Engine
+    from .._submitter import Submitter
 
 
 def ask(submitter: Submitter, encode: Callable[[int], bytes], timeout: float | None) -> Any:
@@ -21,6 +22,8 @@ def ask(submitter: Submitter, encode: Callable[[int], bytes], timeout: float | N
     Raises `ClusterError` if there is none within `timeout` seconds.
     """
     from isthmus_bridge import neutral
+
+    from .._engine.waiting import Condition
 
     engine, ledger = submitter.engine, submitter.engine.ledger
     reports, number = ledger.reports, next(ledger.requests)
@@ -46,6 +49,8 @@ def ask(submitter: Submitter, encode: Callable[[int], bytes], timeout: float | N
 
 def flush(submitter: Submitter, timeout: float | None) -> None:
     """See `Client.flush`."""
+    from .._engine.waiting import Condition
+
     engine, ledger = submitter.engine, submitter.engine.ledger
     last = ledger.sequence
     if not ledger.has_failed:

@@ -6,11 +6,13 @@ import sys
 import types
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from .._engine.engine import Engine
 from .._task import TaskFunction
 from ..options import SwiftFunction, TaskOptions
+
+if TYPE_CHECKING:
+    from .._engine.engine import Engine
 
 #: Callables of these types have no options of their own, and belong to no engine.
 ORDINARY: Final = frozenset(

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
-from .._engine.engine import Engine
 from ..options import TaskOptions
+
+if TYPE_CHECKING:
+    from .._engine.engine import Engine
 
 
 def on_hosted_workers(engine: Engine, options: TaskOptions) -> TaskOptions:

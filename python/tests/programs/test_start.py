@@ -1,0 +1,98 @@
+"""What a program imports on the way to its first result, and when."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import textwrap
+
+#: They take long to import, and a cluster can start without them.
+FOR_A_SESSION = ["asyncio", "isthmus._engine.engine", "isthmus._graph", "isthmus._map", "isthmus._submitter"]
+FOR_FEATURES = ["difflib", "html", "isthmus._services"]
+
+#: Calls `during_import` of the program when the first client begins to import the engine.
+HOOK = """
+import sys
+class Hook:
+    def find_spec(self, name, *_):
+        if name == "isthmus._engine.engine":
+            sys.meta_path.remove(self)
+            during_import()
+sys.meta_path.insert(0, Hook())
+"""
+
+
+def printed(script: str, before: str = "") -> list[str]:
+    command = [sys.executable, "-W", "ignore", "-c", before + textwrap.dedent(script)]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert (done.returncode, done.stderr) == (0, "")
+    return done.stdout.splitlines()
+
+
+def test_a_cluster_starts_before_the_engine_is_imported_and_features_wait_for_their_use() -> None:
+    script = f"""
+        import sys
+        def note(event, arguments):
+            if event == "subprocess.Popen" and "--embedded" in arguments[1]:
+                print([name for name in {FOR_A_SESSION + FOR_FEATURES} if name in sys.modules])
+        sys.addaudithook(note)
+        from isthmus import Client, Future, swift, task
+        with Client(slots=1) as client:
+            print(client.submit(abs, -1).result(40))
+        print([name for name in {FOR_A_SESSION + FOR_FEATURES} if name in sys.modules])
+    """
+    assert printed(script) == ["[]", "1", str(FOR_A_SESSION)]
+
+
+def test_an_interrupt_while_the_engine_is_imported_stops_the_cluster() -> None:
+    script = """
+        from isthmus import Client
+        from isthmus._client import embedded
+        def during_import():
+            started.extend(embedded._running_clusters)
+            raise KeyboardInterrupt
+        started = []
+        try:
+            Client(slots=1)
+        except KeyboardInterrupt:
+            print([(one.process.returncode is None, one.directory.exists()) for one in started])
+        with Client(slots=1) as client:
+            print(client.submit(abs, -1).result(40))
+    """
+    assert printed(script, HOOK) == ["[(False, False)]", "1"]
+
+
+def test_a_child_that_is_forked_while_another_thread_imports_the_engine_can_start_a_client() -> None:
+    script = """
+        import os, signal, threading
+        from isthmus import Client
+        is_importing, is_forking = threading.Event(), threading.Event()
+        def during_import():
+            is_importing.set()
+            is_forking.wait(40)
+        def work():
+            with Client(slots=1) as client:
+                print(client.submit(abs, -1).result(40), flush=True)
+        os.register_at_fork(before=is_forking.set)
+        threading.Thread(target=work).start()
+        is_importing.wait(40)
+        if os.fork() == 0:
+            signal.alarm(40)
+            work()
+            os._exit(0)
+        os.wait()
+    """
+    assert printed(script, HOOK) == ["1", "1"]
+
+
+def test_the_engine_can_be_imported_by_a_thread_that_outlives_the_main_one() -> None:
+    script = """
+        import threading
+        from isthmus import Client
+        def work():
+            threading.main_thread().join()
+            from isthmus._client import connection
+            print(connection.Connection.__name__)
+        threading.Thread(target=work).start()
+    """
+    assert printed(script) == ["Connection"]
