@@ -85,6 +85,44 @@ def test_tables_are_sliced_and_an_input_may_reuse_its_buffer(client):
     assert list(map_batches(Scale, [], batch_size=2, actors=1)) == []
 
 
+def test_a_batch_does_not_come_back(client, monkeypatch):
+    receiver, received = client._engine.link.receiver, []
+    absorb = receiver.absorb
+
+    def counted(frame, records, attachments):
+        received.append(len(frame) + sum(map(len, attachments)))
+        return absorb(frame, records, attachments)
+
+    def doubled(batch):
+        batch *= 2
+        return int(batch.sum())
+
+    monkeypatch.setattr(receiver, "absorb", counted)
+    # Inside its record, attached to it, and in shared memory.
+    sizes = [30_000, 200_000, 2_000_000] * 4
+    batches = (np.ones(size, np.uint8) for size in sizes)
+    assert list(map_batches(lambda: doubled, batches, client=client)) == [2 * size for size in sizes]
+    assert 0 < sum(received) < min(sizes)
+
+
+def test_a_batch_may_contain_futures(client):
+    batches = [client.submit(list, (1, 2)), [client.put(3), 4], client.submit(int, "five")]
+    results = map_batches(Scale, batches, args=(2,), client=client)
+    assert [next(results), next(results)] == [[2, 4], [6, 8]]
+    with pytest.raises(ValueError, match="five"):
+        next(results)
+
+
+def test_output_is_shown_also_for_a_batch_that_fails(client, capsys):
+    def apply(number):
+        print("batch", number)
+        return 1 / number
+
+    with pytest.raises(ZeroDivisionError):
+        list(map_batches(lambda: apply, [2, 1, 0], actors=1, client=client))
+    assert capsys.readouterr().out == "batch 2\nbatch 1\nbatch 0\n"
+
+
 def test_errors_come_after_the_earlier_results(client):
     results = map_batches(Scale, [1, 2, 0, 4], batch_size=1, method="inverse", actors=2)
     assert [next(results), next(results)] == [[1], [0.5]]

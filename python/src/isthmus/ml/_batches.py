@@ -15,10 +15,10 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
 import isthmus
+from isthmus.options import TaskOptions
 
 from ._capacity import capacity
 from ._crews import LOSSES, check_count, dismiss, raise_if_refused
-from ._output import show_output
 from ._views import known_slots
 
 if TYPE_CHECKING:
@@ -167,6 +167,8 @@ class _Inference:
     def __init__(self, view: Client | TaskView, method: str) -> None:
         self._view, self._method = view, method
         self._client = view.client
+        #: Only actors read a batch. Otherwise the outcome of its `put` would bring it back.
+        self._put = isthmus.TaskView(self._client, TaskOptions(quiet=True)).put
         self._members: list[_Member] = []
         #: The batches that are read and not yet yielded, and those of them that no actor has.
         self._pending: deque[_Batch] = deque()
@@ -188,7 +190,7 @@ class _Inference:
                     yield from self._take_first()
                 elif has_more and len(pending) < most * READ_AHEAD_PER_ACTOR:
                     try:
-                        pending.append(_Batch(self._client.put(next(batches))))
+                        pending.append(_Batch(self._put(next(batches))))
                     except Exception as error:
                         # It is raised after the earlier results.
                         has_more, failure = False, None if isinstance(error, StopIteration) else error
@@ -233,8 +235,12 @@ class _Inference:
                 self._note_start(member, member.building.exception())
             while member.batches and member.batches[0][1].done():
                 batch, call = member.batches.popleft()
-                show_output(call)
-                if isinstance(call.exception(), LOSSES):
+                try:
+                    error = call.exception()
+                finally:
+                    # In this order, the outcome is decoded once.
+                    isthmus.show_output(call)
+                if isinstance(error, LOSSES):
                     self._drop(member)
                     self._repeat(batch)
                 else:
