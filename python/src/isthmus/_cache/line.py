@@ -22,6 +22,8 @@ _UNMAPPED_USER: Final = 65534
 # Only Linux has these.
 _PEER_CREDENTIALS: Final[int] = getattr(socket, "SO_PEERCRED", 0)
 _CLOSE_ON_EXEC: Final[int] = getattr(socket, "MSG_CMSG_CLOEXEC", 0)
+#: As a plain integer, because `&` of an enum runs Python code for each reply.
+_TRUNCATED: Final = int(socket.MSG_CTRUNC)
 
 #: A line, the poll events that it waits for, and for how many seconds.
 LineWait: TypeAlias = tuple["Line", int, float]
@@ -80,7 +82,7 @@ class Line:
             data, ancillary, flags, _ = self.socket.recvmsg(_READ_BYTES, _ANCILLARY_BYTES, _CLOSE_ON_EXEC)
             if not data:
                 raise ConnectionResetError("the worker has ended")
-            if flags & socket.MSG_CTRUNC:
+            if flags & _TRUNCATED:
                 raise MemoryError("this process has no descriptor left for a value of the cache")
             if self.counters is None:
                 self.counters = _map_counters(_descriptor(ancillary))
