@@ -40,6 +40,9 @@ NOTHING, PICKLED, VALUE, EXCEPTION, RAW, UNFETCHED = range(6)
 _NO_LABEL: Final = (0, TaskOptions())
 _PLAIN_BYTES: Final = wire.PLAIN_OUTCOME.size
 _unpack_plain = wire.PLAIN_OUTCOME.unpack_from
+#: The detail of a hit, and its place in the record: before the heads of the part and of its payload.
+_CACHED: Final = b"cached"
+_DETAIL_AT: Final = _PLAIN_BYTES - 16
 
 #: Held while a future gets its first watcher, and while outcomes are stored in futures. There is one lock for
 #: all clients, because `wait` and `as_completed` of concurrent.futures lock all their futures at once.
@@ -364,12 +367,18 @@ class Ledger:
                 kind, attached, length, sequence, how, choice, parts, detail, part, codec, form, buffers,
                 count,
             ) = _unpack_plain(frame, offset)  # fmt: skip
+            start = offset + _PLAIN_BYTES
+            if detail:
+                # Other details need the general form, since they may be warnings.
+                start += detail
+                if start > end or frame[offset + _DETAIL_AT : offset + _DETAIL_AT + detail] != _CACHED:
+                    break
+                part, codec, form, buffers, count = _unpack_plain(frame, offset + detail)[-5:]
             if (
                 kind != wire.OUTCOME or how or parts != 1 or codec != wire.PICKLE
-                or form != wire.FORM_INLINE or attached or detail or part or buffers or choice in noted
+                or form != wire.FORM_INLINE or attached or part or buffers or choice in noted
             ):  # fmt: skip
                 break
-            start = offset + _PLAIN_BYTES
             following = offset + wire.RECORD_HEADER_BYTES + length
             if start + count != following or following > end:
                 raise wire.WireError(f"outcome at byte {offset}: {length} bytes do not hold {count}")
@@ -377,14 +386,14 @@ class Ledger:
             if entry is None:
                 self.given_up.discard(sequence)
             elif entry._watchers is None:
-                entry._head = frame[offset + 8 : offset + 64]
+                entry._head = frame[offset + 8 : start - 8]
                 entry._data = frame[start:following]
                 entry._stage = PICKLED
                 entry._state = FINISHED
                 credit.bytes_finished += entry._size
                 del table[sequence]
             else:
-                head, data = frame[offset + 8 : offset + 64], frame[start:following]
+                head, data = frame[offset + 8 : start - 8], frame[start:following]
                 self.take_out(entry, head, data, PICKLED, FINISHED, ended)
             offset = following
             records -= 1

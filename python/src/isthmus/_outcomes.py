@@ -94,16 +94,12 @@ class Details(NamedTuple):
 class OnHit(NamedTuple):
     """Kept by the future of a cached task, to learn its small result if that was found in the cache."""
 
-    detail: str
-    size_max: int
     note: Callable[[bytes], None]
 
-    def report(self, details: Details, parts: list[tuple[int, wire.Payload]]) -> None:
-        """The value of the task was read."""
-        value = _part(parts, wire.PART_VALUE)
-        is_small = value is not None and not value.buffers and len(value.data) < self.size_max
-        if value is not None and is_small and details.head.detail == self.detail:
-            self.note(bytes(value.data))
+    def report(self, head: bytes, pickled: bytes) -> None:
+        """A small pickle was read that came alone. Its head has the detail of a hit, or none."""
+        if len(head) > wire.PLAIN_HEAD_BYTES:
+            self.note(pickled)
 
 
 def describe(head: wire.OutcomeHead, backends: Mapping[int, str]) -> Outcome:

@@ -393,10 +393,10 @@ class Future(Entry[T], pickling.Dependency):
         else:
             details, parts = outcomes.decode(data)
             value, error = outcomes.result_of(details, parts, self.task_id, getattr(self, "_limits", None))
-            if details.head.detail and error is None and type(getattr(self, "_kept", None)) is outcomes.OnHit:
-                self._kept.report(details, parts)
         if error is not None:
             outcomes.add_versions(error, self._owner, self._outcome_head())
+        elif details is None and type(getattr(self, "_kept", None)) is outcomes.OnHit:
+            self._kept.report(self._head, data)
         with outcome_lock:
             # Another thread may have been faster. All callers must get the same object.
             if self._stage == PICKLED or self._stage == RAW:

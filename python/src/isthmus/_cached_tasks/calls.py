@@ -17,7 +17,6 @@ from isthmus_bridge.cached.roots import RootHasher
 from isthmus_bridge.cached.values import LEAVES, UnhashableError, encoded
 from isthmus_bridge.cached_calls import CachedFunction, Plan, cached
 from isthmus_bridge.files.names import is_url
-from isthmus_bridge.results import CACHED
 
 from .. import _current
 from .._base import limits
@@ -118,7 +117,7 @@ class CachedCalls:
         future = self._submitter.submit(known.wrapped, args, kwargs, known.options)
         if len(call[1]) < limits.INLINE_BYTES_MAX:
             note = partial(answers.note, results, call, known.lease, time.monotonic())
-            keep(future, OnHit(CACHED, limits.INLINE_BYTES_MAX, note))
+            keep(future, OnHit(note))
         return future
 
     def submit_listing(

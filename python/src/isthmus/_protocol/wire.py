@@ -104,6 +104,8 @@ PART_HAS_CPU: Final = 0x100
 #: type, attachments, body length, sequence, status and reason, choice, parts, detail length, kind of the
 #: part, codec, form, buffers, length.
 PLAIN_OUTCOME: Final = Struct("<BxHI8xQ4xHBB16xI4xB7xBBHI")
+#: The head of such an outcome, with the head of its part.
+PLAIN_HEAD_BYTES: Final = _OUTCOME_HEAD.size + _PART.size
 
 #: Version, kind, 0, records, session, epoch, number, acknowledged.
 pack_frame_header: Final = _FRAME.pack
