@@ -30,10 +30,10 @@ CASES = {
         "a lone call from Swift: it passes the scheduler and the worker"
     ),
     ("ml", "six layers of 512, batches of 64 rows", "bare processes"): (
-        "inference with a tiny model: each batch has to be sent"
+        "inference with a tiny model: each batch is a call, on the model's own cores"
     ),
     ("cached_tasks", "hit, first in this client, 2,000 at once", "an empty task"): (
-        "first hits of a cached task: the cluster looks each one up"
+        "first hits of a cached task: each is a task that waits for a lookup"
     ),
 }
 
