@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import pickle
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import CancelledError, process
@@ -12,7 +11,7 @@ from typing import Any, Literal, NamedTuple
 from isthmus_bridge.runtime.guests import WARNING, warn_once
 
 from . import errors
-from ._base.interrupts import raise_if_from_handler
+from ._base.interrupts import is_cancellation, raise_if_from_handler
 from ._base.source_lines import with_source
 from ._command_outcomes import as_result, error_class
 from ._protocol import wire
@@ -94,16 +93,12 @@ class Details(NamedTuple):
 class OnHit(NamedTuple):
     """Kept by the future of a cached task, to learn its small result if that was found in the cache."""
 
-    detail: str
-    size_max: int
     note: Callable[[bytes], None]
 
-    def report(self, details: Details, parts: list[tuple[int, wire.Payload]]) -> None:
-        """The value of the task was read."""
-        value = _part(parts, wire.PART_VALUE)
-        is_small = value is not None and not value.buffers and len(value.data) < self.size_max
-        if value is not None and is_small and details.head.detail == self.detail:
-            self.note(bytes(value.data))
+    def report(self, head: bytes, pickled: bytes) -> None:
+        """A small pickle was read that came alone. Its head has the detail of a hit, or none."""
+        if len(head) > wire.PLAIN_HEAD_BYTES:
+            self.note(pickled)
 
 
 def describe(head: wire.OutcomeHead, backends: Mapping[int, str]) -> Outcome:
@@ -185,12 +180,12 @@ def result_of(
 
 #: If `Future.result` raised one of these directly, it would silently end the calling generator, iterator or
 #: coroutine, and an event loop could wait for ever.
-_ENDS_WHO_ASKS = (StopIteration, StopAsyncIteration, GeneratorExit, asyncio.CancelledError)
+_ENDS_WHO_ASKS = (StopIteration, StopAsyncIteration, GeneratorExit)
 
 
 def contained(error: BaseException) -> BaseException:
     """Wrap the exception of a task if raising it directly would have side effects in the caller."""
-    if not isinstance(error, _ENDS_WHO_ASKS):
+    if not isinstance(error, _ENDS_WHO_ASKS) and not is_cancellation(type(error)):
         return error
     made = RuntimeError(f"the task raised {type(error).__name__}")
     made.__cause__ = error
