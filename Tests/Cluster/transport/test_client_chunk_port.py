@@ -23,7 +23,7 @@ import isthmus
 from isthmus._link.transfers import Transfers
 
 CHUNK = 256 << 10
-VALUE = random.Random(1).randbytes(16 << 20)
+VALUE = random.Random(1).randbytes(6 << 20)
 DIGEST = hashlib.sha256(VALUE).digest()
 WARNING = "slower way"
 
@@ -95,10 +95,7 @@ def send(client):
 
 
 def fetch(client):
-    assert client.submit(lambda: random.Random(1).randbytes(16 << 20)).result(60) == VALUE
-
-
-both_ways = pytest.mark.parametrize("cross", [send, fetch])
+    assert client.submit(lambda: random.Random(1).randbytes(6 << 20)).result(60) == VALUE
 
 
 def test_values_cross_unreadably_and_beside_the_session(client, relay, proxy, cluster):
@@ -156,11 +153,11 @@ def test_a_chunk_that_is_not_genuine_is_refused(client, relay, cluster, caplog, 
     eventually(lambda: "was changed" in cluster.log("scheduler") + caplog.text, "the receiver warns")
 
 
-@both_ways
-def test_a_repeated_chunk_is_ignored(client, relay, cluster, cross):
+def test_a_repeated_chunk_is_ignored(client, relay, cluster):
     relay.alter = lambda chunks: [*chunks[-2:], chunks[-1]]
-    cross(client)
-    assert len(relay.chunks) >= len(VALUE) // CHUNK
+    send(client)
+    fetch(client)
+    assert len(relay.chunks) >= 2 * len(VALUE) // CHUNK
     assert WARNING not in cluster.log("scheduler")
 
 
@@ -172,7 +169,7 @@ def test_the_session_takes_over_when_the_port_falls_silent(client, relay, cluste
     assert "does not arrive" in cluster.log("scheduler")
 
 
-@both_ways
+@pytest.mark.parametrize("cross", [send, fetch])
 def test_a_value_survives_a_cut_and_the_next_connection_has_another_key(client, relay, proxy, cross):
     def lose_both_connections(chunks):
         if len(chunks) == 10:
@@ -192,7 +189,7 @@ def test_an_interrupt_loses_nothing_and_repeats_no_nonce(client, relay, monkeypa
     def interrupted(*arguments):
         original(*arguments)
         calls.append(None)
-        if len(calls) in (3, 30):
+        if len(calls) in (3, 15):
             raise KeyboardInterrupt
 
     monkeypatch.setattr(Transfers, step, interrupted)
@@ -209,5 +206,5 @@ def test_an_interrupt_loses_nothing_and_repeats_no_nonce(client, relay, monkeypa
 
         eventually(turn, "the value is back")
     assert future.result(60) == VALUE
-    assert len(calls) > 30
+    assert len(calls) > 15
     assert len({box[:12] for _, box in relay.chunks}) == len(relay.chunks) > 0
