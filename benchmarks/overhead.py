@@ -124,7 +124,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.overhead", description=__doc__)
     parser.add_argument("--ms", type=int, nargs="+", default=MILLISECONDS, help="the durations of tasks")
     parser.add_argument("--only", nargs="+", choices=MANNERS, default=MANNERS)
-    parser.add_argument("--turns", type=int, default=3)
+    parser.add_argument("--turns", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=1.5, help="the work of each slot in a turn")
     parser.add_argument("--slots", type=int, default=len(os.sched_getaffinity(0)))
     parser.add_argument("--threads", action="store_true", help="print each thread's CPU time and wake-ups")

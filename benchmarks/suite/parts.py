@@ -40,7 +40,7 @@ PARTS = [
     Part(
         "overhead",
         "Tasks of 1 to 100 ms",
-        60,
+        100,
         ["benchmarks.overhead"],
         ["benchmarks.overhead --turns 7 --seconds 3"],
     ),
