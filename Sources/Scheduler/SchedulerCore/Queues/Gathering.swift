@@ -31,11 +31,19 @@ extension Scheduler {
         return now + min(share, Limits.gatheringMax)
     }
 
-    /// Whether the worker too may gather the reports of this attempt. It cannot tell the age of a task, nor
-    /// whether others depend on it.
-    package func mayGather(_ task: TaskHandle, now: Instant) -> Bool {
+    /// Decides whether the worker too may gather the reports of this attempt. It cannot tell the age of a
+    /// task, nor whether others depend on it.
+    package mutating func letWorkerGather(_ task: TaskHandle, now: Instant) -> Bool {
+        guard mayGather(task, now: now), let holding = tasks[task.row].phase.holding else { return false }
+        workers[holding.worker].gathers = true
+        return true
+    }
+
+    private func mayGather(_ task: TaskHandle, now: Instant) -> Bool {
         guard let due = reportDue(of: task, now: now) else { return false }
+        // A suspect whose outcome waits would be blamed again if that worker died too.
         return (due - now) * 2 >= Limits.gatheringMax && tasks[task.row].consumers == .none
+            && !tasks[task.row].losses.isSuspect
     }
 
     /// A worker can only gather as many outcomes as it has attempts in reserve. So it gets twice as many,

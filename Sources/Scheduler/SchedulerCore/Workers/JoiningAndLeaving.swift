@@ -51,7 +51,7 @@ extension Scheduler {
         startDraining(handle)
         heldValues.lose(worker)
         // If all slots are known to be busy, the other attempts had certainly not started.
-        let isFull = workers[worker].started >= workers[worker].slots
+        let isFull = workers[worker].started >= workers[worker].slots && !workers[worker].gathers
         // From the newest to the oldest, so that the oldest will be first in its queue.
         while workers[worker].held.tail != .none || workers[worker].guests.tail != .none {
             let guest = workers[worker].guests.tail

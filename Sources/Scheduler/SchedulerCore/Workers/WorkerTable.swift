@@ -27,6 +27,8 @@ struct WorkerRecord: BitwiseCopyable {
     var expected: UInt64 = 0
     /// How many of these attempts are known to be running.
     var started: UInt32 = 0
+    /// Whether it may hold reports back, so that other attempts than these may be running.
+    var gathers = false
     /// How many of these attempts are being retracted.
     var retracting: UInt32 = 0
     var finished: UInt64 = 0

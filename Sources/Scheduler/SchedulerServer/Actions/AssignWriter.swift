@@ -81,7 +81,7 @@ final class AssignWriter: Part {
     }
 
     private func flagsForWorker(_ task: TaskHandle) -> UInt8 {
-        core.mayGather(task, now: now) ? Record.mayGather : 0
+        core.letWorkerGather(task, now: now) ? Record.mayGather : 0
     }
 
     /// Tells an engine what to do with a call that turns out to need the cluster's own workers.

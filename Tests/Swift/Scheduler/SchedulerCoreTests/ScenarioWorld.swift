@@ -82,7 +82,8 @@ struct ScenarioWorld: ~Copyable {
             let due = scheduler.reportDue(of: try handle(command.first()), now: now)
             output.append(due.map { "within \(($0 - now).nanoseconds / 1_000_000) ms" } ?? "at once")
         case "gathers":
-            output.append(scheduler.mayGather(try handle(command.first()), now: now) ? "yes" : "no")
+            let task = try handle(command.first())
+            output.append(scheduler.letWorkerGather(task, now: now) ? "yes" : "no")
         case "wakeup":
             output.append(scheduler.wakeUp.map { "at \($0.nanoseconds / 1_000_000) ms" } ?? "never")
         case "recorded":
