@@ -126,6 +126,7 @@ import Wire
             worker.assign(100 + sequence)
             worker.attempts(.retract, [100 + sequence])
             #expect(try worker.receive()?.type == .returned)
+            // The run time is the input here: from 1 ms on, the watcher stays. Nothing is awaited.
             while MonotonicClock.now < long {}
             _ = worker.channel.append(TaskOutcome(.value))
             if isQueued { continue }
