@@ -79,7 +79,7 @@ docc: setup ## build the reference of the Swift API in .build/Isthmus.doccarchiv
 setup-bench: setup-tests ## also build and install what the benchmarks need, in .venv-bench
 	@dev/bench.sh --install
 
-bench: setup-bench ## measure beside the peers, and write the performance pages (32 minutes; PARTS="cache ml")
+bench: setup-bench ## measure beside the peers, and write the performance pages (40 minutes; PARTS="cache ml")
 	@dev/bench.sh $(PARTS)
 
 wheel: setup-tests build ## build a wheel for other machines in dist/, which includes the libraries that it needs
