@@ -20,10 +20,10 @@ from .._base.folder import FolderWatch
 from .._code.shipment import Shipment
 from .._code.stale import StaleWatch
 from .._engine.engine import Engine
-from .._graph import run as _run  # noqa: F401
+from .._graph import run as _run  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
 from .._link.outage import Timeout
 from .._link.output import Forwarder, is_watched
-from .._map import feed as _feed  # noqa: F401
+from .._map import feed as _feed  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
 from .._outcomes import surveyors
 from .._submitter import Submitter, makes_cached_calls
 from .._ties.values import Tie
