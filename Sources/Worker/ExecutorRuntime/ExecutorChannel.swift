@@ -55,6 +55,8 @@ package final class ExecutorChannel: Sendable {
     let watcherSleeps = Atomic<Bool>(false)
     /// Whether the watcher currently serves the socket.
     let tookOver = Atomic<Bool>(false)
+    /// Whether the watcher has found that a task has closed or replaced the socket.
+    let watcherLostSocket = Atomic<Bool>(false)
     /// Whether input does not wake the watcher. Only the runner uses it.
     let inputIsHidden = Atomic<Bool>(false)
     /// The session id of the worker, which outcomes contain.

@@ -107,7 +107,9 @@ extension ExecutorChannel {
     private func hideInput(_ isHidden: Bool) {
         guard inputIsHidden.load(ordering: .relaxed) != isHidden else { return }
         inputIsHidden.store(isHidden, ordering: .relaxed)
-        do { try socket.showInput(!isHidden) } catch { broken(error) }
+        // It fails only if a task has closed the descriptors, which must not cost that task its outcome.
+        // The next write shows whether the socket is among them.
+        try? socket.showInput(!isHidden)
     }
 
     private func callWatcherBack() {

@@ -1,3 +1,4 @@
+internal import Glibc
 internal import Posix
 internal import Synchronization
 internal import TaskModel
@@ -9,7 +10,7 @@ internal import Wire
 extension ExecutorChannel {
     func watch() {
         var quietLooks = 0
-        while state.withLock({ !$0.isOver }) {
+        while state.withLock({ !$0.isOver }), !watcherLostSocket.load(ordering: .relaxed) {
             if quietLooks < ExecutorLimits.quietLooksMax {
                 wake.wait(atMost: ExecutorLimits.takeOverDelay)
             } else {
@@ -75,16 +76,25 @@ extension ExecutorChannel {
     /// Returns true if the socket is full.
     private func sendWhatFits() -> Bool {
         let now = MonotonicClock.now
-        let flushed = output.withLockIfAvailable { output in
-            (try? output.flush(socket, waiting: false, now)) ?? .endOfFile
-        }
-        switch flushed {
-        case .partly: return true
-        case .all, nil: return false
-        case .endOfFile:
-            abandoned()
+        do {
+            let flushed = try output.withLockIfAvailable { output throws(any Error) in
+                try output.flush(socket, waiting: false, now)
+            }
+            if flushed == .endOfFile { abandoned() }
+            return flushed == .partly
+        } catch {
+            if !leavesToRunner(error) { abandoned() }
             return false
         }
+    }
+
+    /// If a task has closed or replaced the socket, the watcher ends. The runner gets the same error and
+    /// ends the process, but only when the outcome of that task is in the journal.
+    private func leavesToRunner(_ error: any Error) -> Bool {
+        guard let code = (error as? PosixError)?.code, code == EBADF || code == ENOTSOCK else { return false }
+        watcherLostSocket.store(true, ordering: .relaxed)
+        tookOver.store(false, ordering: .relaxed)
+        return true
     }
 
     private func readWhatIsThere() {
@@ -106,7 +116,7 @@ extension ExecutorChannel {
                     return
                 }
             } catch {
-                broken(error)
+                if !leavesToRunner(error) { broken(error) }
                 return
             }
         }

@@ -63,6 +63,24 @@ def test_the_log_explains_why_an_executor_ended(cluster: Cluster) -> None:
         killed.result(60)
 
 
+@pytest.mark.parametrize("first", [3, 5])
+@pytest.mark.parametrize(("before", "after"), [(0.05, 0), (0, 0.15), (0.05, 0.15)])
+def test_a_long_task_that_closes_descriptors_keeps_its_result(
+    cluster: Cluster, first: int, before: float, after: float
+) -> None:
+    def close_descriptors() -> str:
+        # The pauses are the task's work: during them, the watcher takes over the socket and looks at it.
+        time.sleep(before)
+        os.closerange(first, 200)
+        time.sleep(after)
+        return "closed"
+
+    cluster.scheduler()
+    cluster.worker()
+    client = cluster.client().options(idempotent=False)
+    assert client.submit(close_descriptors).result(60) == "closed"
+
+
 def test_a_task_whose_executor_dies_twice_runs_a_third_time(cluster: Cluster, tmp_path: Path) -> None:
     cluster.scheduler()
     cluster.worker()
