@@ -72,6 +72,10 @@ extension Scheduler {
         }
         if survivor.devices != 0 { takeDevices(survivor.devices, for: task, of: worker) }
         if row.flags.contains(.cancelledUnlessStarted) { retract(task, from: worker, into: &actions) }
+        if takeover.endWait(BlockedAttempt(task: survivor.task, attempt: survivor.attempt)) {
+            let (holder, attempt) = waiter(survivor.task, survivor.attempt)
+            blocked(holder, attempt, into: &actions)
+        }
         return true
     }
 

@@ -9,7 +9,7 @@
 
 import TaskModel
 
-struct BlockedAttempt: Equatable, BitwiseCopyable {
+struct BlockedAttempt: Hashable, BitwiseCopyable {
     let task: TaskHandle
     let attempt: UInt32
 }
@@ -24,6 +24,9 @@ extension Scheduler {
             // The worker has not reported yet that the previous attempt of the chain has ended.
             blockedEarly.append(BlockedAttempt(task: handle, attempt: attempt))
             return
+        }
+        if isLive(handle), pause(of: handle.row) == .forWorker {
+            return takeover.noteWait(BlockedAttempt(task: handle, attempt: attempt))
         }
         guard let worker = workerRunning(handle, attempt) else { return }
         let flags = tasks[handle.row].flags
@@ -44,7 +47,9 @@ extension Scheduler {
 
     /// The task continues, because it has the values, or no longer waits for them.
     mutating func resumed(_ handle: TaskHandle, _ attempt: UInt32) {
-        blockedEarly.removeAll { $0 == BlockedAttempt(task: handle, attempt: attempt) }
+        let wait = BlockedAttempt(task: handle, attempt: attempt)
+        blockedEarly.removeAll { $0 == wait }
+        takeover.endWait(wait)
         guard let worker = workerRunning(handle, attempt) else { return }
         forgetWait(of: handle.row)
         guard tasks[handle.row].flags.contains(.blocked), !hasGivenUpSlot(handle.row) else { return }

@@ -11,6 +11,7 @@ import Testing
         var facts: [StoredFact] = []
         var assigned: [UInt64: UInt32] = [:]
         var delivered: [UInt64] = []
+        var freed: [UInt64] = []
         private var actions: [Action] = []
         private var workers: UInt64 = 0
         private var replayed = 0
@@ -76,6 +77,7 @@ import Testing
                     case .assign(let task, let attempt, _, _, _):
                         assigned[scheduler.id(of: task).sequence] = attempt
                     case .deliver(let task): delivered.append(scheduler.id(of: task).sequence)
+                    case .freeSlot(let task, _, _): freed.append(scheduler.id(of: task).sequence)
                     case _: break
                     }
                 }
@@ -174,6 +176,27 @@ import Testing
         world.absorb(.attemptReturned(try world.task(1), attempt: 1, by: worker))
         world.turn()
         #expect(world.assigned[1] == 1_001)
+    }
+
+    @Test func aWaitThatIsReportedBeforeTheWorkerIsBackLendsTheSlot() throws {
+        var world = World()
+        world.open()
+        world.openWorker(slots: 4)
+        for sequence: UInt64 in 1...4 { try world.submit(sequence) }
+        world.turn()
+
+        world.crash(awaitsWorkers: true)
+        for (sequence, attempt): (UInt64, UInt32) in [(1, 1), (1, 1), (2, 1), (3, 2)] {
+            world.absorb(
+                .taskBlocked(try world.task(sequence), attempt: attempt, on: nil, canRunInside: false))
+        }
+        world.absorb(.taskResumed(try world.task(2), attempt: 1))
+        world.turn()
+        world.openWorker(slots: 4)
+        let adopted = try [world.offer(1), world.offer(2), world.offer(3), world.offer(4)]
+        #expect(adopted == [true, true, true, true])
+        world.turn()
+        #expect(world.freed == [1], "2 has continued, and another attempt of 3 has reported")
     }
 
     @Test func attemptNumbersAreNotReused() throws {

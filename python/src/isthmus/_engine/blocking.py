@@ -223,15 +223,11 @@ class BlockedTask:
         return period
 
     def _repeat_report(self) -> None:
-        """A scheduler that has restored the session does not know that the task waits.
-
-        It ignores the report until the task's worker is back, so an idle task goes on repeating it.
-        """
+        """A scheduler that has restored the session does not know that the task waits."""
         returns = self._engine.ledger.returns
-        if returns != self._returns:
-            self.inner.scheduler_changed()
-        elif not returns or self._count:
+        if returns == self._returns:
             return
+        self.inner.scheduler_changed()
         self._returns = returns
         with self._engine.outbox.lock:
             if self._is_reported and self._attempt is not None:
