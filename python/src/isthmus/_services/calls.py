@@ -261,7 +261,12 @@ class Calls:
             self.push()
             if how != "stopped":
                 timeout = None if how == "returned" else limits.CLOSE_CALLS_SECONDS
-                wait_for_confirmation(self.engine, Condition(partial(self._is_settled, scope)), timeout)
+                settled = Condition(partial(self._is_settled, scope))
+                if any(call.scope is scope and call.window for call in self._open.copy().values()):
+                    wait_for_confirmation(self.engine, settled, timeout)
+                else:
+                    # Only a put may need other tasks, to make room. A lent slot gets another process.
+                    self.engine.lead.wait_for(settled, timeout)
         finally:
             scope.has_ended = True
             self._scopes.pop(scope.attempt, None)

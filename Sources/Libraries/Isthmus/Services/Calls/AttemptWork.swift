@@ -9,6 +9,8 @@ enum AttemptWork {
         /// The session through which the slot is lent.
         let session: ClientSession
         var count = 0
+        /// Those among them that may wait for room, which only other tasks can make.
+        var additions = 0
         var idle: Promise<Void>?
         /// For each put that has failed: its error, unless the task has awaited it.
         var failures: [@Sendable () -> (any Error)?] = []
@@ -19,16 +21,22 @@ enum AttemptWork {
 
     /// Makes the outcome of `attempt` wait for `promise`. Does nothing outside of tasks.
     ///
-    /// - Parameter failsTask: whether the task fails with a failure that it has not awaited.
+    /// - Parameter failsTask: whether the task fails with a failure that it has not awaited. That holds for
+    ///   what it adds to the cluster: messages and tasks.
     static func add<Value>(
         _ promise: Promise<Value>, of attempt: AttemptID?, _ session: ClientSession, failsTask: Bool = false
     ) {
         guard let attempt else { return }
-        attempts.withLock { $0[attempt, default: Work(session: session)].count += 1 }
+        let additions = failsTask ? 1 : 0
+        attempts.withLock {
+            $0[attempt, default: Work(session: session)].count += 1
+            $0[attempt, default: Work(session: session)].additions += additions
+        }
         promise.whenDone { result in
             let idle = attempts.withLock { attempts -> Promise<Void>? in
                 guard var work = attempts.removeValue(forKey: attempt) else { return nil }
                 work.count -= 1
+                work.additions -= additions
                 if failsTask, case .failure = result { work.failures.append { promise.unseenFailure } }
                 let idle = work.count == 0 ? work.idle.take() : nil
                 if work.count > 0 || !work.failures.isEmpty { attempts[attempt] = work }
@@ -63,14 +71,19 @@ enum AttemptWork {
         for ending in actions ?? [:] { ending.value() }
         if attempts.withLock({ $0.isEmpty }) { return nil }
         let idle = Promise<Void>()
-        let session = attempts.withLock { attempts -> ClientSession? in
+        let open = attempts.withLock { attempts -> Work? in
             guard let work = attempts[attempt], work.count > 0 else { return nil }
             attempts[attempt]?.idle = idle
-            return work.session
+            return work
         }
-        await session?.wait(for: idle, within: timeout)
+        if let open, open.additions > 0 {
+            await open.session.wait(for: idle, within: timeout)
+        } else if open != nil {
+            // A release or an acknowledgement needs no other task, and a lent slot gets another process.
+            await idle.wait(within: timeout)
+        }
         let work = attempts.withLock { $0.removeValue(forKey: attempt) }
-        if session != nil, !idle.isDone { return CancellationError() }
+        if open != nil, !idle.isDone { return CancellationError() }
         return work?.failures.lazy.compactMap { $0() }.first
     }
 }
