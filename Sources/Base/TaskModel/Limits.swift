@@ -395,9 +395,11 @@ package enum Limits {
     /// An attempt that has run for this long is reported as started. For shorter ones, the record is not
     /// worth its cost.
     package static let startedReportAfter = Interval.milliseconds(5)
-    /// How long the reports of a backlog may wait for each other, in a worker and again in the scheduler: too
-    /// short for a person to notice, and long enough for several tasks.
-    package static let gatheringMax = Interval.milliseconds(25)
+    /// How long the reports of a backlog may wait for each other, in an executor and again in the scheduler:
+    /// too short for a person to notice, and long enough for several tasks.
+    package static let gatheringMax = Interval.milliseconds(50)
+    /// The expected work that an executor gets in one batch. It has to end within `gatheringMax`.
+    package static let batchWorkMax = Interval.milliseconds(44)
     /// Attempts that a worker accepts at once. It returns further ones.
     package static let attemptsPerWorkerMax = 1 << 20
     /// How often the resident memory of a busy executor is compared with its limit.

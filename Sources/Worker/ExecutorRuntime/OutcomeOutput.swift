@@ -36,9 +36,16 @@ struct OutcomeOutput: ~Copyable {
 
     var isEmpty: Bool { writer.count == 0 }
 
-    func isDue(_ now: Instant) -> Bool {
-        outcomes >= ExecutorLimits.pendingOutcomesMax || writer.count >= ExecutorLimits.pendingBytesMax
-            || (!isEmpty && now - waitingSince >= ExecutorLimits.pendingAgeMax)
+    func age(_ now: Instant) -> Interval { now - waitingSince }
+
+    /// - Parameter head: of the outcome that was written last.
+    /// - Parameter inBatch: whether the next attempt belongs to the same batch. Only values wait for that.
+    func isDue(after head: OutcomeHead, inBatch: Bool, _ now: Instant) -> Bool {
+        if outcomes >= ExecutorLimits.pendingOutcomesMax || writer.count >= ExecutorLimits.pendingBytesMax {
+            return true
+        }
+        return inBatch
+            ? head.status != .value : !isEmpty && age(now) >= ExecutorLimits.pendingAgeMax
     }
 
     /// Writes a record without attachments.

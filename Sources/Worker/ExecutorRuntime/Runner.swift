@@ -45,7 +45,10 @@ extension ExecutorChannel {
             return state.isOver ? .shutdown(isReplaced: false) : nil
         }
         reportActivity(work)
-        if work != nil { becomeBusy(now) }
+        if let work {
+            // To the watcher, a batch is one long task. So it listens, but leaves the outcomes pending.
+            if work.isBatched, since != 0 { hideInput(false) } else { becomeBusy(now) }
+        }
         // The runner exits now, so nobody would send the pending data later.
         if case .shutdown? = work { flush() }
         return work
@@ -145,7 +148,7 @@ extension ExecutorChannel {
         let now = MonotonicClock.now
         let output = capturedOutput()
         activity.become(.nothing)
-        var head = endRunning(outcome.status, outcome.reason, now)
+        var (head, inBatch) = endRunning(outcome.status, outcome.reason, now)
         if outcome.status == .value, let value = outcome.parts.first, value.kind == .value {
             keep(unsafe value.bytes.span.bytes, value.codec, of: head.attempt)
         }
@@ -153,7 +156,7 @@ extension ExecutorChannel {
         head.detailCount = outcome.detail.utf8.count
         return self.output.withLock {
             $0.inlineOutcome(head, detail: outcome.detail, parts: outcome.parts + output, now)
-            return $0.isDue(now)
+            return $0.isDue(after: head, inBatch: inBatch, now)
         }
     }
 
@@ -166,7 +169,7 @@ extension ExecutorChannel {
             return append(TaskOutcome(.value, parts: [TaskOutcome.Part(.value, codec, copy)] + captured))
         }
         activity.become(.nothing)
-        var head = endRunning(.value, .none, now)
+        var (head, inBatch) = endRunning(.value, .none, now)
         keep(bytes, codec, of: head.attempt)
         head.parts = 1
         let isLast = state.withLock { $0.queue.isEmpty }
@@ -175,7 +178,7 @@ extension ExecutorChannel {
             // The worker may be waiting for this outcome, so it is sent before the runner does anything
             // else. If it cannot be sent completely, or the socket has ended, the next `flush` handles that.
             if isLast, case .all? = try? $0.flush(socket, waiting: false, now) { return false }
-            return $0.isDue(now)
+            return $0.isDue(after: head, inBatch: inBatch, now)
         }
     }
 
@@ -195,7 +198,8 @@ extension ExecutorChannel {
         }
         let now = MonotonicClock.now
         let captured = guest == nil ? capturedOutput() : cutting.withLock { _ in capturedOutput() }
-        var head = guest.map { endGuest($0, status, reason, now) } ?? endRunning(status, reason, now)
+        var (head, inBatch) =
+            guest.map { (endGuest($0, status, reason, now), false) } ?? endRunning(status, reason, now)
         if status == .value, let value = unsafe parts.first, unsafe value.kind == .value,
             unsafe value.buffers.isEmpty
         {
@@ -209,7 +213,7 @@ extension ExecutorChannel {
         let flushed = output.withLock { output -> OutcomeOutput.Flushed in
             unsafe Self.withBorrowed(captured, after: parts) { all in
                 let attachments = unsafe output.outcome(head, detail: detail, parts: all, now)
-                isDue = isDue || output.isDue(now)
+                isDue = isDue || output.isDue(after: head, inBatch: inBatch, now)
                 let flushed = unsafe try? output.flush(socket, attachments: attachments, sealed: sealed, now)
                 return flushed ?? .endOfFile
             }
@@ -269,15 +273,17 @@ extension ExecutorChannel {
         state.withLock { $0.recent.keep(value, codec, of: attempt) }
     }
 
-    private func endRunning(_ status: OutcomeStatus, _ reason: OutcomeReason, _ now: Instant) -> OutcomeHead {
-        let (running, cpu) = state.withLock { state -> (Running, Interval) in
+    private func endRunning(
+        _ status: OutcomeStatus, _ reason: OutcomeReason, _ now: Instant
+    ) -> (head: OutcomeHead, inBatch: Bool) {
+        let (running, cpu, inBatch) = state.withLock { state -> (Running, Interval, Bool) in
             guard let running = state.running.take() else { preconditionFailure("no attempt is running") }
             // Only a fault ends a host before its guests. The worker then ends this process.
             if state.hosting?.host.attempt == running.attempt { state.hosting = nil }
-            return (running, state.cpu.end(ran: now - running.started, now: now))
+            return (running, state.cpu.end(ran: now - running.started, now: now), state.queue.continuesBatch)
         }
         // Already now, because the worker may answer the outcome before the runner gets its core back.
-        if tookOver.load(ordering: .relaxed) { hideInput(true) }
+        if !inBatch, tookOver.load(ordering: .relaxed) { hideInput(true) }
         if running.wasStopped {
             StartedPrograms.end(since: running.started, after: olderProcess.load(ordering: .relaxed))
         } else {
@@ -288,6 +294,6 @@ extension ExecutorChannel {
             worker: SessionID(worker.load(ordering: .relaxed)))
         head.ranMicroseconds = (now - running.started).wireMicroseconds
         head.cpu = cpu
-        return head
+        return (head, inBatch)
     }
 }

@@ -58,11 +58,17 @@ enum StartedPrograms {
 
     /// The id of the machine's newest process; 0 if that is unknown.
     static func newest() -> Int32 {
-        var line = [UInt8](repeating: 0, count: 128)
-        // Safe: the array has this size.
-        let end = unsafe pread(loadFile, &line, 128, 0) - 1
-        guard end > 0, let space = line[..<end].lastIndex(of: UInt8(ascii: " ")) else { return 0 }
-        return Int32(String(decoding: line[(space + 1)..<end], as: UTF8.self)) ?? 0
+        // No array and no string, whose code has left the processor's caches after each long task.
+        // Safe: only the bytes that were read are used.
+        unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 128) { line in
+            let count = unsafe pread(loadFile, line.baseAddress, line.count, 0)
+            var id: Int32 = 0
+            for index in 0..<max(0, count - 1) {
+                let digit = unsafe line[index] &- UInt8(ascii: "0")
+                id = digit < 10 ? id &* 10 &+ Int32(digit) : 0
+            }
+            return id
+        }
     }
 
     /// - Parameter older: `newest` from before the attempt. Start times have steps of 10 ms, and this tells

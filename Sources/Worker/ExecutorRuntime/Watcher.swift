@@ -38,11 +38,14 @@ extension ExecutorChannel {
 
     private func takeOver() {
         tookOver.store(true, ordering: .relaxed)
+        var hasNews = true
         while tookOver.load(ordering: .relaxed) {
-            let isStuck = sendWhatFits()
+            // The outcomes of a batch stay together unless the worker asks, or has failed to.
+            let isStuck = sendWhatFits(olderThan: hasNews ? .zero : Limits.gatheringMax)
             let isFull = state.withLock { $0.queue.count >= ExecutorLimits.queueMax }
             let found = socket.wait(
                 readable: !isFull, writable: isStuck, wake: wake, atMost: ExecutorLimits.outputTrimInterval)
+            hasNews = isStuck || !found.isEmpty
             if found.contains(.hungUp) {
                 abandoned()
             } else if found.contains(.readable) {
@@ -51,7 +54,7 @@ extension ExecutorChannel {
                 tookOver.store(false, ordering: .relaxed)
             } else {
                 // The input is hidden if the runner is held up between two tasks.
-                readWhatIsThere()
+                if readWhatIsThere() { hasNews = true }
                 repeatStop()
             }
             for stream in captured { stream.trim() }
@@ -74,11 +77,11 @@ extension ExecutorChannel {
     }
 
     /// Returns true if the socket is full.
-    private func sendWhatFits() -> Bool {
+    private func sendWhatFits(olderThan age: Interval = .zero) -> Bool {
         let now = MonotonicClock.now
         do {
             let flushed = try output.withLockIfAvailable { output throws(any Error) in
-                try output.flush(socket, waiting: false, now)
+                age == .zero || output.age(now) >= age ? try output.flush(socket, waiting: false, now) : .all
             }
             if flushed == .endOfFile { abandoned() }
             return flushed == .partly
@@ -97,8 +100,9 @@ extension ExecutorChannel {
         return true
     }
 
-    private func readWhatIsThere() {
-        for _ in 0..<ExecutorLimits.readsPerTurnMax {
+    /// Returns false if there was nothing.
+    @discardableResult private func readWhatIsThere() -> Bool {
+        for turn in 0..<ExecutorLimits.readsPerTurnMax {
             do {
                 let read = try state.withLock { state throws(any Error) -> Transferred in
                     guard state.input != nil, state.queue.count < ExecutorLimits.queueMax else {
@@ -110,16 +114,15 @@ extension ExecutorChannel {
                 }
                 switch read {
                 case .bytes: continue
-                case .wouldBlock: return
-                case .endOfFile:
-                    abandoned()
-                    return
+                case .wouldBlock: return turn > 0
+                case .endOfFile: abandoned()
                 }
             } catch {
                 if !leavesToRunner(error) { broken(error) }
-                return
             }
+            break
         }
+        return true
     }
 }
 

@@ -48,6 +48,14 @@ package struct ReceivedAttempt: Sendable {
     package var attempt: AttemptID { assignment.attempt }
 }
 
+extension Work {
+    /// Whether the outcome before this work may wait until it is done.
+    var isBatched: Bool {
+        guard case .attempt(let attempt) = self else { return false }
+        return attempt.record.flags & Record.mayGather != 0
+    }
+}
+
 /// A function of a session, as its client defined it.
 package struct ReceivedFunction: Sendable {
     package let session: SessionID

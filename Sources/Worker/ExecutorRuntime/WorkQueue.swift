@@ -21,6 +21,9 @@ struct WorkQueue: ~Copyable {
         return false
     }
 
+    /// Whether the next item belongs to the same batch as the last one. A removal ends a batch.
+    var continuesBatch: Bool { head < items.count && items[head]?.isBatched == true }
+
     mutating func popFirst() -> Work? {
         while head < items.count {
             let item = items[head]

@@ -86,6 +86,10 @@ struct Attempt: Sendable, BitwiseCopyable {
     var affinity = Affinity()
     /// How many more urgent attempts have overtaken it.
     var overtaken: UInt8 = 0
+    /// Whether it may be part of a batch; see `Batches.swift`.
+    var suitsBatch = false
+    /// Whether it was sent in one batch with the attempt before it.
+    var isBatched = false
 
     /// The attempt whose value it needs, and after which it has to run in the same executor.
     var predecessor: AttemptHandle?
@@ -158,6 +162,7 @@ struct AttemptTable: ~Copyable {
         attempt.affinity = Affinity(
             devices: order.devices, owner: order.owner, environment: order.environment)
         attempt.isCounted = order.isCounted
+        attempt.suitsBatch = order.suitsBatch
         if order.isCounted { counted += 1 }
         if free.popLast() != nil {
             attempt.generation = entries[index].generation
@@ -210,6 +215,18 @@ extension AttemptTable {
         var next = list.head
         while next != .none, self[next].rank == .max, self[next].order < self[index].order {
             before = next
+            next = self[next].next
+        }
+        insert(index, into: &list, after: before)
+    }
+
+    /// Inserts an attempt before the later ones of its rank, and after the more urgent ones before these.
+    mutating func restore(_ index: AttemptRow, into list: inout AttemptList) {
+        let (rank, order) = (self[index].rank, self[index].order)
+        var before = AttemptRow.none
+        var next = list.head
+        while next != .none, self[next].rank != rank || self[next].order < order {
+            if self[next].rank >= rank { before = next }
             next = self[next].next
         }
         insert(index, into: &list, after: before)

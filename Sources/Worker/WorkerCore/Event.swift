@@ -27,6 +27,8 @@ package struct AttemptOrder: Sendable, BitwiseCopyable {
     package var host: AttemptID?
     /// The packages that its process needs. They are installed already.
     package var environment = EnvironmentID.own
+    /// Whether its outcome may wait for others; see `Batches.swift`.
+    package var mayGather = false
 
     package init(
         id: AttemptID, function: FunctionRow, kind: ExecutorKind, timeout: Interval?, grace: Interval,

@@ -12,9 +12,12 @@ struct ExecutorEnd {
     let ranSeveral: Bool
 
     /// Whether one of its attempts is the cause, and it is unknown which.
-    var leavesSuspects: Bool {
+    var leavesSuspects: Bool { isCausedByAttempt && ranSeveral }
+    var isCausedByRunning: Bool { isCausedByAttempt && !ranSeveral }
+
+    private var isCausedByAttempt: Bool {
         switch killed {
-        case nil, .memory, .broken: ranSeveral
+        case nil, .memory, .broken: true
         case .stop, .start, .initializer, .hung, .retired: false
         }
     }
@@ -168,6 +171,9 @@ extension WorkerStateMachine {
             switch phase {
             case .sent:
                 settleUnstarted(index, into: &actions)
+            case .running where attempts[index].isBatched && end.isCausedByRunning:
+                // The attempt that was marked had ended before, with its outcome waiting for this one.
+                settleCulprit(index, end, into: &actions)
             case .running:
                 // It is not blamed if it may have been another one: one in another slot, or the one before
                 // it, because of which the executor was killed and whose outcome still arrived.

@@ -1,9 +1,9 @@
 // Decides which attempts are sent to which executors, and when attempts move to an idle slot.
 //
 // Pipelines are filled in rounds, with one attempt per slot and round, idle slots first. If there are few
-// attempts, each slot gets one; if there are many, each gets about `lookaheadTarget` of work. A slot does
-// not take more attempts of one kind while an older attempt of another kind is waiting and could run
-// there; otherwise the older one could wait forever.
+// attempts, each slot gets one; if there are many, each gets about `lookaheadTarget` of work, or a batch
+// (`Batches.swift`). A slot does not take more attempts of one kind while an older attempt of another kind is
+// waiting and could run there; otherwise the older one could wait forever.
 //
 // Attempts that the scheduler has forgotten may still be running here, while the scheduler already assigns
 // their memory and GPUs to others. A slot stays occupied until its attempt has really ended. If every
@@ -32,6 +32,10 @@ extension WorkerStateMachine {
                 let index = oldestRunnable(on: slots[number])
                 guard index != .none, attempts[index].kind == slots[number].active, !attempts[index].isHost
                 else { continue }
+                attempts[index].isBatched = joinsBatch(index, of: slots[number], now: now)
+                guard attempts[index].isBatched || slots[number].backlog < Limits.lookaheadTarget else {
+                    continue
+                }
                 send(index, to: number, now: now, into: &actions)
                 sent = true
             }
@@ -40,15 +44,9 @@ extension WorkerStateMachine {
 
     var hasQueued: Bool { queues.contains { !$0.isEmpty } }
 
-    /// The attempts that wait for a slot; 0 while a slot is idle, which none of them can use.
-    package var reserve: Int {
-        if slots.contains(where: { $0.pipeline.isEmpty && !$0.isAside }) { return 0 }
-        return ExecutorKind.allCases.reduce(0) { $0 + queues[$1].count }
-    }
-
     private func hasRoom(_ slot: Slot, now: Instant) -> Bool {
         guard !slot.isAside, !slot.pipeline.isEmpty, slot.pipeline.count < Limits.lookaheadMax,
-            slot.backlog < Limits.lookaheadTarget, now < overdue(slot)
+            now < overdue(slot)
         else { return false }
         // Nothing is sent after an attempt that is being stopped, because its executor may be killed.
         switch attempts[slot.pipeline.head].phase {

@@ -65,7 +65,9 @@ extension WorkerStateMachine {
         attempts[index].phase = .running(slot: UInt16(number), since: now)
         attempts[index].startState = .assumed
         switch attempts[index].request {
-        case .none, .steal, .retract, .timeOut: break
+        case .none, .retract, .timeOut: break
+        // It may run for long, and other attempts have to be moved meanwhile.
+        case .steal: clearSteal(index)
         // The executor may have started it before it read the request.
         case .refuseWait, .cancel, .drop: stopRunning(index, now: now, into: &actions)
         }
@@ -104,7 +106,12 @@ extension WorkerStateMachine {
         // What followed it is returned, because it needs an executor that has the value.
         attempts[index].isFollowed = false
         let kind = attempts[index].kind
-        attempts.reinsert(index, into: &queues[kind])
+        if attempts[index].isBatched {
+            attempts[index].isBatched = false
+            attempts.restore(index, into: &queues[kind])
+        } else {
+            attempts.reinsert(index, into: &queues[kind])
+        }
     }
 
     mutating func conclude(

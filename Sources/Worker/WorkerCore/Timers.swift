@@ -31,9 +31,10 @@ extension WorkerStateMachine {
         hasOutcome = false
         for number in slots.indices where slots[number].backlog >= Limits.startedReportAfter {
             let index = slots[number].pipeline.head
+            let expected = batchDue(slots[number]) == nil ? attempts[index].estimate : slots[number].backlog
             guard case .running = attempts[index].phase, !attempts[index].reportedStarted,
                 !attempts[index].isHost,
-                (Limits.startedReportAfter..<Limits.prefetchRunTimeMax).contains(attempts[index].estimate)
+                (Limits.startedReportAfter..<Limits.prefetchRunTimeMax).contains(expected)
             else { continue }
             attempts[index].reportedStarted = true
             actions.append(.reportStarted(attempts.handle(index)))
@@ -83,7 +84,7 @@ extension WorkerStateMachine {
             case .running(_, let since):
                 if !attempt.reportedStarted { next = min(next, since + Limits.startedReportAfter) }
                 if let timeout = attempt.timeout { next = min(next, since + timeout) }
-                next = min(next, nextProbe(at: slot.pipeline.head, since: since))
+                next = min(next, nextProbe(at: slot.pipeline.head, since: since), batchDue(slot) ?? next)
             case .stopping(_, _, let deadline):
                 next = min(next, deadline)
             case .sent, .killed, .free, .queued, .following, .guest:

@@ -216,6 +216,7 @@ package struct WorkerStateMachine: ~Copyable {
         if hasQueued { for kind in ExecutorKind.allCases { failUnservable(kind, into: &actions) } }
         fillPipelines(now: now, into: &actions)
         sendFollowers(now: now, into: &actions)
+        breakUpBatches(now: now, into: &actions)
         if hasOutcome { reportExpectedStarts(into: &actions) }
         if !hosts.isEmpty { tendHosts(now: now, into: &actions) }
         startOnDemand(now: now, into: &actions)

@@ -36,9 +36,7 @@ extension WorkerLoop {
         case .reportReturned(let handle):
             link.giveBack(values[handle].id)
             release(handle)
-        case .reportStarted(let handle):
-            link.reportStarted(CollectionOfOne(values[handle].id))
-            if values[handle].payload.mayGather { link.gather(isOutcome: false, now: now) }
+        case .reportStarted(let handle): link.reportStarted(CollectionOfOne(values[handle].id))
         case .conclude(let handle, let status, let reason, let executor):
             conclude(handle, status, reason, executor)
             release(handle)
@@ -87,7 +85,7 @@ extension WorkerLoop {
             }
         }
         definitions.writeNeeds(of: payload.function, to: process, isActorCall: core.isActorCall(handle))
-        payload.write(to: &process.output)
+        payload.write(to: &process.output, isBatched: core.isBatched(handle))
     }
 
     /// Asks an executor to return or stop an attempt. If the outcome arrived after the core had decided to

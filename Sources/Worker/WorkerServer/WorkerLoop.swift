@@ -153,7 +153,6 @@ final class WorkerLoop {
         writeRemovals()
         joinWhenWarm()
         executors.flush(poller)
-        link.endGathering(reserve: core.reserve, now: now)
         connector?.flush(now: now)
         executors.pause(link.outgoing.isBlocked, poller)
         endWhenLeft()

@@ -83,7 +83,8 @@ package struct Record: Hashable, Sendable, BitwiseCopyable {
     package static let stays: UInt8 = 32
     /// Flag of `assign` to an engine: it must not refuse the attempt once that has started.
     package static let isNotIdempotent: UInt8 = 64
-    /// Flag of `assign`: the reports of its start and of a small value may wait for others.
+    /// Flag of `assign`. To a worker: its outcome may wait for others. To an executor: the outcome before it
+    /// may wait for its own.
     package static let mayGather: UInt8 = 128
     /// Flag of `returned`: the worker's store has no room for the attempts.
     package static let lacksRoom: UInt8 = 1

@@ -74,7 +74,10 @@ extension Scheduler {
         // If there are other engines, a task may be long in one backend only; see `take`.
         let limit = loadLimit(row, isLong: isHost || isLong && !backends.isInUse)
         let worker = worker(for: row, limit, isLong: isLong)
-        guard worker != .none else { return false }
+        guard worker != .none else {
+            takeBacklogBack(for: task, into: &actions)
+            return false
+        }
         if stored.missing > 0, waitIfValueIsMissing(task) { return true }
         if !loadFailures.isEmpty, waitIfTried(task, on: worker, now: now) { return true }
         if hasGates { gates.admitted.remove(tasks.handle(task)) }
@@ -83,7 +86,9 @@ extension Scheduler {
             charge = expected(row, on: worker) ?? charge
             weight = self.weight(of: row, in: workers[worker].backend)
         }
-        if isSentFurtherAhead(task, to: worker, now: now) { weight = (weight + 1) / 2 }
+        if let lighter = weightInBacklog(task, on: worker, now: now) {
+            (weight, workers[worker].backlog) = (min(weight, lighter), lane)
+        }
         queues.take(task, charge: charge, now: now, &tasks)
         hold(task, by: worker, weight: weight, charged: charge, now: now, into: &actions)
         return true

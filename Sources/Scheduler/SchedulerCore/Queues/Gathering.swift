@@ -10,6 +10,10 @@ extension Limits {
     static let gatheringBacklogMin: UInt32 = 4
     /// The outcomes of shorter tasks share frames anyway.
     static let gatheringRunTimeMin = Interval.microseconds(200)
+    /// A task that has waited this long to be placed may also wait in its executor.
+    static let gatheringAgeMin = Interval.milliseconds(100)
+    /// The work of a backlog that a worker holds for each slot: a batch, and a reserve for the next one.
+    static let backlogPrefetchTarget = Interval(nanoseconds: batchWorkMax.nanoseconds * 3 / 2)
 }
 
 extension Scheduler {
@@ -40,16 +44,40 @@ extension Scheduler {
     }
 
     private func mayGather(_ task: TaskHandle, now: Instant) -> Bool {
-        guard let due = reportDue(of: task, now: now) else { return false }
+        guard reportDue(of: task, now: now) != nil else { return false }
+        let row = tasks[task.row]
         // A suspect whose outcome waits would be blamed again if that worker died too.
-        return (due - now) * 2 >= Limits.gatheringMax && tasks[task.row].consumers == .none
-            && !tasks[task.row].losses.isSuspect
+        return now - row.submitted >= Limits.gatheringAgeMin && row.consumers == .none
+            && !row.losses.isSuspect
     }
 
-    /// A worker can only gather as many outcomes as it has attempts in reserve. So it gets twice as many,
-    /// unless other tasks are ready, which would wait behind them.
-    func isSentFurtherAhead(_ task: TaskRow, to worker: WorkerRow, now: Instant) -> Bool {
-        workers[worker].backend == Backends.native && mayGather(tasks.handle(task), now: now)
-            && queues.lanes[tasks[task].lane].count == queues.tasksReady && !shared.isHost(task)
+    /// A worker needs more of a backlog than of other tasks, to form batches. It does not get them while
+    /// other tasks are ready, which would wait behind them.
+    func weightInBacklog(_ task: TaskRow, on worker: WorkerRow, now: Instant) -> UInt32? {
+        guard workers[worker].backend == Backends.native, mayGather(tasks.handle(task), now: now),
+            queues.lanes[tasks[task].lane].count == queues.tasksReady, !shared.isHost(task)
+        else { return nil }
+        let units = estimates.expected(tasks[task].function).nanoseconds * Int64(Estimates.unitsPerSlot)
+        return UInt32(units / Limits.backlogPrefetchTarget.nanoseconds) + 1
+    }
+
+    /// A task of another lane finds no room, and would wait for all the backlog that workers hold. So one of
+    /// them gives that back. It gets no more than the usual work while this task is ready.
+    mutating func takeBacklogBack(for task: TaskRow, into actions: inout [Action]) {
+        let row = tasks[task]
+        guard workers.emptiedFor != tasks.handle(task), placement.isServed(row.requirement) else { return }
+        for group in placement.providers[Int(row.requirement)] {
+            let worker = placement.victim(ofGroup: group)
+            guard worker != .none, let lane = workers[worker].backlog, lane != row.lane else { continue }
+            var held = workers[worker].held.tail
+            for _ in 0..<workers[worker].excess {
+                if tasks[held].lane == lane, tasks[held].priority <= row.priority, isStealable(tasks[held]) {
+                    retract(held, from: worker, into: &actions)
+                }
+                held = tasks[held].previous
+            }
+            (workers[worker].backlog, workers.emptiedFor) = (nil, tasks.handle(task))
+            return
+        }
     }
 }

@@ -303,7 +303,9 @@ extension Scheduler {
         if shared.isHost(task) { noteUnheld(host: task) }
         let flags = tasks[task].flags
         tasks.unlink(task, from: &workers[holding.worker].held)
-        if workers[holding.worker].held.count == 0 { workers[holding.worker].gathers = false }
+        if workers[holding.worker].held.count == 0 {
+            (workers[holding.worker].gathers, workers[holding.worker].backlog) = (false, nil)
+        }
         workers[holding.worker].load -= holding.weight
         workers[holding.worker].expected -= UInt64(holding.charged)
         if backends.isInUse { backends[workers[holding.worker].backend].held &-= 1 }

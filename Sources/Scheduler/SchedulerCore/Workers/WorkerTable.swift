@@ -29,6 +29,8 @@ struct WorkerRecord: BitwiseCopyable {
     var started: UInt32 = 0
     /// Whether it may hold reports back, so that other attempts than these may be running.
     var gathers = false
+    /// The lane of which it was given more than the usual work; see `Gathering.swift`.
+    var backlog: LaneRow?
     /// How many of these attempts are being retracted.
     var retracting: UInt32 = 0
     var finished: UInt64 = 0
@@ -56,6 +58,8 @@ struct WorkerTable: ~Copyable {
     var heldOfLevel = [UInt32](repeating: 0, count: ReadyQueues.levels)
     /// The number of workers where tasks run inside others; see `InnerTasks.swift`.
     var crowded = 0
+    /// The last task for which a worker had to give its backlog back.
+    var emptiedFor: TaskHandle?
 
     subscript(row: WorkerRow) -> WorkerRecord {
         @inline(__always) get { rows[row] }

@@ -67,8 +67,6 @@ package final class Connector {
     private var welcome = Welcome(epoch: Epoch(0), fields: [])
     private var refusal: Refusal?
     private var turn = TurnBudget()
-    /// When the frame is due that `flush` has held back.
-    private var heldDue = Instant.distantFuture
     /// The attachments that are arriving over this connection.
     private var pieces = PieceAssembly()
     private var arriving: ArrivingBytes?
@@ -123,7 +121,7 @@ package final class Connector {
     package var wakeUp: Instant {
         if !events.isEmpty { return .origin }
         if connection?.hasInput == true { return .origin }
-        return min(link.session.wakeUp, heldDue)
+        return link.session.wakeUp
     }
 
     /// The next event. Nil when all waiting input has been handled, or when the budget of this turn is used
@@ -144,8 +142,7 @@ package final class Connector {
     package func flush(now: Instant) {
         turn = TurnBudget()
         connection?.endTurn(now: now)
-        heldDue = link.due > now ? link.due : .distantFuture
-        if link.due <= now { link.closeFrame() }
+        link.closeFrame()
         link.isTouched = false
         touched.places.removeAll(keepingCapacity: true)
         if !link.session.hasEnded {
@@ -176,7 +173,6 @@ package final class Connector {
 
     /// Sends what was written before, then a goodbye. The scheduler drops everything that the session owned.
     package func close(now: Instant) {
-        link.stopWaiting()
         flush(now: now)
         absorb(.closeRequested, now)
     }

@@ -124,17 +124,15 @@ package final class OutgoingLink {
         if isFull { closeFrame() }
     }
 
-    /// Lets the last record wait for others. A frame is held back only while all of its records may wait, so
-    /// the order of records never changes.
+    /// Lets the last record wait for others. An acceptor holds a frame back only while all of its records may
+    /// wait, so the order of records never changes.
     package func letLastRecordWait(until due: Instant) {
         guard open.patient.records + 1 == open.records, open.attachments.isEmpty else { return }
         open.patient = (open.records, min(open.patient.due, due))
     }
 
-    package func stopWaiting() { open.patient = (0, .distantFuture) }
-
     /// When what has been written has to be sent.
-    package var due: Instant {
+    var due: Instant {
         closed.isEmpty && open.records > 0 && open.patient.records == open.records
             ? open.patient.due : .origin
     }

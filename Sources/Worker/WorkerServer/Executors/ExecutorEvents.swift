@@ -113,9 +113,6 @@ extension WorkerLoop {
         let object = process.input.withBody(record) {
             values.report(outcome, body: $0, of: payload, now: now)
         }
-        if payload.mayGather, object == nil, outcome.head.status == .value {
-            link.gather(isOutcome: true, now: now)
-        }
         guard let object, core.attemptCount * object.bytes > store.freeBytes else { return }
         // Their results would not fit. When they come back, they wait for room.
         for handle in values.attempts(underestimating: object.bytes, of: payload.function) {

@@ -20,6 +20,7 @@ package struct AssignedAttempt {
             devices: assignment.devices, isCounted: assignment.isCounted,
             predecessor: assignment.predecessor?.attempt)
         order.host = assignment.host
+        order.mayGather = payload.record.flags & Record.mayGather != 0
         if assignment.mode.isHost {
             order.hosting = HostOrder(
                 concurrency: assignment.concurrency, isActor: assignment.mode == .actorHost)
@@ -50,7 +51,6 @@ package struct AttemptPayload {
     var resultBytes = 0
 
     package var needsWholeValue: Bool { record.flags & Record.needsWholeValue != 0 }
-    var mayGather: Bool { record.flags & Record.mayGather != 0 }
 
     /// The objects that its record names.
     package func neededObjects() throws(WireError) -> [SizedObject] {
@@ -69,10 +69,10 @@ package struct AttemptPayload {
 
     /// Writes the record with values in place of its references, which executors do not support.
     /// - Returns: its attachments.
-    package func writeResolved(to writer: inout ByteWriter) -> [MessagePart] {
+    package func writeResolved(to writer: inout ByteWriter, isBatched: Bool = false) -> [MessagePart] {
         var attachments: [MessagePart] = []
         var (held, objects, ofFrame) = (values[...], objects[...], record.firstAttachment)
-        let start = writer.beginRecord(record.type, flags: record.flags & ~Record.needsObjects)
+        let start = writer.beginRecord(record.type, flags: flagsForExecutor(isBatched: isBatched))
         do {
             try frame.forEachPayload(ofAssignment: record) { (payload, bytes) throws(WireError) in
                 if writer.count == start {
@@ -100,14 +100,21 @@ package struct AttemptPayload {
         return attachments
     }
 
-    func write(to output: inout ExecutorOutput) {
+    private func flagsForExecutor(isBatched: Bool) -> UInt8 {
+        record.flags & ~(Record.needsObjects | Record.mayGather) | (isBatched ? Record.mayGather : 0)
+    }
+
+    func write(to output: inout ExecutorOutput, isBatched: Bool) {
         if values.isEmpty, objects.isEmpty {
-            frame.withBytes(of: 0) { output.tail.raw($0.extracting(record.whole)) }
+            let flags = flagsForExecutor(isBatched: isBatched)
+            let start = output.tail.beginRecord(record.type, flags: flags, attachments: record.attachments)
+            frame.withBytes(of: 0) { output.tail.raw($0.extracting(record.body)) }
+            output.tail.endRecord(start)
             for part in 0..<record.attachments {
                 output.attach(frame.share(part: 1 + record.firstAttachment + part))
             }
         } else {
-            for attachment in writeResolved(to: &output.tail) { output.attach(attachment) }
+            for part in writeResolved(to: &output.tail, isBatched: isBatched) { output.attach(part) }
         }
     }
 }

@@ -34,8 +34,6 @@ extension WorkerLoop {
         case .function: try define(record, of: frame)
         case .workerSetup: try addSetup(record, of: frame)
         case .retract, .stop:
-            // The scheduler may be asking about an attempt whose outcome waits here.
-            link.endGathering(reserve: 0, now: now)
             for attempt in try attempts(record, of: frame) {
                 if dropWaiting(attempt) { link.giveBack(attempt) }
                 guard let handle = core.find(attempt) else { continue }

@@ -29,8 +29,6 @@ package final class SchedulerLink {
     private var adoption = Adoption.settled(disowned: [])
     private var epoch = Epoch(0)
     private var trouble: (last: String?, quietUntil: Instant) = (nil, .origin)
-    /// The outcomes that wait in the open frame.
-    private var gathered = 0
 
     package init() {}
 
@@ -169,22 +167,6 @@ package final class SchedulerLink {
             outgoing.writer.inlinePayload(part.kind == .exceptionSummary ? .neutral : .raw, part.bytes)
         }
         outgoing.endRecord()
-    }
-
-    // MARK: "Results of a backlog" in docs/concepts/scheduling.md
-
-    /// Lets the last record wait. The report of a start only joins outcomes that wait anyway.
-    func gather(isOutcome: Bool, now: Instant) {
-        if isOutcome { gathered += 1 }
-        if gathered > 0 { outgoing.letLastRecordWait(until: now + Limits.gatheringMax) }
-    }
-
-    /// Each outcome brings a new attempt. They are asked for when half of the reserve is used up, so that the
-    /// other half hides the round trip.
-    func endGathering(reserve: @autoclosure () -> Int, now: Instant) {
-        guard gathered > 0, outgoing.due <= now || gathered > reserve() else { return }
-        gathered = 0
-        outgoing.stopWaiting()
     }
 
     package func report(_ fields: [Field]) {

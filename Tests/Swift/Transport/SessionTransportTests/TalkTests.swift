@@ -52,26 +52,6 @@ func removeTree(_ path: String) { try? FileManager.default.removeItem(atPath: pa
         #expect(try peer.received.map { try $0.numbers() } == [[1, 2, 3], [4, 5]])
     }
 
-    @Test(arguments: Transport.allCases) func aConnectorHoldsRecordsToo(over transport: Transport) throws {
-        let place = try Place(transport)
-        let harness = try place.harness()
-        let peer = harness.join(try place.peer())
-        try harness.until("welcome") { peer.isWelcome }
-        let (link, now) = (peer.connector.link, MonotonicClock.now)
-        harness.heldTime = now
-        for number in 1...5 as ClosedRange<UInt64> {
-            link.say(number)
-            link.letLastRecordWait(until: now + .milliseconds(10 * Int64(number)))
-            if number == 2 { link.stopWaiting() }
-            if number == 4 { harness.heldTime = now + .milliseconds(30) }
-            harness.turn()
-        }
-        #expect(peer.connector.wakeUp <= now + .milliseconds(50))
-        peer.connector.close(now: now + .milliseconds(30))
-        try harness.until("frames") { harness.received.count >= 3 }
-        #expect(try harness.received.map { try $0.frame.numbers() } == [[1, 2], [3, 4], [5]])
-    }
-
     @Test(arguments: Transport.allCases) func attachmentsOfAnySizeArriveWithTheirRecords(
         over transport: Transport
     ) throws {

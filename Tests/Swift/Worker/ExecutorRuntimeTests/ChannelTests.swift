@@ -98,6 +98,39 @@ import Wire
         #expect(try worker.outcome().head.attempt == WorkerEnd.attempt(1))
     }
 
+    @Test func aBatchHoldsValuesButNoFailure() throws {
+        let worker = try WorkerEnd.greeted()
+        worker.assignBatch(of: 3)
+        _ = try worker.takeAttempt()
+        #expect(!worker.channel.append(TaskOutcome(.value)))
+        _ = try worker.takeAttempt()
+        #expect(worker.channel.append(TaskOutcome(.exception)))
+    }
+
+    @Test func aBatchIsNotHeldForEverIfTheWorkerAsksNothing() throws {
+        let worker = try WorkerEnd.greeted()
+        worker.assignBatch(of: 3)
+        _ = try worker.takeAttempt()
+        for sequence in 1...2 as ClosedRange<UInt64> {
+            _ = worker.channel.append(TaskOutcome(.value))
+            _ = try worker.takeAttempt()
+            #expect(try worker.outcome().head.attempt == WorkerEnd.attempt(sequence))
+        }
+    }
+
+    @Test func aBatchEndsWithAnyQuestionOfTheWorker() throws {
+        let worker = try WorkerEnd.greeted()
+        worker.assignBatch(of: 3)
+        _ = try worker.takeAttempt()
+        _ = worker.channel.append(TaskOutcome(.value))
+        #expect(try worker.takeAttempt().attempt == WorkerEnd.attempt(2))
+        worker.attempts(.retract, [2, 3])
+        #expect(try worker.outcome().head.attempt == WorkerEnd.attempt(1))
+        let record = try #require(try worker.receive())
+        var reader = unsafe ByteReader(record.body.span.bytes)
+        #expect(try reader.attempts() == [WorkerEnd.attempt(3)])
+    }
+
     @Test func unstartedAttemptsCanBeRetractedWhileATaskRuns() throws {
         let worker = try WorkerEnd.greeted()
         for sequence in 1...5 as ClosedRange<UInt64> { worker.assign(sequence) }

@@ -97,6 +97,16 @@ extension WorkerEnd {
         write(Self.assignment(sequence, arguments))
     }
 
+    /// Assigns attempts from 1 on, in one batch.
+    func assignBatch(of count: UInt64) {
+        write(
+            (1...count).flatMap { sequence in
+                var bytes = Self.assignment(sequence, [1])
+                bytes[1] = sequence == 1 ? 0 : Record.mayGather
+                return bytes
+            })
+    }
+
     func attempts(_ type: RecordType, _ sequences: [UInt64], flags: UInt8 = 0) {
         var writer = ByteWriter()
         writer.attemptsRecord(type, sequences.map(Self.attempt))

@@ -8,7 +8,7 @@ import WorkerCore
 ///                                            capacity=2: each Python executor serves two slots;
 ///                                            waiting=1: one attempt may wait for tasks that it submitted
 ///     ready e0 e1                            executors report that they are ready
-///     assign c1:1..3 f=1 swift timeout=50ms grace=10ms gpu=0,1 owned
+///     assign c1:1..3 f=1 swift timeout=50ms grace=10ms gpu=0,1 owned gather
 ///     finish c1:1 on=e0 ran=20us status=exception
 ///     return c1:2 on=e0                      the executor returns the attempt
 ///     retract c1:1 / cancel c1:1 / forget c1 / expel / drain     requests of the scheduler
@@ -111,7 +111,7 @@ struct ScenarioWorld: ~Copyable {
     private mutating func assign(_ name: String, _ command: Command) throws {
         let function = command.value("f") ?? "1"
         if functions[function] == nil { functions[function] = core.addFunction() }
-        let order = AttemptOrder(
+        var order = AttemptOrder(
             id: try id(name), function: functions[function]!, kind: command.has("swift") ? .swift : .python,
             timeout: try command.value("timeout").map { try Command.interval($0) },
             grace: try Command.interval(command.value("grace") ?? "1000ms"),
@@ -121,6 +121,7 @@ struct ScenarioWorld: ~Copyable {
             owner: command.has("owned") ? .session(try id(name).task.session) : nil,
             isCounted: command.has("counted"),
             predecessor: try command.value("behind").map { try id($0) })
+        order.mayGather = command.has("gather")
         guard let handle = core.admit(order) else { throw ScenarioError("\(name) is held already") }
         names[handle] = name
     }
@@ -177,6 +178,7 @@ struct ScenarioWorld: ~Copyable {
             return "send \(name(handle)) to e\(seat.executor.rawValue)"
                 + (seat.number == 0 ? "" : " in seat \(seat.number)")
                 + (names.isEmpty ? "" : " on \(names.joined(separator: ","))")
+                + (core.isBatched(handle) ? ", batched" : "")
         case .retire(let executor): return "retire e\(executor.rawValue)"
         case .retract(let handle, let executor): return "retract \(name(handle)) from e\(executor.rawValue)"
         case .stop(let handle, let executor, let timedOut):

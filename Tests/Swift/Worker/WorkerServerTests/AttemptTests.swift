@@ -19,7 +19,6 @@ import WorkerServer
         #expect(outcome.head.worker == harness.hello?.session)
     }
 
-    /// Each has a function of its own, so that it stays in the worker's reserve until the slot is free.
     @Test func aGatheredOutcomeDoesNotWaitForALongTaskBehindIt() async throws {
         let harness = try Harness(slots: 1)
         try await harness.joined()

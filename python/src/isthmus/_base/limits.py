@@ -127,11 +127,11 @@ FORWARDED_BYTES_MAX: Final = 64 << 20
 TICK_SECONDS: Final = 2e-3
 TICK_SECONDS_MAX: Final = 0.25
 #: If it has nothing else to do, its second nap outlasts the pause between two frames of a backlog.
-TICK_GROWTH: Final = 16
+TICK_GROWTH: Final = 50
 
 #: The first sleep of a thread that starts to wait, before it checks whether anything else has to be done.
 #: It outlasts the pause between two frames of a backlog.
-REST_SECONDS: Final = 40e-3
+REST_SECONDS: Final = 0.1
 
 #: How often a waiting thread checks whether the thread that drives the link has stopped.
 FOLLOW_SECONDS: Final = 0.05
@@ -160,8 +160,9 @@ SHUFFLE_BRANCHES_MAX: Final = 32
 #: result is ready.
 CHUNK_SECONDS: Final = 5e-3
 #: Later chunks may run for this part of the time that all earlier ones take. Each wakes several processes.
-CHUNK_SHARE: Final = 8
-CHUNK_SECONDS_MAX: Final = 50e-3
+CHUNK_SHARE: Final = 4
+#: The scheduler gathers the results of tasks below 50 ms.
+CHUNK_SECONDS_MAX: Final = 45e-3
 #: `map` judges the speed of its input by about this much of the recent past.
 INPUT_SECONDS: Final = 10.0
 CHUNK_ELEMENTS_MAX: Final = 16_384

@@ -106,7 +106,7 @@ class Link:
         """The longest time to sleep on the channel, in seconds, without a turn first; 0 if a turn is due.
 
         This neither reads the channel nor needs the lock, because a thread that changes the link wakes the
-        sleeping thread. Timed work can wait this long; the turn after the sleep does it.
+        sleeping thread. The turn after the sleep does the timed work.
         """
         channel = self.channel
         if (
@@ -115,7 +115,7 @@ class Link:
         ):  # fmt: skip
             return 0.0
         self._was_short = False
-        return limits.RELEASE_SECONDS_MAX if self.ledger.released else limits.REST_SECONDS
+        return min(limits.REST_SECONDS, self._sleep_limit())
 
     def ask_to_cancel(self) -> None:
         """Ask the scheduler to cancel all tasks that have not started.
