@@ -1,7 +1,7 @@
 """`map`: many calls in few tasks, with ordered results and bounded memory.
 
 Elements are sent in chunks. The run time of elements is measured, and a chunk is sized to run for 5 ms at
-first, and later for 50. This is long enough to hide the overhead of a task, and short enough to spread the
+first, and later for 45. This is long enough to hide the overhead of a task, and short enough to spread the
 work over all slots and to return results early. The iterables are read only a limited way ahead, and not for
 long while a result is ready. If an executor dies, or a chunk is too large for the stores, it is split in
 halves until the element that causes this is alone.

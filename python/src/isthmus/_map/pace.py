@@ -67,6 +67,10 @@ class Pace:
         self.element_seconds = 0.0
         self.element_bytes = 0.0
         self._submitted = 0
+        self._length_max = self.length
+        #: Whether the last chunk waited so long for a slot that most of the running ones must be waiting too.
+        self._is_backlog = False
+        self._is_full = False
 
     def next_length(self) -> int:
         """The number of elements of the next chunk."""
@@ -81,6 +85,7 @@ class Pace:
     def submitted(self, chunk: Chunk) -> None:
         """A chunk was submitted."""
         self._submitted += chunk.length
+        self._choose_length()
         if self.remaining is not None:
             self.remaining = max(0, self.remaining - chunk.length)
 
@@ -99,11 +104,16 @@ class Pace:
         if outcome.waited < max(outcome.ran, limits.CHUNK_SECONDS):
             # The chunk hardly waited, so the cluster can take more chunks at once.
             self.chunks = min(self.chunks + 1, max(self.chunks, self._chunks_max))
+        self._is_backlog = outcome.waited > 2 * max(outcome.ran, limits.CHUNK_SECONDS)
+        self._length_max = min(8 * self.length, limits.CHUNK_ELEMENTS_MAX)
+        self._choose_length()
+
+    def _choose_length(self) -> None:
         earlier = self._submitted * self.element_seconds / self.slots
         run = min(max(earlier / limits.CHUNK_SHARE, limits.CHUNK_SECONDS), limits.CHUNK_SECONDS_MAX)
         wanted = run / max(self.element_seconds, 1e-9)
         wanted = min(wanted, limits.CHUNK_BYTES_MAX / max(self.element_bytes, 1.0))
-        self.length = max(1, min(int(wanted), 8 * self.length, limits.CHUNK_ELEMENTS_MAX))
+        self.length = max(1, min(int(wanted), self._length_max))
 
     def weigh(self, chunk: Chunk) -> None:
         """Update the size per element from the chunk and its result."""
@@ -115,6 +125,10 @@ class Pace:
         """Whether another chunk may be sent, given the running chunks and the results not yet taken."""
         if buffersize is not None:
             return elements < buffersize
-        if running >= self.chunks or elements >= limits.LOOKAHEAD_ELEMENTS_MAX:
+        # A backlog is refilled a quarter at a time, because each refill wakes the scheduler and this client.
+        self._is_full = running >= (
+            self.chunks * 3 // 4 if self._is_full and self._is_backlog else self.chunks
+        )
+        if self._is_full or elements >= limits.LOOKAHEAD_ELEMENTS_MAX:
             return False
         return chunks < self.chunks_min or elements * self.element_bytes < limits.LOOKAHEAD_BYTES_MAX
