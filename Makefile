@@ -28,8 +28,9 @@ build: setup ## build the executables, which .venv then uses
 quick: ## run the tests of the cores in a debug build (TESTS=WireTests FILTER=regex)
 	@dev/quick.sh $(TESTS)
 
+# Beside a build, the checks take the time in which that uses only one core.
 check: setup-tests ## check formatting, lint and types
-	@dev/check.sh
+	@nice -n 19 dev/check.sh
 
 # Installing and checking use one core, so the build runs beside them. `env` lets Ctrl-C reach it.
 test: setup ## check, build, then run every kind of test (PART=cache: one part, without checks; SHUFFLE=7)
