@@ -77,3 +77,17 @@ def test_a_task_may_wait_for_a_nested_one(cluster, tmp_path):
     futures = backlog(cluster.client(), trace, lambda n: isthmus.current().submit(tasks.double, n).result(60))
     check_the_others(futures, trace)
     assert [futures[number].result(60) for number in ODD] == [2 * number for number in ODD]
+
+
+def test_tasks_that_make_way_for_another_keep_their_attempt_number(cluster):
+    def attempt():
+        return tasks.sleep_then(0.002, isthmus.get_task().attempt)
+
+    cluster.scheduler()
+    cluster.worker()
+    client = cluster.client()
+    futures = [client.submit(attempt) for _ in range(2 * COUNT)]
+    for number in ODD:
+        futures[number].result(60)
+        assert cluster.client().options(idempotent=False).submit(tasks.double, 1).result(60) == 2
+    assert {(future.result(60), future.outcome.attempt) for future in futures} == {(1, 1)}

@@ -39,7 +39,7 @@ class RunningTask(NamedTuple):
     task_id: str
     """The task's id, as used by `isthmus explain`."""
     attempt: int
-    """The number of this attempt, starting at 1. If it is greater, an earlier attempt was lost or failed."""
+    """The number of this attempt, from 1. Earlier ones failed, were lost, or could not be started."""
 
 
 def get_task() -> RunningTask | None:

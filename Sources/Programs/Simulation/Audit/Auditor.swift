@@ -38,6 +38,8 @@ final class Auditor {
         var sentAt = Instant.origin
         /// How often workers have returned the task.
         var returns = 0
+        /// Whether the last attempt was returned before its start, so that the next may have its number.
+        var isNumberUnused = false
         /// Whether an attempt was sent that follows the attempt of this task.
         var isFollowed = false
         var isStored = false

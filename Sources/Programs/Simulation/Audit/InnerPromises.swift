@@ -28,7 +28,7 @@ extension Auditor {
             task.isMeasured = true
             task.isCrowded = false
             task.engine = self.worker(worker)?.offer.engine ?? 0
-            task.attempt = assignment.attempt.number
+            (task.attempt, task.isNumberUnused) = (assignment.attempt.number, false)
             task.predecessor = nil
             task.startReported = false
             task.startSeen = false

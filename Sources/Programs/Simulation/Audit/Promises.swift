@@ -113,7 +113,7 @@ extension Auditor {
             checkDeparture(assignment, task)
             task.holder = worker
             noteChoice(assignment, worker, of: &task)
-            task.attempt = assignment.attempt.number
+            (task.attempt, task.isNumberUnused) = (assignment.attempt.number, false)
             task.predecessor = assignment.predecessor
             task.startReported = false
             task.startSeen = false
@@ -140,7 +140,8 @@ extension Auditor {
         if !task.isAdmitted { complain("an attempt of a task that was not admitted", id) }
         if task.due != nil { complain("an attempt leaves after the task has ended", id) }
         if task.hasAttempt { complain("an attempt leaves while there is another one", id) }
-        if assignment.attempt.number <= task.attempt { complain("attempts are not numbered in order", id) }
+        let least = task.attempt + (task.isNumberUnused ? 0 : 1)
+        if assignment.attempt.number < least { complain("attempts are not numbered in order", id) }
         if task.cancel != .none { complain("an attempt leaves after the task was cancelled", id) }
         if task.exceptions > task.spec.retries { complain("it raised and is retried too often", id) }
         if task.crashes > Limits.executorCrashesMax { complain("a poison task is run again", id) }
@@ -271,6 +272,7 @@ extension Auditor {
             task.holder = nil
             task.mayHaveStarted = false
             task.returns += 1
+            task.isNumberUnused = task.spec.isIdempotent && !task.startReported
             if task.startReported { worker(session)?.started -= 1 }
             task.startReported = false
             if task.cancel != .none {

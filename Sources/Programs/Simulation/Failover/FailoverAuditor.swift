@@ -129,9 +129,10 @@ final class FailoverAuditor {
             let first = min(task.submittedIn ?? epoch, epoch)
             let isStored = task.submittedIn ?? .max <= epoch
             world.expect(
-                !task.assignments.contains {
-                    $0.attempt == attempt && ($0.epoch == epoch || isStored && $0.epoch >= first)
-                }, "two attempts have the same number", task.id)
+                task.returned.remove(attempt) != nil
+                    || !task.assignments.contains {
+                        $0.attempt == attempt && ($0.epoch == epoch || isStored && $0.epoch >= first)
+                    }, "two attempts have the same number", task.id)
         } else if task.client.isDurable {
             world.expect(
                 !task.mayBeHeld || epoch != world.redis.epoch,

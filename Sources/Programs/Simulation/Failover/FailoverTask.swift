@@ -45,6 +45,8 @@ final class FailoverTask {
     var (isDispatchStored, isReleaseStored) = (false, false)
     var retainedAt: Instant?
     var assignments: [(attempt: UInt32, epoch: UInt64)] = []
+    /// The numbers of returned attempts, which may be used again.
+    var returned: Set<UInt32> = []
     /// Whether an attempt was sent that no worker has returned.
     var mayBeHeld = false
     var starts = 0

@@ -98,6 +98,7 @@ final class ReturningWorker: SlotWorker<SlotAttempt>, FailoverPeer {
             // If it cannot be read, the real scheduler refuses it, so the task is not returned either.
             world.note("worker \(life) returns \(id)")
             world.auditor.tasks[id.task]?.mayBeHeld = false
+            world.auditor.tasks[id.task]?.returned.insert(id.number)
         }
         return frame
     }

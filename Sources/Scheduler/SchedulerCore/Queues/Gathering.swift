@@ -46,6 +46,8 @@ extension Scheduler {
     private func mayGather(_ task: TaskHandle, now: Instant) -> Bool {
         guard reportDue(of: task, now: now) != nil else { return false }
         let row = tasks[task.row]
+        // The deadline could pass while the value waits.
+        guard !row.flags.contains(.hasDeadline) else { return false }
         // A suspect whose outcome waits would be blamed again if that worker died too.
         return now - row.submitted >= Limits.gatheringAgeMin && row.consumers == .none
             && !row.losses.isSuspect

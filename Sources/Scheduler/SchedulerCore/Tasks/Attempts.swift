@@ -191,9 +191,19 @@ extension Scheduler {
             let charged = Interval.microseconds(Int64(holding.charged))
             queues.shares.correct(tasks[handle.row].session, charged: charged, ran: .zero)
         }
+        if isMoved(handle.row, from: worker.row) { tasks[handle.row].attempt -= 1 }
         unhold(handle.row)
         requeueIfWanted(handle.row, now: now, into: &actions)
         announce(now: now, into: &actions)
+    }
+
+    /// Whether a returned attempt goes on under its number, which programs read as a count of runs. Nothing
+    /// of it is left: the worker has forgotten it, and the store has no record. An engine may remember it.
+    /// At a gate, the number shows that a task has been placed before.
+    private func isMoved(_ task: TaskRow, from worker: WorkerRow) -> Bool {
+        let row = tasks[task]
+        return row.flags.isSuperset(of: [.retracting, .idempotent]) && row.flags.isDisjoint(with: .unwanted)
+            && !row.isGuest && workers[worker].backend == Backends.native && gates.closed.isEmpty
     }
 
     mutating func cancel(
