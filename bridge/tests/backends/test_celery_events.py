@@ -168,13 +168,17 @@ def test_a_message_that_is_delivered_twice_starts_once(tasks, shop, site, tmp_pa
 
 def test_messages_of_a_killed_backend_do_not_start(tasks, shop, site, tmp_path):
     store = shop.app.backend.client
-    # An engine that has just joined gets only a few tasks.
-    for future in [tasks.submit(shop.store, "SUCCESS", 7) for _ in range(20)]:
+    # An engine that has just joined gets only a few tasks, and none in advance of a function that an earlier
+    # test has held for a second.
+    opened = tmp_path / "opened"
+    opened.mkdir()
+    (opened / "gate").touch()
+    for future in [tasks.submit(shop.hold, str(opened)) for _ in range(40)]:
         future.result(SECONDS)
-    before = len(store.keys("*:state"))
+    before = set(store.keys("*:state"))
     futures = [tasks.submit(shop.hold, str(tmp_path), number) for number in range(12)]
     running = eventually(lambda: len(started(tmp_path)) == 2 and started(tmp_path), "both slots are taken")
-    eventually(lambda: len(store.keys("*:state")) > before + 2, "others wait in Celery")
+    eventually(lambda: len(set(store.keys("*:state")) - before) > 2, "others wait in Celery")
     site.kill("backend")
     eventually(lambda: not store.pubsub_channels("isthmus-*"), "Redis has noticed it")
     (tmp_path / "gate").touch()
