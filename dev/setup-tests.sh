@@ -17,18 +17,20 @@ if [ "${mode:?}" = --retry ] || [ "${ISTHMUS_TEST_ALL:-}" = 1 ]; then rm -f .ven
 has_library() { [[ $(PATH=$PATH:/usr/sbin:/sbin ldconfig -p 2>/dev/null) == *"$1 "* ]]; }
 packages=()
 want() { [ -e ".venv/.failed-$1" ] || packages+=("$1"); }
-has chromium || has chromium-browser || want chromium
-has ip ss tc || want iproute2
-has nft || want nftables
-has openssl || want openssl
 has redis-server || has redis-check-rdb || want redis-tools
-has shellcheck || want shellcheck
-has systemd-analyze || want systemd
-has wrk || want wrk
-[ -e .venv/pythons/system ] || runs_tasks /usr/bin/python3 2>/dev/null || want python3-dev
-# Slurm is linked with these.
-has_library libhwloc.so.15 || want libhwloc15
-has_library libnuma.so.1 || want libnuma1
+if [ "$mode" != --quick-tests ]; then
+    has chromium || has chromium-browser || want chromium
+    has ip ss tc || want iproute2
+    has nft || want nftables
+    has openssl || want openssl
+    has shellcheck || want shellcheck
+    has systemd-analyze || want systemd
+    has wrk || want wrk
+    [ -e .venv/pythons/system ] || runs_tasks /usr/bin/python3 2>/dev/null || want python3-dev
+    # Slurm is linked with these.
+    has_library libhwloc.so.15 || want libhwloc15
+    has_library libnuma.so.1 || want libnuma1
+fi
 if [ "${#packages[@]}" -gt 0 ] && may_install && ! apt_install "${packages[@]}"; then
     # apt-get installs none if it does not know one.
     for package in "${packages[@]}"; do optional "$package" apt_install "$package"; done
@@ -41,6 +43,9 @@ if [ ! -x .venv/bin/redis-server ] &&
     # The tests use commands that came with Redis 7.
     [[ $(.venv/bin/redis-server --version) != *" v="[1-6].* ]] || rm .venv/bin/redis-server
 fi
+
+# Only `make test-full` needs the rest.
+[ "$mode" != --quick-tests ] || return 0
 
 # A download needs no root, unless the lists of packages are old.
 download() { "$@" || { may_install && apt_update && "$@"; }; }

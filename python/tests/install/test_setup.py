@@ -34,9 +34,15 @@ class Machine:
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.venv = folder, folder / ".venv"
-        for name in ("bin", "dev", "include", "modules", "python/scripts"):
+        for name in ("bin", "dev", "include/openssl", "modules", "python/scripts"):
             (folder / name).mkdir(parents=True)
-        for name in ("setup.sh", "setup-tests.sh", "unpack-slurm.sh", "requirements.txt"):
+        for name in (
+            "setup.sh",
+            "setup-tests.sh",
+            "unpack-slurm.sh",
+            "requirements.txt",
+            "requirements-quick.txt",
+        ):
             shutil.copy(ROOT / "dev" / name, folder / "dev")
         for name in ("pyproject.toml", "python/pyproject.toml", "python/hatch_build.py"):
             (folder / name).touch()
@@ -54,8 +60,8 @@ class Machine:
         path.write_text(f'#!/bin/sh\necho {name} "$@" >>"$CALLS"\n{text}\n')
         path.chmod(0o755)
 
-    def remove_libzmq(self) -> None:
-        (self.folder / "include/zmq.h").write_text("#error there is no libzmq\n")
+    def remove_header(self, name: str) -> None:
+        (self.folder / "include" / name).write_text("#error it is not installed\n")
 
     def setup(self, *options: str, status: int = 0, python: str | Path = sys.executable) -> str:
         (self.folder / "calls").write_text("")
@@ -87,24 +93,47 @@ def test_it_needs_no_package_manager_and_repeats_nothing_unasked(machine: Machin
     assert "Going on without PyTorch" in machine.setup("--tests")
     assert list(machine.venv.glob(f"pythons/*/lib/python3.{sys.version_info.minor}"))
     assert (machine.setup("--tests"), machine.calls("pip")) == ("", [])
+    assert (machine.setup("--quick-tests"), machine.calls("pip")) == ("", [])
     machine.setup("--retry")
     assert ["torch==" in call for call in machine.calls("pip")] == [True]
+
+
+def test_the_quick_tests_get_only_their_packages_and_redis(machine: Machine) -> None:
+    machine.program("id", "echo 0")
+    machine.program("apt-get", "")
+    machine.setup("--quick-tests")
+    assert machine.calls("apt-get install") == ["apt-get install -y -qq redis-tools"]
+    assert [call.split()[-1] for call in machine.calls("pip")] == ["./python", "dev/requirements-quick.txt"]
+    assert all("--constraint" in call for call in machine.calls("pip"))
+    machine.program("redis-check-rdb", "echo Redis server v=7.0.15")
+    assert (machine.setup("--quick-tests"), machine.calls("pip")) == ("", [])
+    assert (machine.venv / "bin/redis-server").exists()
+    (machine.folder / "dev/requirements.txt").write_text("numpy==9\n")
+    machine.setup("--quick-tests")
+    assert (machine.venv / "constraints.txt").read_text() == "numpy==9\n"
+
+
+def test_each_package_of_the_quick_tests_is_pinned() -> None:
+    pinned = {line.partition("==")[0] for line in (ROOT / "dev/requirements.txt").read_text().splitlines()}
+    lines = (ROOT / "dev/requirements-quick.txt").read_text().splitlines()
+    assert {line for line in lines if not line.startswith("#")} <= pinned
 
 
 @pytest.mark.parametrize(
     "command",
     [
-        "apt-get install libzmq3-dev",
-        "dnf install zeromq-devel",
-        "pacman -S zeromq",
-        "zypper install zeromq-devel",
-        "conda install -c conda-forge zeromq",
+        "apt-get install libzmq3-dev libssl-dev",
+        "dnf install zeromq-devel openssl-devel",
+        "pacman -S zeromq openssl",
+        "zypper install zeromq-devel libopenssl-devel",
+        "conda install -c conda-forge zeromq openssl",
     ],
 )
 def test_a_missing_library_is_named_with_its_command(machine: Machine, command: str) -> None:
     manager = command.partition(" ")[0]
     machine.program(manager, "exit 1")
-    machine.remove_libzmq()
+    machine.remove_header("zmq.h")
+    machine.remove_header("openssl/evp.h")
     assert f"{command}\n" in machine.setup(status=1)
     assert not machine.calls(manager)
     assert not machine.venv.exists()
@@ -118,7 +147,7 @@ def test_no_password_is_asked_for_what_is_optional(machine: Machine) -> None:
 
 
 def test_root_gets_each_package_that_exists(machine: Machine) -> None:
-    machine.remove_libzmq()
+    machine.remove_header("zmq.h")
     machine.program("id", "echo 0")
     machine.program("apt-get", 'case "$*" in *libzmq3-dev) rm include/zmq.h ;; *chromium*) exit 100 ;; esac')
     assert "Going on without chromium" in machine.setup("--tests")
