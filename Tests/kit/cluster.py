@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -18,8 +19,16 @@ from typing import Any
 from isthmus import Client
 
 ROOT = Path(__file__).resolve().parents[2]
-RELEASE = ROOT / ".build" / "release"
-BINARY = Path(os.environ.get("ISTHMUS_BINARY", RELEASE / "isthmus"))
+_PROGRAMS = {"release": ROOT / ".build/release/isthmus", "quick": ROOT / ".build/quick/debug/isthmus-local"}
+#: The build under test. Unless it is named, it is the first of these that exists.
+BUILD = os.environ.get("ISTHMUS_TEST_BUILD") or next(
+    (name for name, program in _PROGRAMS.items() if program.exists()), "release"
+)
+if BUILD not in _PROGRAMS:
+    raise SystemExit(f"ISTHMUS_TEST_BUILD is {BUILD}, but must be {' or '.join(_PROGRAMS)}")
+#: The folder with the programs of that build.
+RELEASE = _PROGRAMS[BUILD].parent
+BINARY = Path(os.environ.get("ISTHMUS_BINARY", _PROGRAMS[BUILD]))
 #: The modules of tasks, which executors import by name, and programs that use them.
 SUPPORT = ROOT / "Tests" / "Cluster" / "support"
 #: What earlier releases have written.
@@ -47,6 +56,14 @@ def eventually(condition: Callable[[], Any], what: str, seconds: float = DEADLIN
         # A condition that starts a process would fill a core, so a long wait asks it less often.
         now = time.monotonic()
         time.sleep(max(0.01, min(4 * (now - asked), (now - began) / 2, 0.25)))
+
+
+def require_control_api() -> None:
+    """Fail at once in a build without it, instead of waiting for a socket that never comes."""
+    assert BINARY.name != "isthmus-local", (
+        "the quick build has no control API: run this test with `make test-full`. "
+        "If its file is in Tests/quick.txt, it needs `@pytest.mark.full`"
+    )
 
 
 def children_of(pid: int) -> list[int]:
@@ -106,6 +123,8 @@ class Cluster:
     environment: dict[str, str] = field(default_factory=dict)
     #: The beginning of each command that is started without a prefix of its own.
     prefix: tuple[str, ...] = ()
+    #: Where the output of the latest process of each name begins, since a restart continues the log.
+    _log_starts: dict[str, int] = field(default_factory=dict, init=False)
 
     @property
     def address(self) -> str:
@@ -115,6 +134,7 @@ class Cluster:
         self, name: str, *arguments: str, prefix: tuple[str, ...] = (), binary: Path = BINARY
     ) -> subprocess.Popen[bytes]:
         log = (self.directory / f"{name}.log").open("ab")
+        self._log_starts[name] = log.tell()
         process = subprocess.Popen(
             [*(prefix or self.prefix), str(binary), *arguments],
             stdin=subprocess.DEVNULL,
@@ -127,16 +147,31 @@ class Cluster:
         self.processes[name] = process
         return process
 
+    def ready(self, name: str) -> dict[str, Any]:
+        """Wait for the ready line of a process, and return it.
+
+        A worker has then joined, unless it serves backends. A scheduler serves, or is a standby.
+        """
+        process, log = self.processes[name], self.directory / f"{name}.log"
+
+        def line() -> re.Match[str] | None:
+            # The status comes first, so that the output of a process that has ended is complete.
+            status = process.poll()
+            output = log.read_bytes()[self._log_starts[name] :].decode(errors="replace")
+            found = re.search(r'\{".*"pid":\d.*\}\n', output)
+            assert found or status is None, f"{name} ended with {status} before it was ready:\n{output}"
+            return found
+
+        return json.loads(eventually(line, f"{name} is ready")[0])
+
     def scheduler(self, *arguments: str, name: str = "scheduler") -> subprocess.Popen[bytes]:
         process = self.start(name, "scheduler", "--directory", str(self.directory), *arguments)
-        eventually(self.control_answers, "the scheduler answers")
+        self.ready(name)
         return process
 
     def worker(
         self, *arguments: str, name: str = "worker", slots: int = 1, address: str | None = None
     ) -> subprocess.Popen[bytes]:
-        # Counting would not do: the lease of a killed worker may end while this one joins.
-        before = {node["id"] for node in self.nodes()} if name in self.processes else set()
         process = self.start(
             name,
             "worker",
@@ -150,16 +185,7 @@ class Cluster:
             name,
             *arguments,
         )
-        # The log comes first, because each listing starts a process.
-        eventually(
-            lambda: f'"pid":{process.pid},' in self.log(name) or process.poll() is not None,
-            f"{name} is ready",
-        )
-        assert process.poll() is None, self.log(name)
-        eventually(
-            lambda: any(node["name"] == name and node["id"] not in before for node in self.nodes()),
-            f"{name} joins",
-        )
+        self.ready(name)
         return process
 
     def make_keys(self, name: str = "keys") -> Path:
@@ -174,6 +200,7 @@ class Cluster:
         return client
 
     def verb(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        require_control_api()
         command = [str(BINARY), *arguments, "--control", str(self.directory / "control.sock")]
         return subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
 
@@ -183,6 +210,7 @@ class Cluster:
         return json.loads(done.stdout)
 
     def control_answers(self) -> bool:
+        require_control_api()
         return (self.directory / "control.sock").exists() and self.verb("status", "--json").returncode == 0
 
     def nodes(self) -> list[dict[str, Any]]:

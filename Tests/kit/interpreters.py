@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from pathlib import Path
 
 import pytest
@@ -22,12 +23,15 @@ def _find() -> tuple[dict[str, Path], list[str]]:
 
 
 PYTHONS, _MISSING = _find()
-#: `make test` has the oldest, the newest, and the system's, which is linked in another way.
-_QUICK = {*list(PYTHONS)[:1], *list(PYTHONS)[-1:], "system", *os.getenv("ISTHMUS_PYTHONS", "").split(":")}
+#: `make test-full` has the oldest, the newest, and the system's, which is linked in another way.
+_USUAL = {*list(PYTHONS)[:1], *list(PYTHONS)[-1:], "system", *os.getenv("ISTHMUS_PYTHONS", "").split(":")}
+#: `make test` has only the Python that runs the tests, whichever others are installed.
+OWN_PYTHON = Path(sys.executable)
 #: The parameters of a test that runs with each Python. A missing one is among them, so that it is listed.
 EACH_PYTHON = [
+    pytest.param(OWN_PYTHON, id="own"),
     *(
-        pytest.param(python, id=name, marks=() if name in _QUICK else pytest.mark.long)
+        pytest.param(python, id=name, marks=pytest.mark.full if name in _USUAL else pytest.mark.long)
         for name, python in PYTHONS.items()
     ),
     *(pytest.param(None, id=need, marks=pytest.mark.needs(need)) for need in _MISSING),
@@ -36,11 +40,11 @@ EACH_PYTHON = [
 EACH_CLOUDPICKLE = [
     pytest.param(
         "3.0.0",
-        marks=()
+        marks=pytest.mark.full
         if any(has(f"python3.{minor}") for minor in range(10, 14))
         else pytest.mark.needs("python3.10"),
     ),
-    "3.1.3",
+    pytest.param("3.1.3", marks=pytest.mark.full),
 ]
 
 

@@ -108,6 +108,8 @@ NEEDS = {
         for version in PYTHON_VERSIONS
     },
 }
+#: What the suite of this run must do without, also on a machine that has it.
+WITHHELD: set[str] = set()
 
 
 @functools.cache
@@ -119,6 +121,8 @@ def has(name: str) -> bool:
 def require(*names: str) -> None:
     """End the current test unless this machine has all of these."""
     __tracebackhide__ = True
+    if withheld := ", ".join(name for name in names if name in WITHHELD):
+        pytest.fail(f"`make test` does not install {withheld}: add `@pytest.mark.full`", pytrace=False)
     missing = [name for name in dict.fromkeys(names) if not has(name)]
     if not missing:
         return

@@ -6,7 +6,7 @@ import sys
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kit.cluster import Cluster, eventually
+from kit.cluster import Cluster
 from kit.ports import free_port
 
 if TYPE_CHECKING:
@@ -57,4 +57,5 @@ class Network:
                 *("--python", sys.executable, "--label", f"name={name}", *self.common, *arguments),
                 prefix=tuple(host.prefix) if host else (),
             )
-        eventually(lambda: set(names) <= {node["name"] for node in self.cluster.nodes()}, "the workers join")
+        for name in names:
+            self.cluster.ready(name)

@@ -8,7 +8,7 @@ import os
 import pytest
 from xdist.scheduler import LoadGroupScheduling
 
-from kit.cluster import BINARY, ROOT
+from kit.cluster import BINARY, BUILD, ROOT
 
 _ENVIRONMENT = pytest.StashKey[dict[str, str]]()
 
@@ -37,9 +37,15 @@ def pytest_xdist_make_scheduler(config, log) -> ByGroupOrFile | None:
     return ByGroupOrFile(config, log) if config.option.dist == "loadgroup" else None
 
 
+def pytest_report_header() -> str:
+    return f"build: {BUILD}, {BINARY}"
+
+
 def pytest_configure() -> None:
+    # Other processes keep to this build, even if the other one appears meanwhile.
+    os.environ["ISTHMUS_TEST_BUILD"] = BUILD
     # Embedded clusters use the same executables as the others.
-    if BINARY.exists():
+    if BINARY.exists() or BUILD == "quick":
         os.environ["ISTHMUS_BINARY"] = str(BINARY)
 
 

@@ -52,7 +52,8 @@ class Scaled:
         (file := self.cluster.directory / "scaling.toml").write_text("[[pool]]\n".join(texts))
         arguments = ("--directory", str(self.cluster.directory), "--autoscale", str(file), *options)
         self.cluster.start("scheduler", "scheduler", *arguments, prefix=self.prefix)
-        eventually(lambda: self.cluster.control_answers() and self.report()["leader"], "the autoscaler leads")
+        self.cluster.ready("scheduler")
+        eventually(lambda: self.report()["leader"], "the autoscaler leads")
 
     def report(self) -> Any:
         return self.cluster.listing("scaling")

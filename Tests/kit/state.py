@@ -16,7 +16,7 @@ def up(cluster: Cluster, *arguments: str, state: str = "state", slots: int = 2) 
         "--python", sys.executable, *arguments,
     )  # fmt: skip
     cluster.expected_dead.discard("up")
-    eventually(cluster.control_answers, "the cluster answers")
+    cluster.ready("up")
 
 
 def lines(path: Path) -> list[str]:

@@ -19,6 +19,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from kit.cluster import RELEASE
+
 from isthmus_bridge import neutral
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -35,9 +37,9 @@ SESSION = 0x1234_5678_9ABC_DEF0
 
 
 def executor_binary() -> Path:
-    """The executor to test, which is the one in `ISTHMUS_EXECUTOR` or the release build."""
+    """The executor to test, which is the one in `ISTHMUS_EXECUTOR` or in the build under test."""
     named = os.environ.get("ISTHMUS_EXECUTOR")
-    path = Path(named) if named else ROOT / ".build" / "release" / "isthmus-executor"
+    path = Path(named) if named else RELEASE / "isthmus-executor"
     if not path.exists():
         raise FileNotFoundError(f"{path} does not exist: run `make build`, or set ISTHMUS_EXECUTOR")
     return path

@@ -6,7 +6,8 @@ import pickle
 from pathlib import Path
 
 import executor_driver as driver
-from executor_driver import NEUTRAL, PICKLE, ROOT, Executor, Payload, pickled
+from executor_driver import NEUTRAL, PICKLE, Executor, Payload, pickled
+from kit.cluster import RELEASE
 
 from isthmus_bridge import chunks, dependencies, neutral
 
@@ -76,7 +77,7 @@ def test_a_python_executor_keeps_no_large_payload(one_python: Path) -> None:
 
 
 def test_a_swift_executor_keeps_no_large_payload() -> None:
-    command = [str(ROOT / ".build" / "release" / "TestFunctions"), "--isthmus-executor"]
+    command = [str(RELEASE / "TestFunctions"), "--isthmus-executor"]
     with Executor("", "", command=command) as executor:
         executor.ready()
         executor.define(1, Payload(NEUTRAL, neutral.pack("echo")), kind=driver.SWIFT)

@@ -9,6 +9,7 @@ import textwrap
 from pathlib import Path
 
 import executor_driver as driver
+from kit.cluster import BINARY
 
 PROGRAM = """
     import sys, isthmus
@@ -69,7 +70,7 @@ def test_endless_recursion(python: Path, tmp_path: Path) -> None:
     sources = [str(driver.ROOT / "python" / "src"), str(driver.ROOT / "bridge" / "src")]
     environment = os.environ | {
         "PYTHONPATH": os.pathsep.join(sources),
-        "ISTHMUS_BINARY": str(driver.ROOT / ".build" / "release" / "isthmus"),
+        "ISTHMUS_BINARY": str(BINARY),
     }
     done = subprocess.run(
         [str(python), str(program)], env=environment, capture_output=True, text=True, check=False, timeout=90

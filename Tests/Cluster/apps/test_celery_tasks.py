@@ -117,6 +117,7 @@ def test_countdown_expiry_and_rate(bakery, monkeypatch):
     assert max(result.get(PATIENCE) for result in results) >= start + 0.6
 
 
+@pytest.mark.full
 def test_time_limits(bakery):
     assert bakery.hold.apply_async(soft_time_limit=1).get(PATIENCE) == "soft"
     key = uuid4().hex

@@ -126,7 +126,7 @@ def test_forgotten_options_survive_snapshots_and_restarts(cluster, monkeypatch):
 
 def start(cluster):
     cluster.start("up", "up", "--directory", str(cluster.directory), "--slots", "1")
-    eventually(cluster.control_answers, "the cluster answers")
+    cluster.ready("up")
 
 
 def test_a_client_outlives_restarts_of_a_cluster_without_state(cluster, redis):

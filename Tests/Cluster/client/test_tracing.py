@@ -13,7 +13,7 @@ import numpy as np
 import pytest
 import traced_tasks as tasks
 from kit.cluster import DEADLINE_SECONDS as SECONDS
-from kit.cluster import RELEASE, temporary_cluster
+from kit.cluster import RELEASE, ROOT, temporary_cluster
 from kit.traces import Receiver
 from opentelemetry import baggage, context
 
@@ -225,9 +225,7 @@ def test_a_stored_message_of_version_1_opens():
 
 @pytest.mark.parametrize("options", ["", "mode='thread', concurrency=2"])
 def test_the_example_of_the_guide_exports_before_it_ends(tmp_path, options):
-    example = (
-        (RELEASE.parents[1] / "docs/guides/tracing.md").read_text().split("```")[1].removeprefix("python")
-    )
+    example = (ROOT / "docs/guides/tracing.md").read_text().split("```")[1].removeprefix("python")
     example = example.replace("client.submit", f"client.options({options}).submit")
     unused = "import sys, isthmus; isthmus.Client; assert 'isthmus_bridge.envelopes' not in sys.modules"
     with Receiver(tmp_path) as own:

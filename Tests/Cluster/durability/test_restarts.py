@@ -113,6 +113,7 @@ def test_a_running_task_and_its_own_tasks_do_not_start_again(cluster: Cluster) -
     assert lines(log) == ["parent", "run"]
 
 
+@pytest.mark.full
 def test_a_running_task_keeps_the_client_that_an_earlier_task_has_opened(cluster: Cluster) -> None:
     def use_client(log: Path, gate: Path) -> int:
         client = isthmus.get_client()
@@ -210,6 +211,7 @@ def test_an_embedded_cluster_is_not_durable() -> None:
 
 @pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP], ids=["killed", "paused"])
 @pytest.mark.timing
+@pytest.mark.full
 def test_a_standby_takes_over(redis: str, cluster: Cluster, fault: signal.Signals) -> None:
     folder = cluster.directory
     keys, gate, log = folder / "keys", folder / "gate", folder / "log"
@@ -246,6 +248,7 @@ def test_a_standby_takes_over(redis: str, cluster: Cluster, fault: signal.Signal
 
 
 @pytest.mark.timing
+@pytest.mark.full
 def test_a_standby_knows_what_was_defined_before_a_snapshot(redis: str, cluster: Cluster) -> None:
     folder = cluster.directory
     addresses = [f"ipc://{folder / name}/scheduler.ipc" for name in "ab"]

@@ -197,6 +197,7 @@ follow_imports = silent
 """
 
 
+@pytest.mark.full
 def test_the_module_and_its_user_pass_mypy(folder):
     (folder / "user.py").write_text(USER)
     (folder / "mypy.ini").write_text(SETTINGS)

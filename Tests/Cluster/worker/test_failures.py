@@ -65,6 +65,7 @@ def test_the_log_explains_why_an_executor_ended(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("first", [3, 5])
 @pytest.mark.parametrize(("before", "after"), [(0.05, 0), (0, 0.15), (0.05, 0.15)])
+@pytest.mark.full
 def test_a_long_task_that_closes_descriptors_keeps_its_result(
     cluster: Cluster, first: int, before: float, after: float
 ) -> None:
@@ -145,6 +146,7 @@ def test_a_killed_workers_tasks_run_elsewhere(cluster: Cluster, tmp_path: Path) 
 
 
 @pytest.mark.timing
+@pytest.mark.full
 def test_a_task_fails_after_killing_three_workers(cluster: Cluster, tmp_path: Path) -> None:
     """Tasks that wait behind it or are submitted later are not affected."""
     cluster.scheduler("--worker-lease", "0.5")
@@ -166,6 +168,7 @@ def test_a_task_fails_after_killing_three_workers(cluster: Cluster, tmp_path: Pa
 
 
 @pytest.mark.timing
+@pytest.mark.full
 def test_a_task_is_not_blamed_for_workers_that_were_dead_before(cluster: Cluster) -> None:
     network = Network.start(cluster, lease="2")
     names = [f"worker-{number}" for number in range(3)]
@@ -192,6 +195,7 @@ def test_grandchildren_die_with_a_killed_worker(cluster: Cluster, tmp_path: Path
     future.cancel()
 
 
+@pytest.mark.full
 def test_a_stopped_worker_loses_its_lease_and_each_future_gets_one_result(
     cluster: Cluster, tmp_path: Path
 ) -> None:
@@ -214,6 +218,7 @@ def test_a_stopped_worker_loses_its_lease_and_each_future_gets_one_result(
     assert client.submit(tasks.double, 21).result(60) == 42
 
 
+@pytest.mark.full
 def test_a_worker_is_not_lost_while_a_task_holds_the_gil(cluster: Cluster) -> None:
     cluster.scheduler()
     cluster.worker()
@@ -222,6 +227,7 @@ def test_a_worker_is_not_lost_while_a_task_holds_the_gil(cluster: Cluster) -> No
     assert future.outcome.attempt == 1
 
 
+@pytest.mark.full
 def test_tasks_of_a_dead_client_are_dropped(cluster: Cluster, tmp_path: Path) -> None:
     scheduler = cluster.scheduler()
     cluster.worker()
@@ -268,6 +274,7 @@ def test_a_drain_gives_up_after_its_timeout(cluster: Cluster, tmp_path: Path) ->
     assert "--drain-timeout" in cluster.log("worker")
 
 
+@pytest.mark.full
 def test_a_worker_may_be_drained_by_sigterm(cluster: Cluster, tmp_path: Path) -> None:
     cluster.scheduler()
     leaving = cluster.worker(name="leaving", slots=1)

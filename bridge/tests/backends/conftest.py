@@ -21,13 +21,14 @@ if TYPE_CHECKING:
 
     from isthmus.client import TaskView
 
-MARKS = {"ray": [pytest.mark.starts_ray]}
+#: Installing the example `limited` needs hatchling.
+MARKS = {"ray": [pytest.mark.starts_ray], "limited": [pytest.mark.full]}
 #: One runner has all tests of an engine, so that it starts only once.
 KINDS = [
     pytest.param(kind, marks=[pytest.mark.xdist_group(kind), *MARKS.get(kind, ())])
     for kind in sorted(engines.KINDS)
 ]
-#: Each second with Ray adds one to `make test`, which has these tests with the other engines.
+#: Each second with Ray adds one to `make test-full`, which has these tests with the other engines.
 LONG_WITH_RAY = {
     "test_tasks_wait_for_a_killed_engine",
     "test_tasks_wait_for_a_paused_scheduler",

@@ -78,6 +78,7 @@ def test_output_and_logs_belong_to_their_task(client: TaskView) -> None:
         assert output.log.endswith(f"WARNING shop: log {number}\n")
 
 
+@pytest.mark.full
 def test_large_values(client: TaskView) -> None:
     import numpy as np
 
@@ -169,6 +170,7 @@ def unfinished(cluster: Cluster) -> int:
     return sum(int(one["unfinished"]) for one in cluster.listing("nodes")["clients"])
 
 
+@pytest.mark.full
 def test_a_cancelled_task_never_starts(client: TaskView, cluster: Cluster, tmp_path: Path) -> None:
     # One after the other: while an earlier task still ends, a backend may put both into one group.
     running = [client.submit(hold(str(tmp_path)))]
@@ -188,6 +190,7 @@ def test_a_cancelled_task_never_starts(client: TaskView, cluster: Cluster, tmp_p
     assert len(started(tmp_path)) == 2
 
 
+@pytest.mark.full
 def test_a_task_ends_at_its_timeout(client: TaskView, engine: Engine) -> None:
     def wait() -> None:
         import time
@@ -217,6 +220,7 @@ def test_retries(client: TaskView, tmp_path: Path) -> None:
     assert future.outcome.attempt == 3
 
 
+@pytest.mark.full
 def test_many_small_tasks(client: TaskView) -> None:
     def invert(number: int) -> float:
         return 1 / number
@@ -241,6 +245,7 @@ def die(path: str) -> Any:
     return dying
 
 
+@pytest.mark.full
 def test_a_task_that_kills_its_process_finally_fails(client: TaskView, tmp_path: Path) -> None:
     log = tmp_path / "starts"
     with pytest.raises(isthmus.TaskLost):
@@ -249,6 +254,7 @@ def test_a_task_that_kills_its_process_finally_fails(client: TaskView, tmp_path:
     assert client.submit(abs, -1).result(SECONDS) == 1
 
 
+@pytest.mark.full
 def test_a_task_that_is_not_idempotent_starts_once(client: TaskView, tmp_path: Path) -> None:
     log = tmp_path / "starts"
     with pytest.raises(isthmus.TaskLost):

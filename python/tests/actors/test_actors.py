@@ -12,16 +12,15 @@ import time
 from pathlib import Path
 
 import pytest
-from client_support import ROOT
 from kit.cluster import DEADLINE_SECONDS as WAIT
-from kit.cluster import eventually
+from kit.cluster import RELEASE, eventually
 
 import isthmus
 
 
 @pytest.fixture(scope="module")
 def client():
-    with isthmus.Client(slots=2, swift=ROOT / ".build/release/TestFunctions") as made:
+    with isthmus.Client(slots=2, swift=RELEASE / "TestFunctions") as made:
         yield made
 
 

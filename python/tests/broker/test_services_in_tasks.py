@@ -9,8 +9,7 @@ import signal
 
 import cloudpickle
 import pytest
-from client_support import ROOT
-from kit.cluster import eventually
+from kit.cluster import RELEASE, eventually
 from service_support import PATIENCE, counts, drained, fresh
 
 import isthmus
@@ -19,7 +18,7 @@ import isthmus
 @pytest.fixture(scope="module")
 def single():
     """A cluster with one slot."""
-    with isthmus.Client(slots=1, swift=ROOT / ".build/release/TestFunctions") as client:
+    with isthmus.Client(slots=1, swift=RELEASE / "TestFunctions") as client:
         yield client
         client.cancel_all(running=True)
 

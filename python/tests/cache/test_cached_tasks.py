@@ -68,6 +68,7 @@ def cached(request: pytest.FixtureRequest, cluster: Client, tmp_path: Path) -> T
     return cluster.options(cache=True if request.param == "cluster" else tmp_path)
 
 
+@pytest.mark.full
 def test_an_equal_call_is_a_hit(cached: TaskView, cluster: Client) -> None:
     own = stamp()
     first = cached.submit(pair, own, {"a", "b"}, c=np.arange(3))
@@ -167,6 +168,7 @@ def test_equal_calls_at_the_same_time_run_once(cached: TaskView, cluster: Client
     assert sorted(map(detail, futures)) == ["", "cached", "cached", "cached"]
 
 
+@pytest.mark.full
 def test_repeated_calls_are_answered_in_the_client_until_the_cache_is_cleared(cluster: Client) -> None:
     own = stamp()
     first = cluster.submit(decorated, own).result()

@@ -170,6 +170,7 @@ def test_map_reads_a_limited_number_of_inputs_ahead(client: Client) -> None:
 
 
 @pytest.mark.timing
+@pytest.mark.full
 def test_map_honours_its_timeout(client: Client, tmp_path: Path) -> None:
     gate, began = tmp_path / "gate", time.monotonic()
     results = client.map(tasks.wait_for_file, [str(tmp_path), str(gate)], timeout=0.5)

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from client_support import ROOT
+from kit.cluster import RELEASE
 
 import isthmus
 
@@ -57,7 +58,7 @@ def test_a_program_prints_what_its_comments_say(name: str, tmp_path: Path) -> No
     # The README names the executable of examples/swift-functions. That of the tests has its `tokenize` too.
     functions = tmp_path / ".build/release/Functions"
     functions.parent.mkdir(parents=True)
-    functions.symlink_to(ROOT / ".build/release/TestFunctions")
+    functions.symlink_to(RELEASE / "TestFunctions")
     expected = re.findall(r"^ *print\(.*\) +# (.*)", PROGRAMS[name], re.MULTILINE)
     done = subprocess.run([sys.executable, script], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr

@@ -16,12 +16,12 @@ from xml.etree import ElementTree as ET
 import numpy as np
 import pandas as pd
 import pytest
-from client_support import ROOT
+from kit.cluster import RELEASE
 
 import isthmus
 from isthmus.ml import Pipeline
 
-FUNCTIONS = ROOT / ".build" / "release" / "TestFunctions"
+FUNCTIONS = RELEASE / "TestFunctions"
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -16,6 +16,7 @@ from typing import Any
 
 import pytest
 from client_support import HERE, ROOT, eventually
+from kit.cluster import BINARY, RELEASE
 
 DEADLINE_SECONDS = 60.0
 CTRL_C, CTRL_Z = b"\x03", b"\x1a"
@@ -233,8 +234,7 @@ def test_output_is_shown_once_and_not_in_a_pipe(start: Callable[[str], Terminal]
 
 
 def test_swift_shows_output_too(start: Callable[[str], Terminal]) -> None:
-    built = ROOT / ".build" / "release"
-    command = [str(built / "TestFunctions"), "embedded", sys.executable, str(built / "isthmus")]
+    command = [str(RELEASE / "TestFunctions"), "embedded", sys.executable, str(BINARY)]
     terminal = start(f"import os; os.execv({command[0]!r}, {command!r})")
     terminal.shows("the end")
     assert terminal.screen.count("at work") == 1

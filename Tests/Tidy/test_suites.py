@@ -1,0 +1,86 @@
+"""Each test is in exactly one of the suites of `make test` and `make test-full`."""
+
+import os
+import shutil
+import subprocess
+import sys
+
+import pytest
+from kit.cluster import ROOT
+
+LISTED = """
+import pytest
+from kit.needs import require
+
+def test_plain(): pass
+
+def test_unmarked(): require("openssl")
+
+@pytest.mark.needs("redis")
+def test_redis(): pass
+
+@pytest.mark.needs("redis", "conda")
+def test_conda(): pass
+
+@pytest.mark.long
+def test_long(): pass
+
+@pytest.mark.parametrize("size", [1, pytest.param(2, marks=pytest.mark.full)])
+def test_size(size): pass
+"""
+
+
+@pytest.fixture
+def checkout(tmp_path):
+    """It has a kit of its own, which therefore finds nothing built or installed."""
+    shutil.copytree(ROOT / "Tests/kit", tmp_path / "Tests/kit")
+    (tmp_path / "pytest.ini").write_text("[pytest]\npythonpath = Tests\nmarkers = long\n")
+    (tmp_path / "Tests/quick.txt").write_text("WireTests Tests/test_l*.py  # Tests/test_other.py\n")
+    (tmp_path / "Tests/test_listed.py").write_text(LISTED)
+    (tmp_path / "Tests/test_other.py").write_text("def test_other(): pass\n")
+    return tmp_path
+
+
+def run(checkout, *options, status=0):
+    variables = {name: value for name, value in os.environ.items() if not name.startswith("ISTHMUS_")}
+    variables["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"
+    command = [sys.executable, "-m", "pytest", "-q", "--color=no", "-pkit.needs", "-pkit.suites", *options]
+    done = subprocess.run(command, cwd=checkout, env=variables, capture_output=True, text=True, check=False)
+    assert done.returncode == status, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def collected(checkout, *options):
+    lines = run(checkout, "--collect-only", *options).splitlines()
+    return sorted(line.partition("::test_")[2] for line in lines if "::" in line)
+
+
+def test_the_suites_divide_the_tests(checkout):
+    assert collected(checkout, "--suite=quick") == ["plain", "redis", "size[1]", "unmarked"]
+    assert collected(checkout, "--suite=full") == ["conda", "long", "other", "size[2]"]
+
+
+@pytest.mark.parametrize("paths", [["Tests"], ["Tests/test_listed.py", "Tests/test_other.py"]])
+def test_the_quick_suite_imports_no_other_file(checkout, paths):
+    (checkout / "Tests/test_other.py").write_text("import not_installed\n")
+    assert "plain" in collected(checkout, "--suite=quick", *paths)
+
+
+def test_further_pythons_move_no_test_between_the_suites(checkout):
+    for name in ("conftest.py", "executor_driver.py"):
+        shutil.copy(ROOT / "bridge/tests" / name, checkout / "Tests")
+    for name in ("listed", "other"):
+        (checkout / f"Tests/test_{name}.py").write_text(f"def test_{name}(python): pass\n")
+    assert collected(checkout, "--suite=quick") == ["listed[own]"]
+    (checkout / ".venv/pythons/3.10/lib/python3.10").mkdir(parents=True)
+    assert collected(checkout, "--suite=quick") == ["listed[own]"]
+    assert collected(checkout, "--suite=full", "-m", "not needs") == ["listed[3.10]", "other[3.10]"]
+
+
+def test_a_quick_test_cannot_require_what_only_the_full_setup_installs(checkout):
+    assert "does not install openssl" in run(checkout, "--suite=quick", "-k", "unmarked", status=1)
+
+
+def test_an_entry_without_a_file_is_refused(checkout):
+    (checkout / "Tests/test_listed.py").unlink()
+    assert "Tests/test_l*.py, which matches no test file" in run(checkout, "--suite=quick", status=4)
