@@ -1,4 +1,4 @@
-"""The kit keeps tests apart: their clients and their ports."""
+"""The kit keeps tests apart: their clients, their ports and their processes."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from kit.cluster import IMPORT_PATH
+import pytest
+from kit.cluster import IMPORT_PATH, temporary_cluster
 from kit.ports import PORTS_PER_PROCESS, free_port
 
 TESTS = """
@@ -55,3 +56,11 @@ def test_only_the_test_that_leaves_a_client_open_fails(tmp_path: Path) -> None:
 def test_another_process_gets_other_ports() -> None:
     own = {free_port() for _ in range(PORTS_PER_PROCESS)}
     assert int(python("-c", "from kit.ports import free_port; print(free_port())")) not in own
+
+
+def test_a_process_is_not_taken_for_an_earlier_one_of_its_name() -> None:
+    with temporary_cluster() as cluster:
+        assert cluster.scheduler().pid == cluster.ready("scheduler")["pid"]
+        cluster.kill("scheduler")
+        with pytest.raises(AssertionError, match=r"(?s)before it was ready:.*--no-such-option"):
+            cluster.scheduler("--no-such-option")
