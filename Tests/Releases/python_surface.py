@@ -18,7 +18,11 @@ from typing import Any
 from pickled_names import NAMED_BY_TEXT, PICKLED
 
 LIBRARIES = dict.fromkeys(
-    ["isthmus.celery", "isthmus.graph", "isthmus.metrics", "isthmus.ml", "isthmus.viz"], ""
+    [
+        f"isthmus.{name}"
+        for name in ("celery", "graph", "hooks", "metrics", "ml", "otel", "swift_bindings", "viz")
+    ],
+    "",
 )
 
 #: What is public beside the `__all__` of these modules: options, and what a backend of a user builds on.

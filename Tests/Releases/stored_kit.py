@@ -11,10 +11,12 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from kit.cluster import Cluster, eventually
+from kit.cluster import BINARY, DEADLINE_SECONDS, Cluster, eventually
 from kit.needs import require
 from kit.ports import free_port
 from kit.state import lines
+
+import isthmus
 
 STORED = Path(__file__).with_name("stored")
 PYTHON = f"python{sys.version_info.major}.{sys.version_info.minor}"
@@ -22,6 +24,7 @@ PYTHON = f"python{sys.version_info.major}.{sys.version_info.minor}"
 BATCHES = ["in-the-snapshot", "in-the-log"]
 #: The tasks of each batch when it is stored.
 FINISHED, PENDING = 19, 16
+SWIFT_FUNCTIONS = "--swift", str(BINARY.with_name("TestFunctions"))
 
 
 def title(path: Path) -> str:
@@ -34,6 +37,17 @@ def private_copy(stored: Path, target: Path) -> Path:
     for path in (target, *target.rglob("*")):
         path.chmod(0o700 if path.is_dir() else 0o600)
     return target
+
+
+def printed_by(script: str, folder: Path, *arguments: str | Path) -> str:
+    """Run one of the user's scripts in the folder."""
+    command = [sys.executable, STORED.with_name(script), *arguments]
+    return subprocess.check_output(command, cwd=folder, text=True, timeout=DEADLINE_SECONDS)
+
+
+def drawn_in_swift(client: isthmus.Client, folder: Path) -> isthmus.Future[list[int]]:
+    """A cached call of a Swift function whose result is random."""
+    return client.options(cache=folder).submit(isthmus.swift("draw"), {"a": 1}, 3)
 
 
 def scaling_options(cluster: Cluster) -> tuple[str, str]:
@@ -55,7 +69,8 @@ def restored(cluster: Cluster, state: Path, store: str) -> Iterator[None]:
             shutil.copy(state / "dump.rdb", folder)
             address = stack.enter_context(redis_server(folder))
         stack.callback(cluster.stop_everything)
-        cluster.scheduler("--state", address)
+        # The results of batches would otherwise be dropped 30 days after they were recorded.
+        cluster.scheduler("--state", address, "--results-expiry", "never")
         yield
 
 

@@ -38,7 +38,7 @@ def module_folder(checkout: Path, name: str) -> Path:
 
 def swift(checkout: Path) -> Iterator[str]:
     yield from public_names.swift_declarations(module_folder(checkout, "Isthmus"))
-    for module in ("IsthmusGraph", "IsthmusRedis"):
+    for module in ("IsthmusEmbedded", "IsthmusGraph", "IsthmusLifecycle", "IsthmusRedis", "IsthmusTracing"):
         for name in public_names.swift_declarations(module_folder(checkout, module)):
             yield f"{module}:{name}"
 
@@ -187,6 +187,10 @@ def _answers(cluster: Cluster) -> Iterator[tuple[str, Any]]:
     yield "results NAME", cluster.listing("results", "batch")
     yield "results NAME --forget", cluster.listing("results", "batch", "--forget")
     yield "cancel", cluster.listing("cancel", waiting.task_id)
+    # Its exit status depends on what it finds on this machine.
+    doctor = [str(BINARY), "doctor", cluster.address, "--python", sys.executable, "--json"]
+    yield "doctor", json.loads(subprocess.run(doctor, check=False, stdout=subprocess.PIPE).stdout)
+    yield "restart-executors", cluster.listing("restart-executors")
     yield "drain", cluster.listing("drain", "worker")
 
 

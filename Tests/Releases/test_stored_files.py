@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
+import json
 from pathlib import Path
 
 import pytest
 from kit.cluster import DEADLINE_SECONDS, eventually
 from kit.gossip import Members, run
-from stored_kit import PYTHON, STORED, private_copy, scaling_options, temporary_cluster, title
+from stored_kit import (
+    PYTHON,
+    STORED,
+    SWIFT_FUNCTIONS,
+    drawn_in_swift,
+    printed_by,
+    private_copy,
+    scaling_options,
+    temporary_cluster,
+    title,
+)
+from stored_project import offer_packages, write_project
 
 import isthmus
 
@@ -20,11 +30,45 @@ def test_cached_results_are_found_under_their_keys(stored: Path, tmp_path: Path)
     with temporary_cluster() as cluster:
         cluster.scheduler()
         cluster.worker()
-        command = [sys.executable, STORED.with_name("stored_results.py"), cluster.address]
-        printed = subprocess.check_output(command, cwd=folder, text=True, timeout=DEADLINE_SECONDS)
+        printed = printed_by("stored_results.py", folder, cluster.address)
     assert printed == (stored / "printed.txt").read_text()
     runs = isthmus.ml.Pipeline(folder / "pipeline").runs()
     assert [each.computed for each in runs] == [["load", "score"], []]
+
+
+@pytest.mark.parametrize("stored", sorted(STORED.glob(f"*/{PYTHON}/fingerprints")), ids=title)
+def test_a_stored_fingerprint_matches_until_its_code_is_edited(stored: Path, tmp_path: Path) -> None:
+    folder, project = private_copy(stored, tmp_path / "results"), write_project(tmp_path / "project")
+    with temporary_cluster() as cluster:
+        offer_packages(cluster)
+        cluster.scheduler()
+        cluster.worker()
+        printed = printed_by("stored_fingerprints.py", folder, cluster.address, project)
+        assert printed == (stored / "printed.txt").read_text().replace(" miss\n", " hit\n")
+        # No key covers this module. Only the list in one stored fingerprint names it.
+        (project / "config/plugin.py").write_text("NAME = 'second'\n")
+        printed = printed_by("stored_fingerprints.py", folder, cluster.address, project)
+    assert [line.split()[0] for line in printed.splitlines() if line.endswith(" miss")] == ["by_name"]
+
+
+@pytest.mark.parametrize("stored", sorted(STORED.glob("*/swift")), ids=title)
+def test_the_cached_result_of_a_swift_function_is_read_and_cleared(stored: Path, tmp_path: Path) -> None:
+    (released,) = stored.glob("cached/*.result")
+    with temporary_cluster() as cluster:
+        cluster.scheduler()
+        cluster.worker(*SWIFT_FUNCTIONS)
+        client, folder = cluster.client(), tmp_path / "cached"
+        # A key covers the executable, so the file gets that of this build. Its checksum leaves out the key.
+        drawn_in_swift(client, folder).result(DEADLINE_SECONDS)
+        (today,) = folder.glob("*.result")
+        old_key, new_key = (path.name.split(".")[1].encode() for path in (released, today))
+        today.write_bytes(released.read_bytes().replace(old_key, new_key))
+        hit = drawn_in_swift(client, folder)
+        assert hit.result(DEADLINE_SECONDS) == json.loads((stored / "value.json").read_text())
+        assert hit.outcome.detail == "cached"
+
+        untouched = private_copy(stored / "cached", tmp_path / "untouched")
+        assert client.options(cache=untouched).clear_cached(isthmus.swift("draw")) == 1
 
 
 @pytest.mark.parametrize("stored", sorted(STORED.glob("*/python*/results/pipeline")), ids=title)

@@ -1,4 +1,4 @@
-"""`python Tests/Releases/write_state.py COMMIT`: let a release store the work of three scripts.
+"""`python Tests/Releases/write_state.py COMMIT`: let a release store the work of the users' scripts.
 
 It writes journals, dumps of Redis and cached results for this Python, and key files; see README.md.
 """
@@ -6,6 +6,7 @@ It writes journals, dumps of Redis and cached results for this Python, and key f
 from __future__ import annotations
 
 import getpass
+import json
 import os
 import platform
 import shutil
@@ -17,7 +18,18 @@ from pathlib import Path
 from unittest import mock
 
 from kit.cluster import BINARY, Cluster, eventually
-from stored_kit import BATCHES, FINISHED, PYTHON, STORED, redis_server, temporary_cluster
+from stored_kit import (
+    BATCHES,
+    FINISHED,
+    PYTHON,
+    STORED,
+    SWIFT_FUNCTIONS,
+    drawn_in_swift,
+    printed_by,
+    redis_server,
+    temporary_cluster,
+)
+from stored_project import offer_packages, write_project
 
 import isthmus
 
@@ -43,6 +55,7 @@ def start(cluster: Cluster, *options: str) -> isthmus.Client:
     (cluster.directory / "sitecustomize.py").write_text("import platform; platform.node = lambda: 'host'")
     # The executors must import the release too, whatever is installed in this environment.
     cluster.environment["PYTHONPATH"] = f"{os.environ['PYTHONPATH']}:{cluster.directory}"
+    offer_packages(cluster)
     cluster.scheduler(*options, "--unservable-grace", "never")
     cluster.worker()
     client = cluster.client(durability="none")
@@ -69,6 +82,20 @@ def fill_services(cluster: Cluster, client: isthmus.Client) -> None:
         run_script("stored_services.py", cluster.address, broker)
     # A run that has begun does not depend on the clock of the machine that opens the state.
     eventually(lambda: client.schedules()[0].running, "the schedule has a task")
+
+
+def fill_code(cluster: Cluster, client: isthmus.Client) -> None:
+    def is_settled() -> bool:
+        schedules = client.schedules()
+        have_ended = all(len(client.jobs(state)) == len(schedules) for state in ("succeeded", "failed"))
+        return have_ended and all(each.running for each in schedules)
+
+    project = write_project(cluster.directory / "project")
+    for edition in BATCHES:
+        run_script("stored_code.py", cluster.address, str(project), edition)
+        eventually(is_settled, "two jobs have ended, and the schedule has a task")
+        if edition == "in-the-snapshot":
+            force_a_snapshot(cluster)
 
 
 def fill(cluster: Cluster, state: str, work: Work) -> None:
@@ -104,17 +131,25 @@ def write(target: Path, folder: Path, work: Work) -> None:
             cluster.stop_everything()
 
 
-def write_results(target: Path) -> None:
+def write_results(target: Path, script: str, *arguments: Path) -> None:
     target.mkdir()
     with temporary_cluster() as cluster:
         start(cluster)
-        command = [sys.executable, STORED.with_name("stored_results.py"), cluster.address]
-        (target / "printed.txt").write_bytes(subprocess.check_output(command, cwd=target))
+        (target / "printed.txt").write_text(printed_by(script, target, cluster.address, *arguments))
+
+
+def write_swift_result(target: Path) -> None:
+    target.mkdir()
+    with temporary_cluster() as cluster:
+        cluster.scheduler()
+        cluster.worker(*SWIFT_FUNCTIONS)
+        value = drawn_in_swift(cluster.client(), target / "cached").result()
+    (target / "value.json").write_text(json.dumps(value) + "\n")
 
 
 def check_anonymous(folder: Path) -> None:
     # A name follows that of its field. Alone, a short one would also be found in random bytes.
-    words = [f"host{platform.node()}", f"user{getpass.getuser()}"]
+    words = [f"host{platform.node()}", f'"{platform.node()}"', f"user{getpass.getuser()}"]
     words += [
         Path.home(),
         tempfile.gettempdir(),
@@ -136,10 +171,21 @@ def main(commit: str) -> None:
         sys.exit(f"Set PYTHONPATH and ISTHMUS_BINARY to the package and the executable of {commit}.")
     target = STORED / commit / PYTHON
     target.mkdir(parents=True)
-    for place, work in ((target, fill_tasks), (target / "services", fill_services)):
+    for place, work in (
+        (target, fill_tasks),
+        (target / "services", fill_services),
+        (target / "code", fill_code),
+    ):
         with tempfile.TemporaryDirectory() as folder, mock.patch.dict(os.environ, LOGNAME="user"):
             write(place, Path(folder), work)
-    write_results(target / "results")
+    write_results(target / "results", "stored_results.py")
+    # The record of a run has the host that each worker gives, which it takes from the kernel.
+    run = target / "results/pipeline/runs/1/run.json"
+    run.write_text(run.read_text().replace(f'"{platform.node()}"', '"host"'))
+    with tempfile.TemporaryDirectory() as folder:
+        write_results(target / "fingerprints", "stored_fingerprints.py", write_project(Path(folder)))
+    if not (swift := STORED / commit / "swift").exists():
+        write_swift_result(swift)
     if not (keys := STORED / commit / "keys").exists():
         subprocess.run([BINARY, "keys", "--directory", keys], check=True, capture_output=True)
     check_anonymous(STORED / commit)
