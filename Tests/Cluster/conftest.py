@@ -43,7 +43,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
         if not request.node.get_closest_marker("timing"):
             assert not has_short_lease(made), "load can end so short a lease: add `@pytest.mark.timing`"
     finally:
-        made.stop_everything()
+        made.stop_everything(drain=False)
         if request.session.testsfailed > failed_before:
             for log in sorted(directory.glob("*.log")):
                 print(f"---- {log.name}\n{log.read_text(errors='replace')[-8000:]}")

@@ -14,9 +14,10 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from isthmus import Client
+if TYPE_CHECKING:
+    from isthmus import Client
 
 ROOT = Path(__file__).resolve().parents[2]
 _PROGRAMS = {"release": ROOT / ".build/release/isthmus", "quick": ROOT / ".build/quick/debug/isthmus-local"}
@@ -195,6 +196,9 @@ class Cluster:
         return self.directory / name
 
     def client(self, **arguments: Any) -> Client:
+        # Not at the top, because most executors that import this module need no client.
+        from isthmus import Client
+
         client = Client(self.address, **arguments)
         self.clients.append(client)
         return client
@@ -226,13 +230,24 @@ class Cluster:
         self.processes[name].kill()
         self.processes[name].wait()
 
-    def stop_everything(self) -> None:
+    def wait_until_gone(self, name: str) -> None:
+        """Wait until the scheduler no longer has this worker."""
+        line = re.compile(rf"worker (lost|left) .* pid={self.processes[name].pid}\b")
+        # The logs come first, because a lease lasts for seconds and each listing starts a process.
+        eventually(lambda: any(line.search(self.log(one)) for one in self._log_starts), f"{name} is gone")
+        eventually(lambda: all(node["name"] != name for node in self.nodes()), f"{name} is not listed")
+
+    def stop_everything(self, *, drain: bool = True) -> None:
+        """A drain waits for running tasks, and for the leases of peers that were killed."""
         for client in self.clients:
             client.shutdown(wait=False, cancel_futures=True)
         for process in self.processes.values():
             if process.poll() is None:
                 process.send_signal(signal.SIGCONT)
                 process.terminate()
+                if not drain:
+                    # A second signal stops at once. Two of the same kind could arrive as one.
+                    process.send_signal(signal.SIGINT)
         for process in self.processes.values():
             try:
                 process.wait(timeout=10)

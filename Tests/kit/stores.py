@@ -5,21 +5,30 @@ from __future__ import annotations
 import contextlib
 import os
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from cluster_tasks import wait_for_file
 
-import isthmus
 from kit.cluster import Cluster, eventually
 
+if TYPE_CHECKING:
+    import isthmus
+
 MEBIBYTE = 1 << 20
+
+
+def _own_client() -> isthmus.Client:
+    # Not at the top, because most executors that import this module need no client.
+    import isthmus
+
+    return isthmus.get_client()
 
 
 def block(number: int, mebibytes: int = 2, log: str = "") -> Any:
     """An array in which every position differs. Each run appends the number to the log."""
     note(log, number)
-    return np.arange(mebibytes * MEBIBYTE // 8) + number
+    return np.arange(number, number + mebibytes * MEBIBYTE // 8)
 
 
 def late_block(gate: str, log: str) -> Any:
@@ -48,7 +57,7 @@ def first_is_last(number: int, log: str) -> bytes:
     """One of 12 large results. The first call fails once, when the others have filled the store."""
     note(log, number)
     if number == 0 and runs(Path(log)).count(0) == 1:
-        client = isthmus.get_client()
+        client = _own_client()
         eventually(
             lambda: any(store.trouble for store in client.memory()) or len(runs(Path(log))) == 12,
             "the store is full",
@@ -61,13 +70,13 @@ def nested_plus(value: Any, levels: int) -> Any:
     """Add one on each level of a recursion through the cluster."""
     if levels == 0:
         return value
-    client = isthmus.get_client()
+    client = _own_client()
     return client.submit(nested_plus, client.submit(plus, value, 1), levels - 1).result()
 
 
 def late_child(made: str, gate: str, log: str) -> int:
     """Let another worker make a `block`, create the first file, and fetch the block once the other exists."""
-    child = isthmus.get_client().submit(block, 6, 2, log)
+    child = _own_client().submit(block, 6, 2, log)
     # Waiting would run the child inside this task.
     eventually(child.done, "the child has ended")
     Path(made).touch()
@@ -78,7 +87,7 @@ def late_child(made: str, gate: str, log: str) -> int:
 def number_of(value: Any) -> int:
     """The number of a `block`, after checking all of it."""
     number = int(value[0])
-    assert np.array_equal(value, np.arange(len(value)) + number)
+    assert np.array_equal(value, np.arange(number, number + len(value)))
     return number
 
 
@@ -125,7 +134,7 @@ def wait_until_empty(client: isthmus.Client) -> None:
 def lose(cluster: Cluster, name: str) -> None:
     """Kill a worker, and wait until the scheduler knows."""
     cluster.kill(name)
-    eventually(lambda: all(node["name"] != name for node in cluster.nodes()), f"{name} is lost")
+    cluster.wait_until_gone(name)
 
 
 def open_files(pid: int) -> dict[Path, str]:

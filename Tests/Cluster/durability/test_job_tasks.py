@@ -62,7 +62,7 @@ def test_the_tasks_of_a_job_outlive_its_worker(cluster, durable, depth, how):
         eventually(lambda: "drain" in cluster.log("worker"), "the worker drains")
         gate.touch()
     worker.wait(DEADLINE_SECONDS)
-    eventually(lambda: not cluster.nodes(), "the worker has left")
+    cluster.wait_until_gone("worker")
     if depth == 2:
         cluster.kill("scheduler")
         cluster.scheduler(*state)

@@ -44,7 +44,7 @@ def test_results_show_what_has_ended_and_wait_only_on_request(cluster: Cluster, 
     assert lines[4].split() == [running["task"], "value", '"opened"']
 
     cluster.kill("worker")
-    eventually(lambda: not cluster.nodes(), "the worker is gone")
+    cluster.wait_until_gone("worker")
     assert "a pickle of" in cluster.verb("results", "night").stdout
 
     assert cluster.listing("results", "night", "--forget")["forgotten"]["finished"] == 4

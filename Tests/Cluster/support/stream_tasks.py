@@ -8,8 +8,6 @@ import os
 import time
 from pathlib import Path
 
-import numpy as np
-
 import isthmus
 
 
@@ -73,6 +71,9 @@ async def async_endless(size, marker):
 
 
 def arrays(sizes):
+    # Not at the top, because most executors that import this module make no array.
+    import numpy as np
+
     for number, size in enumerate(sizes):
         yield np.full(size, number, np.uint8)
 
