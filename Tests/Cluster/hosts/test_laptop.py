@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 import pytest
-from kit.cluster import ROOT, SUPPORT
+from kit.cluster import DEADLINE_SECONDS, ROOT, SUPPORT
 from kit.lab import connect, open_lab
 
 import isthmus
@@ -100,18 +100,34 @@ def test_large_values_travel_both_ways(laptop):
     assert laptop.call(program).result() == -(1 << 20)
 
 
-@pytest.mark.parametrize("page", GUIDES, ids=lambda page: page.stem)
-def test_the_examples_of_a_guide(laptop, page):
-    def program(text):
+@pytest.fixture(scope="module")
+def reader(laptop):
+    """One process runs all guides, each with a client of its own, because imports take most of their time."""
+
+    def program():
+        import ast
         import doctest
         import re
+        import sys
 
-        text = re.sub(r"(?m)^```.*", "", text)
-        text = re.sub(r"(isthmus\.)?Client\(slots=1,? ?", "connect(", text)
-        with connect() as client:
-            names = {"__name__": "__main__", "isthmus": isthmus, "client": client, "connect": connect}
-            examples = doctest.DocTestParser().get_doctest(text, names, "guide", None, 0)
-            return tuple(doctest.DocTestRunner(optionflags=doctest.IGNORE_EXCEPTION_DETAIL).run(examples))
+        for name, page in map(ast.literal_eval, sys.stdin):
+            text = re.sub(r"(?m)^```.*", "", page)
+            text = re.sub(r"(isthmus\.)?Client\(slots=1,? ?", "connect(", text)
+            with connect() as client:
+                names = {"__name__": "__main__", "isthmus": isthmus, "client": client, "connect": connect}
+                examples = doctest.DocTestParser().get_doctest(text, names, name, None, 0)
+                counts = doctest.DocTestRunner(optionflags=doctest.IGNORE_EXCEPTION_DETAIL).run(examples)
+            print(f"the guide {name} gave {tuple(counts)}")
 
-    running = laptop.call(program, page.read_text())
-    assert running.result() == (0, page.read_text().count("\n>>> ")), running.log
+    running = laptop.call(program)
+    yield running
+    running.nsenter.stdin.close()
+    running.result()
+
+
+@pytest.mark.parametrize("page", GUIDES, ids=lambda page: page.stem)
+def test_the_examples_of_a_guide(reader, page):
+    text, start = page.read_text(), len(reader.log)
+    reader.nsenter.stdin.write(f"{(page.stem, text)!r}\n".encode())
+    counts = reader.says(f"the guide {page.stem} gave ", 2 * DEADLINE_SECONDS).rpartition(" gave ")[2]
+    assert counts == str((0, text.count("\n>>> "))), reader.log[start:]
