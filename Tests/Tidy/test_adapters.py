@@ -15,7 +15,8 @@ ROOT = Path(__file__).resolve().parents[2]
 ALLOWED = {"adapters.py", "ray_local.py"}
 SOURCES = [path for root in ("python/src", "bridge/src") for path in sorted((ROOT / root).rglob("*.py"))]
 
-LIBRARY = r"(?<![\w.])(cloudpickle|ray|dask|distributed)"
+LIBRARIES = "cloudpickle|ray|dask|distributed"
+LIBRARY = rf"(?<![\w.])({LIBRARIES})"
 PRIVATE_PATH = re.compile(rf"{LIBRARY}(\.\w+)*[.:]_(?!_)")
 PLACES = " ".join(place for adapter in (CLOUDPICKLE, DASK, RAY) for place in adapter.places.values())
 KNOWN = set(re.findall(r"\b_[A-Za-z]\w+", PLACES))
@@ -24,6 +25,8 @@ OF_NAMED_TUPLES = {"_asdict", "_fields", "_make", "_replace"}
 
 def private_uses(code: str, *, is_about_them: bool) -> list[str]:
     """In a file that `is_about_them`, any private attribute that it does not define counts as theirs."""
+    if not is_about_them and not re.search(LIBRARIES, code):
+        return []
     nodes = list(ast.walk(ast.parse(code)))
     docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
     defined = {node.name for node in nodes if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef))}
@@ -34,8 +37,9 @@ def private_uses(code: str, *, is_about_them: bool) -> list[str]:
             paths = [alias.name.replace("cloudpickle.cloudpickle", "cloudpickle._") for alias in node.names]
         elif isinstance(node, ast.ImportFrom) and not node.level:
             paths = [f"{node.module}.{alias.name}" for alias in node.names]
-        elif isinstance(node, ast.Attribute) and ast.unparse(node.value) not in {"self", "cls"}:
-            paths, name = [ast.unparse(node)], node.attr
+        elif isinstance(node, ast.Attribute) and node.attr.startswith("_"):
+            if ast.unparse(node.value) not in {"self", "cls"}:
+                paths, name = [ast.unparse(node)], node.attr
         elif isinstance(node, ast.Constant) and isinstance(node.value, str) and node not in docstrings:
             paths, name = [node.value], node.value if node.value in KNOWN else ""
         found += [path for path in paths if PRIVATE_PATH.search(path)]

@@ -6,6 +6,7 @@ import ast
 import graphlib
 from importlib.util import resolve_name
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
 
@@ -44,6 +45,10 @@ def part_of(module: str) -> str:
     return f"{module}.__init__".split(".")[1]
 
 
+def called_name(call: ast.Call) -> str:
+    return getattr(call.func, "attr", "") or getattr(call.func, "id", "")
+
+
 def imports(tree: ast.Module, package: str) -> set[str]:
     """Our modules that this code imports: in functions too, for type checkers, and by a constant name."""
     constants = {
@@ -59,7 +64,7 @@ def imports(tree: ast.Module, package: str) -> set[str]:
             base = resolve_name("." * node.level + (node.module or ""), package)
             names = (f"{base}.{alias.name}" for alias in node.names)
             found |= {name if name in MODULES else base for name in names}
-        elif isinstance(node, ast.Call) and ast.unparse(node.func).endswith(("import_module", "__import__")):
+        elif isinstance(node, ast.Call) and called_name(node).endswith(("import_module", "__import__")):
             named = constants.get(ast.unparse(node.args[0]), node.args[0])
             if isinstance(named, ast.Constant):
                 found.add(resolve_name(named.value, package))
@@ -86,25 +91,39 @@ def is_own(node: ast.Attribute) -> bool:
     return isinstance(node.value, ast.Name) and node.value.id in {"self", "cls"}
 
 
-TREES = {
-    path: ast.parse(path.read_text()) for root in (PACKAGE, BRIDGE) for path in sorted(root.rglob("*.py"))
-}
-PRIVATE = {path: private_names(tree) for path, tree in TREES.items()}
-PRIVATE_OF_PACKAGE = {
-    root: {name for path in TREES if path.is_relative_to(root) for name in PRIVATE[path]}
-    for root in (PACKAGE, BRIDGE)
-}
 #: Attributes of objects of pandas and asyncio that have the same names as some of the bridge.
 OF_LIBRARIES = {"template._values", "asyncio.Handle._run"}
 
 
+class Facts(NamedTuple):
+    imported: set[str]
+    private: set[str]
+    #: Where it uses a private attribute of another object.
+    touched: list[ast.Attribute]
+
+
 @pytest.fixture(scope="module")
-def edges() -> set[tuple[str, str]]:
+def facts() -> dict[str, Facts]:
+    """This is a fixture because every runner imports this file, and only one runs its tests."""
+    found = {}
+    for module, path in MODULES.items():
+        tree = ast.parse(path.read_text())
+        attributes = (node for node in ast.walk(tree) if isinstance(node, ast.Attribute))
+        found[module] = Facts(
+            imports(tree, module if path.stem == "__init__" else module.rpartition(".")[0]),
+            private_names(tree),
+            [node for node in attributes if node.attr.startswith("_") and not is_own(node)],
+        )
+    return found
+
+
+@pytest.fixture(scope="module")
+def edges(facts: dict[str, Facts]) -> set[tuple[str, str]]:
     """Each module with each that it imports."""
     return {
         (module, imported)
-        for module, path in MODULES.items()
-        for imported in imports(TREES[path], module if path.stem == "__init__" else module.rpartition(".")[0])
+        for module in MODULES
+        for imported in facts[module].imported
         if not (module in OFFERING_ML and part_of(imported) == "ml")
     }
 
@@ -149,14 +168,15 @@ def test_each_form_of_import_is_seen(code: str) -> None:
     assert imports(ast.parse(code), "isthmus._base") == {"isthmus.client"}
 
 
-@pytest.mark.parametrize("path", TREES, ids=lambda path: str(path).rpartition("/src/")[2])
-def test_private_attributes_are_used_only_by_their_module(path: Path) -> None:
-    root = PACKAGE if path.is_relative_to(PACKAGE) else BRIDGE
-    foreign = PRIVATE_OF_PACKAGE[root] - PRIVATE[path]
+@pytest.mark.parametrize("root", [PACKAGE, BRIDGE], ids=lambda root: root.name)
+def test_private_attributes_are_used_only_by_their_module(facts: dict[str, Facts], root: Path) -> None:
+    modules = [module for module, path in MODULES.items() if path.is_relative_to(root)]
+    private = {name for module in modules for name in facts[module].private}
     touched = [
-        f"line {node.lineno}: {ast.unparse(node)}"
-        for node in ast.walk(TREES[path])
-        if isinstance(node, ast.Attribute) and node.attr in foreign and not is_own(node)
+        f"{module}, line {node.lineno}: {ast.unparse(node)}"
+        for module in modules
+        for node in facts[module].touched
+        if node.attr in private and node.attr not in facts[module].private
         if not (root == BRIDGE and ast.unparse(node) in OF_LIBRARIES)
         if ast.unparse(node) != "self.parallel._lock"  # of joblib
     ]
