@@ -6,12 +6,13 @@ import concurrent.futures
 import errno
 import os
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pytest
-from kit.cluster import Cluster, eventually
+from kit.cluster import Cluster, eventually, temporary_cluster
 from kit.stores import MEBIBYTE, block, lose, number_of, on, runs, start_workers
 
 import isthmus
@@ -27,6 +28,21 @@ def small_and_busy(cluster: Cluster, gate: Path) -> tuple[isthmus.Client, isthmu
     busy = on(client, "roomy").submit(subprocess.call, ["sh", "-c", script])
     eventually(busy.running, "the large store's worker is busy")
     return client, busy
+
+
+@pytest.fixture(scope="module")
+def shared() -> Iterator[Cluster]:
+    with temporary_cluster() as made:
+        made.scheduler()
+        made.worker()
+        yield made
+
+
+@pytest.fixture
+def client(shared: Cluster) -> Iterator[isthmus.Client]:
+    made = shared.client()
+    yield made
+    made.close()
 
 
 def test_a_result_that_is_too_large_is_made_again_at_a_larger_store(cluster: Cluster, tmp_path: Path) -> None:
@@ -101,32 +117,26 @@ def test_explain_says_what_a_recomputation_waits_for(cluster: Cluster) -> None:
     number.cancel()
 
 
-def test_errors_of_put_name_it(cluster: Cluster) -> None:
-    cluster.scheduler()
-    cluster.worker()
+def test_errors_of_put_name_it(client: isthmus.Client) -> None:
     with pytest.raises(isthmus.NotSerializable, match=r"^put returned"):
-        cluster.client().options(result="neutral").put(object()).result(60)
+        client.options(result="neutral").put(object()).result(60)
 
 
-def test_a_large_exception_is_cut_and_keeps_its_class(cluster: Cluster) -> None:
+def test_a_large_exception_is_cut_and_keeps_its_class(client: isthmus.Client) -> None:
     def fail() -> None:
         error = subprocess.CalledProcessError(3, "make", b"x" * 8 * MEBIBYTE + b"end")
         vars(error)["table"] = list(range(MEBIBYTE))
         raise error
 
-    cluster.scheduler()
-    cluster.worker()
-    error = cluster.client().submit(fail).exception(60)
+    error = client.submit(fail).exception(60)
     assert isinstance(error, subprocess.CalledProcessError)
     assert (error.returncode, error.cmd, error.output[-4:]) == (3, "make", b"xend")
     assert len(error.output) < MEBIBYTE
     assert "EXCEPTION_BYTES_MAX" in vars(error)["table"]
 
 
-def test_a_large_exception_keeps_its_file_names(cluster: Cluster) -> None:
-    cluster.scheduler()
-    cluster.worker()
-    error = cluster.client().submit(os.rename, "x" * 2 * MEBIBYTE + "end", "target").exception(60)
+def test_a_large_exception_keeps_its_file_names(client: isthmus.Client) -> None:
+    error = client.submit(os.rename, "x" * 2 * MEBIBYTE + "end", "target").exception(60)
     assert isinstance(error, OSError)
     assert (error.errno, error.filename[-4:], error.filename2) == (errno.ENAMETOOLONG, "xend", "target")
     assert "characters left out" in error.filename

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import cluster_tasks as tasks
 import pytest
-from kit.cluster import BINARY, Cluster, eventually, is_alive
+from kit.cluster import BINARY, Cluster, eventually, is_alive, temporary_cluster
 
 
 @pytest.fixture
@@ -23,6 +23,13 @@ def short_directory() -> Iterator[Path]:
     directory = Path(tempfile.mkdtemp(prefix="isthmus-verbs-"))
     yield directory
     shutil.rmtree(directory, ignore_errors=True)
+
+
+@pytest.fixture(scope="module")
+def idle() -> Iterator[Cluster]:
+    with temporary_cluster() as made:
+        made.scheduler()
+        yield made
 
 
 def run(*arguments: str, **environment: str) -> subprocess.CompletedProcess[str]:
@@ -227,17 +234,15 @@ def test_watch_repeats_until_it_is_interrupted(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("arguments", [("status",), ("nodes", "--json"), ("tasks",)])
-def test_output_that_cannot_be_written_is_an_error(cluster: Cluster, arguments: tuple[str, ...]) -> None:
-    cluster.scheduler()
-    command = [str(BINARY), *arguments, "--control", str(cluster.directory)]
+def test_output_that_cannot_be_written_is_an_error(idle: Cluster, arguments: tuple[str, ...]) -> None:
+    command = [str(BINARY), *arguments, "--control", str(idle.directory)]
     with open("/dev/full", "wb") as full:
         done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, check=False, timeout=60)
     assert (done.returncode, b"No space left" in done.stderr) == (1, True)
 
 
-def test_watch_ends_when_its_output_is_closed(cluster: Cluster) -> None:
-    cluster.scheduler()
-    command = [str(BINARY), "tasks", "--watch", "--control", str(cluster.directory)]
+def test_watch_ends_when_its_output_is_closed(idle: Cluster) -> None:
+    command = [str(BINARY), "tasks", "--watch", "--control", str(idle.directory)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdout is not None
         assert process.stderr is not None
@@ -275,6 +280,9 @@ def test_all_listings_are_available_as_json(cluster: Cluster) -> None:
     assert nodes["nodes"][0]["slots"] == 2
     assert nodes["nodes"][0]["python"]
     assert len(nodes["clients"]) == 1
+    heading, row = cluster.verb("nodes").stdout.splitlines()[:2]
+    assert row[heading.index("NAME") :].startswith("one ")
+    assert row[heading.index("STATE") :].startswith("connected")
 
     listed = cluster.listing("tasks", "--state", "ended")
     assert task in [entry["task"] for entry in listed["tasks"]]
@@ -290,14 +298,6 @@ def test_all_listings_are_available_as_json(cluster: Cluster) -> None:
     assert "complained hello" in written["stderr"]
 
     assert cluster.listing("cancel", task) == {"task": task, "cancelled": False}
-
-
-def test_tables_are_aligned(cluster: Cluster) -> None:
-    cluster.scheduler()
-    cluster.worker(name="one")
-    heading, row = cluster.verb("nodes").stdout.splitlines()[:2]
-    assert row[heading.index("NAME") :].startswith("one ")
-    assert row[heading.index("STATE") :].startswith("connected")
 
 
 def test_cancel_ends_a_waiting_task(cluster: Cluster) -> None:
@@ -358,11 +358,8 @@ def test_a_page_of_tasks_shows_whether_there_are_more(cluster: Cluster) -> None:
         (("drain", ""), 1, "isthmus nodes"),
     ],
 )
-def test_errors_suggest_a_solution(
-    cluster: Cluster, arguments: tuple[str, ...], code: int, words: str
-) -> None:
-    cluster.scheduler()
-    done = cluster.verb(*arguments)
+def test_errors_suggest_a_solution(idle: Cluster, arguments: tuple[str, ...], code: int, words: str) -> None:
+    done = idle.verb(*arguments)
     assert done.returncode == code
     assert done.stdout == ""
     assert words in done.stderr

@@ -7,12 +7,13 @@ import subprocess
 import sys
 import textwrap
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import cluster_tasks as tasks
 import pytest
-from kit.cluster import Cluster, eventually
+from kit.cluster import Cluster, eventually, temporary_cluster
 
 import isthmus
 
@@ -21,10 +22,22 @@ def instants(trace: Path) -> list[float]:
     return [float(line) for line in trace.read_text().split()] if trace.exists() else []
 
 
-def test_a_waiting_task_ends_at_its_deadline_and_never_starts(cluster: Cluster, tmp_path: Path) -> None:
-    cluster.scheduler()
-    cluster.worker()
-    client = cluster.client()
+@pytest.fixture(scope="module")
+def shared() -> Iterator[Cluster]:
+    with temporary_cluster() as made:
+        made.scheduler()
+        made.worker()
+        yield made
+
+
+@pytest.fixture
+def client(shared: Cluster) -> Iterator[isthmus.Client]:
+    made = shared.client()
+    yield made
+    made.close()
+
+
+def test_a_waiting_task_ends_at_its_deadline_and_never_starts(client: isthmus.Client, tmp_path: Path) -> None:
     gate, trace = tmp_path / "gate", tmp_path / "trace"
     blocker = client.submit(tasks.wait_for_file, str(gate))
     eventually(blocker.running, "the slot is taken")
@@ -40,10 +53,7 @@ def test_a_waiting_task_ends_at_its_deadline_and_never_starts(cluster: Cluster, 
     assert not trace.exists()
 
 
-def test_a_running_task_is_stopped_at_its_deadline(cluster: Cluster, tmp_path: Path) -> None:
-    cluster.scheduler()
-    cluster.worker()
-    client = cluster.client()
+def test_a_running_task_is_stopped_at_its_deadline(client: isthmus.Client, tmp_path: Path) -> None:
     late = client.options(deadline=0.5, retries=5).submit(tasks.wait_for_file, str(tmp_path / "never"))
     with pytest.raises(isthmus.DeadlineExceeded):
         late.result(30)
@@ -65,11 +75,9 @@ def test_a_deadline_ends_a_task_between_two_attempts(cluster: Cluster, tmp_path:
     assert len(instants(trace)) == 1
 
 
-def test_retries_wait_longer_each_time(cluster: Cluster, tmp_path: Path) -> None:
-    cluster.scheduler()
-    cluster.worker()
+def test_retries_wait_longer_each_time(client: isthmus.Client, tmp_path: Path) -> None:
     trace = tmp_path / "trace"
-    patient = cluster.client().options(retries=3, backoff=0.2)
+    patient = client.options(retries=3, backoff=0.2)
     future = patient.submit(tasks.raise_until, str(trace), 3, ValueError)
     assert future.result(30) == 3
     assert future.outcome is not None
@@ -81,19 +89,15 @@ def test_retries_wait_longer_each_time(cluster: Cluster, tmp_path: Path) -> None
     assert fourth - third >= 0.4
 
 
-def test_backoff_max_limits_the_delay(cluster: Cluster, tmp_path: Path) -> None:
-    cluster.scheduler()
-    cluster.worker()
+def test_backoff_max_limits_the_delay(client: isthmus.Client, tmp_path: Path) -> None:
     trace = tmp_path / "trace"
-    patient = cluster.client().options(retries=5, backoff=0.05, backoff_max=0.05)
+    patient = client.options(retries=5, backoff=0.05, backoff_max=0.05)
     assert patient.submit(tasks.raise_until, str(trace), 5, ValueError).result(30) == 5
 
 
-def test_retries_end_with_the_last_exception(cluster: Cluster, tmp_path: Path) -> None:
-    cluster.scheduler()
-    cluster.worker()
+def test_retries_end_with_the_last_exception(client: isthmus.Client, tmp_path: Path) -> None:
     trace = tmp_path / "trace"
-    future = cluster.client().options(retries=2).submit(tasks.raise_until, str(trace), 99, ValueError)
+    future = client.options(retries=2).submit(tasks.raise_until, str(trace), 99, ValueError)
     with pytest.raises(ValueError, match="not yet"):
         future.result(30)
     assert len(instants(trace)) == 3
@@ -110,21 +114,17 @@ def test_retries_end_with_the_last_exception(cluster: Cluster, tmp_path: Path) -
     ],
 )
 def test_only_exceptions_in_retry_on_are_retried(
-    cluster: Cluster, tmp_path: Path, wanted: Any, attempts: int
+    client: isthmus.Client, tmp_path: Path, wanted: Any, attempts: int
 ) -> None:
-    cluster.scheduler()
-    cluster.worker()
     trace = tmp_path / "trace"
-    chosen = cluster.client().options(retries=2, retry_on=wanted)
+    chosen = client.options(retries=2, retry_on=wanted)
     with pytest.raises(tasks.OutOfStock):
         chosen.submit(tasks.raise_until, str(trace), 99, tasks.OutOfStock).result(30)
     assert len(instants(trace)) == attempts
 
 
-def test_retry_on_accepts_classes_of_the_main_module(cluster: Cluster, tmp_path: Path) -> None:
+def test_retry_on_accepts_classes_of_the_main_module(shared: Cluster, tmp_path: Path) -> None:
     """Exceptions can be given as classes, by name, and by name with their module."""
-    cluster.scheduler()
-    cluster.worker()
     program = tmp_path / "program.py"
     program.write_text(
         textwrap.dedent(
@@ -143,7 +143,7 @@ def test_retry_on_accepts_classes_of_the_main_module(cluster: Cluster, tmp_path:
                 raise VeryFlaky("not yet")
 
             if __name__ == "__main__":
-                with Client({cluster.address!r}) as client:
+                with Client({shared.address!r}) as client:
                     wanted_ones = [Flaky, "Flaky", "__main__.Flaky", "VeryFlaky", KeyError]
                     for number, wanted in enumerate(wanted_ones):
                         path = {str(tmp_path)!r} + f"/trace{{number}}"

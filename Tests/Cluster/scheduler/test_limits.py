@@ -10,15 +10,31 @@ import random
 import socket
 import sys
 import types
+from collections.abc import Iterator
 from pathlib import Path
 
 import cluster_tasks as tasks
 import pytest
-from kit.cluster import Cluster, eventually, resident_bytes
+from kit.cluster import Cluster, eventually, resident_bytes, temporary_cluster
 
 import isthmus
 
 MEGABYTE = 1 << 20
+
+
+@pytest.fixture(scope="module")
+def shared() -> Iterator[Cluster]:
+    with temporary_cluster() as made:
+        made.scheduler()
+        made.worker()
+        yield made
+
+
+@pytest.fixture
+def client(shared: Cluster) -> Iterator[isthmus.Client]:
+    made = shared.client()
+    yield made
+    made.close()
 
 
 @pytest.mark.long
@@ -50,28 +66,20 @@ def test_map_over_an_endless_generator_is_lazy_and_bounded(cluster: Cluster) -> 
     assert resident_bytes(os.getpid()) - before < 100 * MEGABYTE
 
 
-def test_an_argument_beyond_memory_is_refused_at_submit_by_a_named_limit(cluster: Cluster) -> None:
-    cluster.scheduler()
-    cluster.worker()
-    client = cluster.client()
+def test_an_argument_beyond_memory_is_refused_at_submit_by_a_named_limit(client: isthmus.Client) -> None:
     with pytest.raises(isthmus.LimitExceeded, match="ISTHMUS_PAYLOAD_BYTES_MAX raises it"):
         client.submit(len, pickle.PickleBuffer(mmap.mmap(-1, 17 << 30, mmap.MAP_PRIVATE, mmap.PROT_READ)))
     assert client.submit(tasks.double, 1).result(60) == 2
 
 
-def test_an_argument_that_cannot_be_pickled_is_named(cluster: Cluster) -> None:
-    cluster.scheduler()
-    cluster.worker()
-    client = cluster.client()
+def test_an_argument_that_cannot_be_pickled_is_named(client: isthmus.Client) -> None:
     with pytest.raises(TypeError, match="refuses to be pickled"):
         client.submit(tasks.double, tasks.RefusesPickle()).result(60)
     assert client.submit(tasks.double, 1).result(60) == 2
 
 
-def test_a_result_that_cannot_be_pickled_is_an_error_of_its_task(cluster: Cluster) -> None:
-    cluster.scheduler()
-    cluster.worker()
-    future = cluster.client().submit(tasks.make_unpicklable)
+def test_a_result_that_cannot_be_pickled_is_an_error_of_its_task(client: isthmus.Client) -> None:
+    future = client.submit(tasks.make_unpicklable)
     with pytest.raises(TypeError, match="refuses to be pickled") as caught:
         future.result(60)
     assert "make_unpicklable returned cluster_tasks.RefusesPickle" in str(caught.value)
@@ -82,51 +90,46 @@ def test_a_result_that_cannot_be_pickled_is_an_error_of_its_task(cluster: Cluste
 def test_a_result_over_the_limit_is_an_error_of_its_task(
     cluster: Cluster, tmp_path: Path, kind: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("ISTHMUS_PAYLOAD_BYTES_MAX", str(256 * MEGABYTE))
+    monkeypatch.setenv("ISTHMUS_PAYLOAD_BYTES_MAX", str(64 * MEGABYTE))
     scheduler = cluster.scheduler()
     worker = cluster.worker()
     client = cluster.client()
     executor = client.submit(tasks.pid).result(60)
+    before = {process: resident_bytes(process.pid) for process in (worker, scheduler)}
     trace = tmp_path / "trace"
-    future = client.options(retries=3).submit(tasks.make_and_count, str(trace), kind, 300 * MEGABYTE)
-    with pytest.raises(isthmus.LimitExceeded, match=r"payload_bytes_max \(268435456 bytes\)") as caught:
+    future = client.options(retries=3).submit(tasks.make_and_count, str(trace), kind, 75 * MEGABYTE)
+    with pytest.raises(isthmus.LimitExceeded, match=r"payload_bytes_max \(67108864 bytes\)") as caught:
         future.result(60)
-    assert "make_and_count returned 3145" in str(caught.value)
+    assert "make_and_count returned 7864" in str(caught.value)
     assert "return less" in str(caught.value)
     assert (future.outcome.status, future.outcome.reason) == ("exception", "limitExceeded")
     assert (future.outcome.attempt, trace.read_text()) == (1, f"{kind}\n")
     assert client.submit(tasks.pid).result(60) == executor
-    assert resident_bytes(worker.pid) < 200 * MEGABYTE
-    assert resident_bytes(scheduler.pid) < 200 * MEGABYTE
+    assert resident_bytes(worker.pid) < before[worker] + 40 * MEGABYTE
+    assert resident_bytes(scheduler.pid) < before[scheduler] + 40 * MEGABYTE
 
 
-def test_an_exception_with_its_own_constructor_is_restored(cluster: Cluster) -> None:
-    cluster.scheduler()
-    cluster.worker()
+def test_an_exception_with_its_own_constructor_is_restored(client: isthmus.Client) -> None:
     with pytest.raises(tasks.TwoArgumentError, match=r"^first and second$") as caught:
-        cluster.client().submit(tasks.raise_two_argument_error).result(60)
+        client.submit(tasks.raise_two_argument_error).result(60)
     assert caught.value.second == "second"
     assert "raise_two_argument_error" in str(caught.value.__cause__)
     assert "KeyError: 'the cause'" in str(caught.value.__cause__)
 
 
-def test_an_exception_that_cannot_be_pickled_is_a_remote_error(cluster: Cluster) -> None:
-    cluster.scheduler()
-    cluster.worker()
+def test_an_exception_that_cannot_be_pickled_is_a_remote_error(client: isthmus.Client) -> None:
     with pytest.raises(isthmus.RemoteError, match="HeldLockError: held") as caught:
-        cluster.client().submit(tasks.raise_unrebuildable).result(60)
+        client.submit(tasks.raise_unrebuildable).result(60)
     assert "raise_unrebuildable" in str(caught.value.__cause__)
 
 
-def test_a_module_that_the_worker_lacks_is_named(cluster: Cluster) -> None:
-    cluster.scheduler()
-    cluster.worker()
+def test_a_module_that_the_worker_lacks_is_named(client: isthmus.Client) -> None:
     module = types.ModuleType("only_here")
     exec("def function(): return 1", module.__dict__)
     sys.modules["only_here"] = module
     try:
         with pytest.raises(Exception, match="only_here"):
-            cluster.client().submit(module.function).result(60)
+            client.submit(module.function).result(60)
     finally:
         del sys.modules["only_here"]
 
@@ -186,10 +189,7 @@ def test_a_client_with_an_unsupported_wire_version_is_refused(cluster: Cluster) 
     assert b"90" in answer
 
 
-def test_output_is_found_by_task(cluster: Cluster) -> None:
-    cluster.scheduler()
-    cluster.worker()
-    client = cluster.client()
+def test_output_is_found_by_task(shared: Cluster, client: isthmus.Client) -> None:
     future = client.submit(tasks.talk, "hello")
     quiet = client.submit(tasks.double, 1)
     assert future.result(60) == "hello"
@@ -198,7 +198,7 @@ def test_output_is_found_by_task(cluster: Cluster) -> None:
     assert "logged hello" in future.output.log
     assert quiet.result(60) == 2
     assert quiet.output.stdout == ""
-    shown = cluster.verb("output", str(future.task_id))
+    shown = shared.verb("output", str(future.task_id))
     assert "printed hello" in shown.stdout
 
 

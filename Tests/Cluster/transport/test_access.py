@@ -169,6 +169,7 @@ def test_the_control_address_in_the_ready_line_works(control: tuple[str, list[st
 
 
 @pytest.mark.timing
+@pytest.mark.parametrize("control", ["127.0.0.1"], indirect=True)
 def test_an_unfinished_handshake_on_the_control_port_ends(control: tuple[str, list[str]]) -> None:
     address, options = control
     host, _, port = address.removeprefix("https://").rpartition(":")
