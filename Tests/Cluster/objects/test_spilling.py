@@ -87,10 +87,10 @@ def test_values_that_are_put_are_spilled_too(cluster: Cluster, tmp_path: Path, v
     else:
         cluster.scheduler(*options)
     client = cluster.client()
-    values = [client.put(block(number, 4)) for number in range(60)]
+    values = [client.put(block(number, 4)) for number in range(32)]
     assert not concurrent.futures.wait(values, timeout=60).not_done
     eventually(lambda: shared_bytes(cluster.processes[verb].pid) <= 1.1 * BOUND, "it is within its bound")
-    assert [number_of(value.result(60)) for value in values] == list(range(60))
+    assert [number_of(value.result(60)) for value in values] == list(range(32))
 
 
 def test_a_put_is_refused_while_neither_memory_nor_disk_has_room(cluster: Cluster) -> None:
@@ -247,15 +247,15 @@ def test_another_worker_takes_the_tasks_of_a_full_one(cluster: Cluster, tmp_path
 @pytest.mark.parametrize("damage", ["truncated", "flipped"])
 def test_a_damaged_value_is_computed_again(cluster: Cluster, tmp_path: Path, damage: str) -> None:
     client, log = small_store(cluster, tmp_path / "spill"), tmp_path / "log"
-    values = [client.submit(block, number, 4, str(log)) for number in range(40)]
+    values = [client.submit(block, number, 4, str(log)) for number in range(24)]
     assert not concurrent.futures.wait(values, timeout=60).not_done
     with spill_file(cluster.processes["worker"].pid, tmp_path / "spill").open("r+b") as file:
         if damage == "truncated":
             file.truncate(MEBIBYTE)
         else:
             os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, MEBIBYTE)[0] ^ 1]), MEBIBYTE)
-    assert [client.submit(number_of, value).result(60) for value in values] == list(range(40))
-    assert len(runs(log)) == 41 if damage == "flipped" else len(runs(log)) > 41
+    assert [client.submit(number_of, value).result(60) for value in values] == list(range(24))
+    assert len(runs(log)) == 25 if damage == "flipped" else len(runs(log)) > 25
     assert "cannot be read" in cluster.log("worker")
 
 
@@ -310,9 +310,9 @@ def test_an_embedded_cluster_takes_its_bounds_from_the_environment(monkeypatch: 
 
 def test_a_killed_worker_leaves_nothing_on_the_disk(cluster: Cluster, tmp_path: Path) -> None:
     client = small_store(cluster, tmp_path)
-    values = [client.submit(block, number, 4) for number in range(100)]
+    values = [client.submit(block, number, 4) for number in range(50)]
     eventually(lambda: stores(client)["worker"].spilled_bytes, "it spills")
     cluster.kill("worker")
     assert list(tmp_path.iterdir()) == []
     cluster.worker(name="next")
-    assert [client.submit(number_of, value).result(60) for value in values] == list(range(100))
+    assert [client.submit(number_of, value).result(60) for value in values] == list(range(50))

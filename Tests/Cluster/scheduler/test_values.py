@@ -85,7 +85,7 @@ def test_workers_release_unneeded_values(cluster: Cluster) -> None:
     client = cluster.client()
 
     def chain() -> None:
-        value = client.submit(tasks.repeated, "d", 8)
+        value = client.submit(tasks.repeated, "d", 2)
         for _ in range(4):
             value = client.submit(tasks.next_letter, value)
         assert value.result(60)[:1] == b"h"
@@ -94,8 +94,8 @@ def test_workers_release_unneeded_values(cluster: Cluster) -> None:
     before = resident_bytes(worker.pid)
     for _ in range(30):
         chain()
-    # The tasks have created 1.2 GB in total.
-    assert resident_bytes(worker.pid) < before + 300 * MEGABYTE
+    # The tasks have created 300 MB in total.
+    assert resident_bytes(worker.pid) < before + 75 * MEGABYTE
     eventually(lambda: cluster.listing("status")["tasks"]["kept"] == 0, "all values are released")
 
 

@@ -56,12 +56,12 @@ def test_a_running_task_can_be_cancelled(cluster, tmp_path):
 
 @pytest.mark.parametrize(
     ("fatal", "reason"),
-    [(tasks.segfault, "SIGSEGV"), (partial(tasks.eat, 300), "memory")],
+    [(tasks.segfault, "SIGSEGV"), (partial(tasks.eat, 120), "memory")],
     ids=["crash", "memory"],
 )
 def test_only_the_task_that_ends_its_executor_is_blamed(cluster, tmp_path, fatal, reason):
     cluster.scheduler()
-    cluster.worker("--memory-max", "200MB")
+    cluster.worker("--memory-max", "100MB")
     trace = tmp_path / "trace"
     futures = backlog(cluster.client().options(retries=0), trace, lambda _: fatal())
     check_the_others(futures, trace)

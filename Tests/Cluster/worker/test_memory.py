@@ -21,7 +21,8 @@ import isthmus
 if TYPE_CHECKING:
     from kit.cluster import Cluster
 
-LARGE = 180 << 20
+#: More than the room that `leave_room` leaves and a whole arena of malloc together.
+LARGE = 130 << 20
 
 
 @dataclass
@@ -73,7 +74,7 @@ def test_a_worker_without_memory_for_an_argument_fails_that_task_only(network: N
     assert client.submit(len, b"1234").result(60) == 4
     leave_room(worker.pid)
     large = client.submit(len, bytes(LARGE))
-    with pytest.raises(isthmus.TaskLost, match="no memory for 18"):
+    with pytest.raises(isthmus.TaskLost, match="no memory for 13"):
         large.result(60)
     assert [client.submit(len, bytes(n)).result(60) for n in range(20)] == list(range(20))
     lift_limit(worker.pid)
@@ -91,7 +92,7 @@ def test_a_worker_without_memory_for_a_dependency_fails_that_task_only(network: 
     leave_room(other.pid)
     made = client.options(affinity={"is": "maker"}).submit(tasks.repeated, "a", LARGE >> 20)
     there = client.options(affinity={"is": "other"})
-    with pytest.raises(isthmus.TaskLost, match="no memory for 18"):
+    with pytest.raises(isthmus.TaskLost, match="no memory for 13"):
         there.submit(len, made).result(60)
     assert there.submit(len, b"1234").result(60) == 4
     assert client.options(affinity={"is": "maker"}).submit(len, made).result(60) == LARGE
@@ -104,7 +105,7 @@ def test_a_scheduler_without_memory_for_a_value_fails_that_task_only(network: Ne
     client = network.client()
     assert client.submit(len, b"1234").result(60) == 4
     leave_room(scheduler.pid)
-    with pytest.raises(isthmus.LimitExceeded, match="no memory for 18"):
+    with pytest.raises(isthmus.LimitExceeded, match="no memory for 13"):
         client.submit(len, bytes(LARGE)).result(60)
     with pytest.raises(isthmus.LimitExceeded, match="bytes of its result"):
         client.submit(np.zeros, LARGE, np.uint8).result(60)
