@@ -101,7 +101,7 @@ def test_the_tasks_of_a_swift_job_run_after_a_restart(cluster, version):
             batch.submit(isthmus.swift("submitRelays"), 3).result(DEADLINE_SECONDS)
         cluster.kill("worker")
         cluster.kill("scheduler")
-    cluster.scheduler("--state", str(state))
+    cluster.scheduler("--state", str(state), "--results-expiry", "never")
     client = cluster.client()
     assert unfinished(client) == {"night": 3}
     client.queue("go").put_many([9, 10, 11]).result()

@@ -83,7 +83,7 @@ def test_the_journal_of_the_next_minor_version_is_read(cluster: Cluster) -> None
 @pytest.mark.parametrize("release", sorted(path.name for path in JOURNALS.iterdir()))
 def test_the_journal_of_each_release_is_read(cluster: Cluster, release: str) -> None:
     shutil.copytree(JOURNALS / release, cluster.directory / "state").chmod(0o700)
-    up(cluster, "--swift", str(RELEASE / "TestFunctions"))
+    up(cluster, "--swift", str(RELEASE / "TestFunctions"), "--results-expiry", "never")
     client = cluster.client()
     assert [batch.name for batch in client.batches()] == ["finished", "waiting"]
     power, dependant, raised, large = client.attach("finished")
@@ -101,7 +101,7 @@ def test_the_journal_of_each_release_is_read(cluster: Cluster, release: str) -> 
 @pytest.mark.parametrize("version", sorted(path.name for path in OPTIONS.iterdir()))
 def test_tasks_keep_the_options_that_their_client_has_forgotten(cluster, version):
     shutil.copytree(OPTIONS / version, cluster.directory / "state").chmod(0o700)
-    up(cluster, "--swift", str(RELEASE / "TestFunctions"))
+    up(cluster, "--swift", str(RELEASE / "TestFunctions"), "--results-expiry", "never")
     assert [each.result(DEADLINE_SECONDS) for each in cluster.client().attach("requests")] == [1, 2, 3]
     ended = cluster.listing("tasks", "--state", "ended")["tasks"]
     assert {"one", "two", "three"} <= {each["name"] for each in ended}
@@ -110,7 +110,7 @@ def test_tasks_keep_the_options_that_their_client_has_forgotten(cluster, version
 @pytest.mark.parametrize("version", sorted(path.name for path in ACTORS.iterdir()))
 def test_an_actor_of_each_version_restarts_from_its_checkpoint(cluster, version):
     shutil.copytree(ACTORS / version, cluster.directory / "state").chmod(0o700)
-    up(cluster, "--swift", str(RELEASE / "TestFunctions"))
+    up(cluster, "--swift", str(RELEASE / "TestFunctions"), "--results-expiry", "never")
     counter = cluster.client().get_actor("counter").options(idempotent=True)
     assert counter.get().result(DEADLINE_SECONDS) == 7
 
@@ -118,7 +118,7 @@ def test_an_actor_of_each_version_restarts_from_its_checkpoint(cluster, version)
 @pytest.mark.parametrize("version", sorted(path.name for path in SERVICES.iterdir()))
 def test_the_entries_of_services_of_each_version_are_read(cluster: Cluster, version: str) -> None:
     shutil.copytree(SERVICES / version, cluster.directory / "state").chmod(0o700)
-    up(cluster, "--swift", str(RELEASE / "TestFunctions"))
+    up(cluster, "--swift", str(RELEASE / "TestFunctions"), "--results-expiry", "never")
     client = cluster.client()
     for prefix in PREFIXES:
         jobs, served = client.queue(f"{prefix}-jobs"), client.queue(f"{prefix}-served")
