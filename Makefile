@@ -1,7 +1,7 @@
 # The commands for working with this repository. `make` without arguments lists them.
 .DEFAULT_GOAL := help
-.PHONY: help setup setup-tests demo build quick check test test-long docs docc fuzz simulate soak mutants bench \
-	test-samples test-oldest test-celery setup-bench wheel client-wheel proto clean
+.PHONY: help setup setup-tests demo build quick check test test-full test-long docs docc fuzz simulate soak mutants \
+	bench test-samples test-oldest test-celery setup-bench wheel client-wheel proto clean
 # Swift uses all cores by itself, and tests with real clocks should not compete with a build.
 .NOTPARALLEL:
 
@@ -11,21 +11,21 @@ help: ## list the commands
 setup: ## install missing system packages, and create .venv with the Python package
 	@dev/setup.sh
 
-setup-tests: ## also install what the tests need: engines, linters and Redis
+setup-tests: ## also install what all tests need: engines, linters, Redis, a browser and further Pythons
 	@dev/setup.sh --tests
 
-# Clients prefer `isthmus` once it is built, so then that one has to be up to date.
-demo: setup ## run an example with Python and Swift tasks on the source files of the standard library
-	@dev/build-products.sh $(if $(wildcard .build/release/isthmus),isthmus,isthmus-local) \
-		isthmus-executor DemoFunctions
-	@.venv/bin/python examples/stdlib-report/main.py
-	@[ -e .build/release/isthmus ] || \
-		echo '`make build` adds the rest: the command isthmus, the dashboard, scaling and the graph kernels.'
+# The cluster is named, because a client would prefer an optimised build, even one of older sources.
+demo: setup ## make the quick build, and run an example with Python and Swift tasks
+	@dev/build-products.sh --quick isthmus-local isthmus-executor DemoFunctions
+	@ISTHMUS_BINARY="$(CURDIR)/.build/quick/debug/isthmus-local" .venv/bin/python \
+		examples/stdlib-report/main.py --program .build/quick/debug/DemoFunctions
+	@echo 'This was the quick build, which runs slowly. `make build` makes the fast one, and adds the command'
+	@echo 'isthmus, the dashboard, scaling and the graph kernels.'
 
-build: setup ## build the executables, which .venv then uses
+build: setup ## build the whole optimised product, which .venv then uses
 	@dev/build-products.sh
 
-quick: ## run the tests of the cores in a debug build (TESTS=WireTests FILTER=regex)
+quick: ## run only the Swift tests of the cores, on the quick build (TESTS=WireTests FILTER=regex)
 	@dev/quick.sh $(TESTS)
 
 # Beside a build, the checks take the time in which that uses only one core.
@@ -33,11 +33,17 @@ check: setup-tests ## check formatting, lint and types
 	@nice -n 19 dev/check.sh
 
 # Installing and checking use one core, so the build runs beside them. `env` lets Ctrl-C reach it.
-test: setup ## check, build, then run every kind of test (PART=cache: one part, without checks; SHUFFLE=7)
-	@dev/test.sh --check-part
-	@env --default-signal=INT dev/build-products.sh --all & \
+test: setup ## test the main features on the quick build (PART=cache: one part; SHUFFLE=7)
+	@dev/test.sh quick --check-part
+	@env --default-signal=INT dev/test.sh quick --build & \
+		dev/setup.sh --quick-tests; installed=$$?; wait $$! && exit $$installed
+	@dev/test.sh quick
+
+test-full: setup ## check, make the optimised build, and run the other tests (PART=cache: one part, no checks)
+	@dev/test.sh full --check-part
+	@env --default-signal=INT dev/test.sh full --build & \
 		$(MAKE) --no-print-directory $(if $(PART),setup-tests,check docs); checked=$$?; wait $$! && exit $$checked
-	@dev/test.sh
+	@dev/test.sh full
 
 # These need builds of their own. They come first, to show within minutes whether the campaigns can work.
 test-samples: setup-tests ## run the fuzzer and a few mutants briefly, from fixed seeds
@@ -45,14 +51,14 @@ test-samples: setup-tests ## run the fuzzer and a few mutants briefly, from fixe
 	@dev/mutants.sh --sample
 
 test-oldest: setup-tests ## test each integration on the oldest versions of its libraries (ONLY="optuna torch")
-	@dev/build-products.sh --all
+	@dev/build-products.sh --programs
 	@.venv/bin/python dev/oldest.py $(ONLY)
 
 test-celery: setup-tests build ## run Celery's own integration tests on Isthmus
 	@.venv/bin/python dev/celery_suite/run.py
 
 test-long: test-samples test-oldest test-celery fuzz soak mutants simulate ## also the four campaigns below, and all of Dask's tests (three hours)
-	@LONG=1 dev/test.sh
+	@LONG=1 dev/test.sh full
 	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 python/tests/dask/test_dask.py
 	@ISTHMUS_EDIT_SEEDS=60 .venv/bin/python -m pytest -q python/tests/cache/test_cached_tasks_random_edits.py
 

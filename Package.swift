@@ -84,6 +84,13 @@ let package = Package(
         .executable(name: "isthmus-executor", targets: ["ExecutorCommand"]),
         .executable(name: "isthmus-simulator", targets: ["SimulatorCommand"]),
     ],
+    // With more than one trait, SwiftPM would pass them in a random order, and compile everything again.
+    traits: [
+        .trait(
+            name: "Operations",
+            description: "IsthmusRedis and the command isthmus, which need NIO, gRPC and Hummingbird."),
+        .default(enabledTraits: ["Operations"]),
+    ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.8.2"),
         .package(url: "https://github.com/apple/swift-collections.git", from: "1.6.0"),
@@ -92,7 +99,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-distributed-tracing.git", from: "1.7.3"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle.git", from: "2.13.0"),
         .package(url: "https://github.com/grpc/grpc-swift-2.git", from: "2.4.3"),
-        // The control server's guards hang on its `channelDebuggingCallbacks`, which are not meant for that.
+        // Two handlers of streams hang on its `channelDebuggingCallbacks`, which are not meant for that.
         .package(url: "https://github.com/grpc/grpc-swift-nio-transport.git", .upToNextMinor(from: "2.9.2")),
         .package(url: "https://github.com/grpc/grpc-swift-protobuf.git", from: "2.4.1"),
         .package(url: "https://github.com/apple/swift-protobuf.git", from: "1.39.0"),
@@ -100,12 +107,16 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio.git", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-ssl.git", from: "2.37.6"),
         .package(url: "https://github.com/apple/swift-nio-http2.git", from: "1.46.0"),
-        .package(url: "https://github.com/apple/swift-crypto.git", from: "4.5.2"),
         .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1", traits: []),
         .package(url: "https://github.com/apple/swift-http-types.git", from: "1.8.0", traits: []),
         .package(url: "https://github.com/LebJe/TOMLKit.git", exact: "0.6.0"),
     ]
 )
+
+/// A product of a package that is fetched only with the trait `Operations`.
+func operations(_ name: String, _ package: String) -> Target.Dependency {
+    .product(name: name, package: package, condition: .when(traits: ["Operations"]))
+}
 
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
 let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
@@ -115,11 +126,11 @@ let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distrib
 let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let signals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
 let metrics = Target.Dependency.product(name: "Metrics", package: "swift-metrics")
-let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
-let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
-let nioSSL = Target.Dependency.product(name: "NIOSSL", package: "swift-nio-ssl")
-let grpcCore = Target.Dependency.product(name: "GRPCCore", package: "grpc-swift-2")
-let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-protobuf")
+let nioCore = operations("NIOCore", "swift-nio")
+let nioPosix = operations("NIOPosix", "swift-nio")
+let nioSSL = operations("NIOSSL", "swift-nio-ssl")
+let grpcCore = operations("GRPCCore", "grpc-swift-2")
+let protobuf = operations("SwiftProtobuf", "swift-protobuf")
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 
 // MARK: The product. A folder imports only itself and those before it.
@@ -131,8 +142,10 @@ folder(
         ours("Wire", ["TaskModel"]),
         .target(name: "CPosix"),
         ours("Posix", ["TaskModel", "CPosix"]),
+        .target(name: "CLibcrypto", linkerSettings: [.linkedLibrary("crypto")]),
+        ours("Ciphers", ["CLibcrypto"]),
         .target(name: "CStandalone", exclude: ["linker"]),
-        ours("SettingsFile", ["Posix", "TaskModel", .product(name: "TOMLKit", package: "TOMLKit")]),
+        ours("SettingsFile", ["Posix", "TaskModel", operations("TOMLKit", "TOMLKit")]),
         ours("MetricStore", ["TaskModel", coreMetrics]),
         ours(
             "MetricReports",
@@ -153,7 +166,7 @@ folder(
     [
         ours("ObjectCore", ["TaskModel"]),
         ours("ObjectStore", ["ObjectCore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
-        ours("ChunkCipher", ["ObjectStore", "ZeroMQ", .product(name: "Crypto", package: "swift-crypto")]),
+        ours("ChunkCipher", ["ObjectStore", "ZeroMQ", "Ciphers"]),
         ours("StateStore", ["Wire", "TaskModel", "Posix"]),
         ours(
             "RedisStore",
@@ -217,8 +230,8 @@ folder(
         .target(
             name: "ControlAPI",
             dependencies: [
-                .product(name: "GRPCCore", package: "grpc-swift-2"),
-                .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"), protobuf,
+                operations("GRPCCore", "grpc-swift-2"),
+                operations("GRPCProtobuf", "grpc-swift-protobuf"), protobuf,
             ],
             exclude: ["Protos", "Generated/protos.sha256"],
             swiftSettings: generatedSettings),
@@ -227,11 +240,11 @@ folder(
             [
                 "ControlAPI", "SchedulerServer", "WorkerServer", "Wire", "TaskModel", "Posix", "MetricStore",
                 "Inspection", logging, coreMetrics, lifecycle, grpcCore,
-                .product(name: "GRPCNIOTransportHTTP2", package: "grpc-swift-nio-transport"),
-                .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"), nioCore,
-                .product(name: "NIOTLS", package: "swift-nio"),
-                .product(name: "NIOHPACK", package: "swift-nio-http2"),
-                .product(name: "NIOHTTP2", package: "swift-nio-http2"), nioSSL, protobuf,
+                operations("GRPCNIOTransportHTTP2TransportServices", "grpc-swift-nio-transport"),
+                operations("GRPCProtobuf", "grpc-swift-protobuf"), nioCore, nioPosix,
+                operations("NIOTLS", "swift-nio"),
+                operations("NIOHPACK", "swift-nio-http2"),
+                operations("NIOHTTP2", "swift-nio-http2"), nioSSL, protobuf,
             ]),
         ours("MonitorState", ["MetricStore", "SettingsFile", "TaskModel"]),
         ours(
@@ -240,16 +253,16 @@ folder(
                 "MonitorState", "MetricStore", "Inspection", "SettingsFile", "SchedulerServer",
                 "SchedulerCore", "StateStore", "Wire", "TaskModel", "Posix", logging, coreMetrics, lifecycle,
                 nioCore,
-                .product(name: "NIOHTTP1", package: "swift-nio"), nioPosix, nioSSL,
+                operations("NIOHTTP1", "swift-nio"), nioPosix, nioSSL,
             ]),
         .target(name: "CDashboardPage"),
         .target(
             name: "Dashboard",
             dependencies: [
                 "CDashboardPage", "Inspection", "TaskModel", logging, lifecycle, nioCore, nioPosix, nioSSL,
-                .product(name: "HummingbirdCore", package: "hummingbird"),
-                .product(name: "HummingbirdTLS", package: "hummingbird"),
-                .product(name: "HTTPTypes", package: "swift-http-types"),
+                operations("HummingbirdCore", "hummingbird"),
+                operations("HummingbirdTLS", "hummingbird"),
+                operations("HTTPTypes", "swift-http-types"),
             ], exclude: ["Page"], swiftSettings: settings),
         ours("ScalingCore", ["TaskModel"]),
         ours(
@@ -264,7 +277,7 @@ folder(
             [
                 "GossipCore", "SchedulerServer", "SessionTransport", "Inspection", "MetricStore", "Wire",
                 "TaskModel", "Posix", logging, lifecycle,
-                .product(name: "Crypto", package: "swift-crypto"),
+                "Ciphers",
             ]),
     ])
 
@@ -306,6 +319,13 @@ folder(
 folder(
     "Sources/Programs",
     [
+        ours(
+            "NodeCommands",
+            [
+                "LocalCluster", "SchedulerServer", "WorkerServer", "SessionTransport", "StateStore", "Wire",
+                "TaskModel", "Posix", "GossipCore", "Membership", "MetricStore", "ChunkCipher",
+                argumentParser, logging, coreMetrics, lifecycle,
+            ]),
         standalone(
             "IsthmusCommand",
             [
@@ -313,9 +333,10 @@ folder(
                 "SessionTransport", "ObjectStore", "StateStore", "RedisStore", "TaskModel", "ZeroMQ", "Posix",
                 "Isthmus", "Wire", "GossipCore", "Membership", "Autoscaler", "ScalingCore",
                 "SettingsFile", "MetricStore", "Inspection", "MonitorState", "Monitor", "Dashboard",
-                "ChunkCipher", argumentParser, logging, coreMetrics, lifecycle, grpcCore, protobuf,
+                "ChunkCipher", "NodeCommands", argumentParser, logging, coreMetrics, lifecycle, grpcCore,
+                protobuf,
             ]),
-        standalone("LocalCommand", ["LocalCluster", argumentParser]),
+        standalone("LocalCommand", ["LocalCluster", "NodeCommands", argumentParser]),
         standalone("ExecutorCommand", ["ExecutorProgram"]),
         ours(
             "Simulation",
@@ -380,6 +401,7 @@ folder(
                 "malformed_vectors.py", "service_vectors.py", "store_vectors.py", "vector_bytes.py",
             ]),
         tests("PosixTests", ["Posix"]),
+        tests("CiphersTests", ["Ciphers"]),
     ])
 
 folder(
@@ -491,3 +513,16 @@ folder(
                 "SchedulerServer", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix", logging,
             ], swiftSettings: settings),
     ])
+
+// MARK: Several products in one build
+
+// `swift build` makes either one product, which leaves cores idle, or everything, which includes the plugins
+// of all dependencies. So dev/build-products.sh names products and targets here, and builds `Requested`.
+if let names = Context.environment["ISTHMUS_BUILD_TARGETS"]?.split(separator: " ").map(String.init) {
+    package.targets.removeAll { $0.isTest && !names.contains($0.name) }
+    let targets = names.filter { !$0.hasSuffix("Tests") }.flatMap { name in
+        let product = package.products.first { $0.name == name }
+        return (product as? Product.Executable)?.targets ?? (product as? Product.Library)?.targets ?? [name]
+    }
+    folder("dev", [.target(name: "Requested", dependencies: targets.map { .byName(name: $0) })])
+}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import math
 import os
@@ -41,6 +42,7 @@ class Row:
 
     def report(self) -> None:
         """Print the row, and hand it to the suite if that has started this program."""
+        _refuse_quick_build()
         line = f"{self.what}: {number(self.ours)} {self.unit}".rstrip()
         line += f"; {self.peer} {number(self.theirs)}" if self.peer else ""
         line += f" ({times(self.ratio)})" if self.ratio else ""
@@ -52,6 +54,14 @@ def report_failure(message: str) -> None:
     """Say that a measurement has failed while the program goes on. The suite then fails its part."""
     print(message, file=sys.stderr)
     _collect(message)
+
+
+def _refuse_quick_build() -> None:
+    # A program that has not imported the client has not started a cluster.
+    if embedded := sys.modules.get("isthmus._client.embedded"):
+        with contextlib.suppress(embedded.ClusterError):
+            if embedded.find_binary().name == "isthmus-local":
+                sys.exit("The quick build is not optimised, so it gives no figures. Run `make setup-bench`.")
 
 
 def _collect(value: object) -> None:

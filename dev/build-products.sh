@@ -1,58 +1,92 @@
 #!/usr/bin/env bash
-# Builds executables into .build/release, and only what they need. It needs Swift, libzmq and zlib.
+# Builds products, executable targets and test targets, and only what they need. docs/internals/build.md
+# describes the two builds.
 #
-#   dev/build-products.sh [PRODUCT...]   default: the three executables of an installation, and its kernels
-#   dev/build-products.sh --programs     also the benchmarks, and the programs that tests and examples start
-#   dev/build-products.sh --all          also the Swift tests
+#   dev/build-products.sh [NAME...]             into .build/release; default: all that is shipped
+#   dev/build-products.sh --programs [NAME...]  also the benchmarks, and the programs of tests and examples
+#   dev/build-products.sh --all                 also all Swift tests
+#   dev/build-products.sh --quick NAME...       the quick build, into .build/quick/debug
 #
 # DEBUG_INFO=dwarf adds debug information, and ISTHMUS_BUILD_FLAGS other flags. After a change of either,
-# everything is compiled again. PRECOMPILE_HEADERS=1 shortens a first build.
+# everything is compiled again.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# SwiftPM passes the traits of a package in the order of a set. A new order would compile that package again.
-export SWIFT_DETERMINISTIC_HASHING=1
 read -ra flags <<<"${ISTHMUS_BUILD_FLAGS:-}"
-build() { swift build -c release -debug-info-format "${DEBUG_INFO:-none}" "${flags[@]}" "$@"; }
-
-installed=(isthmus isthmus-executor isthmus-simulator isthmus-kernels)
-[ $# -gt 0 ] || set -- "${installed[@]}"
-if [ "$1" = --all ] || [ "$1" = --programs ]; then
+results=.build/release options=(-c release)
+shipped=(isthmus isthmus-executor isthmus-simulator isthmus-kernels)
+case ${1:-} in
+"") set -- "${shipped[@]}" ;;
+--all | --programs)
     mapfile -d '' others < <(grep -Pzo '\.executableTarget\(\s*name: "\K\w+' Package.swift)
-    # The tests come second. They need most of the remaining modules, which then compile side by side.
-    [ "$1" = --programs ] || installed=(isthmus isthmusPackageTests "${installed[@]:1}")
-    set -- "${installed[@]}" isthmus-local "${others[@]}"
-fi
-if [ ! -e ".build/release/$1" ]; then
-    case $1 in
-        isthmus-local) echo "First build: about 15 minutes of processor time, shared among the cores." ;;
-        isthmus) echo "First build: with the dependencies, it takes up to 20 minutes on two cores." ;;
-    esac
-fi
+    [ "$1" = --programs ] || mapfile -t -O ${#others[@]} others < <(basename -a Tests/Swift/*/*Tests)
+    set -- "${shipped[@]}" isthmus-local "${others[@]}" "${@:2}"
+    ;;
+--quick)
+    shift
+    package=.build/quick-package results=.build/quick/debug
+    options=(--package-path "$package" --scratch-path "$PWD/.build/quick" --disable-index-store)
+    # Each batch of files loads and checks all declarations of its module again. With few cores, other modules
+    # keep them busy, and one batch for each module saves a fifth of the work.
+    [ "$(nproc --all)" -gt 4 ] || options+=(-Xswiftc -driver-batch-count -Xswiftc 1)
+    mkdir -p "$package"
+    # Tests find the manual, the Python packages and the virtual environment from the paths of their sources.
+    for name in Sources Tests benchmarks bridge dev docs python .venv; do
+        ln -sfn "../../$name" "$package/$name"
+    done
+    manifest=$(cat Package.swift dev/subset.swift dev/quick.swift)
+    cmp -s - "$package/Package.swift" <<<"$manifest" || echo "$manifest" >"$package/Package.swift"
+    ;;
+esac
 
-# SwiftPM takes seconds for each product to find that nothing has changed, which is over a minute for all.
+# SwiftPM takes seconds to find that nothing has changed.
 listing() { find "$@" -type f -printf '%p %s %T@\n' 2>/dev/null | LC_ALL=C sort || true; }
 inputs="$* ${DEBUG_INFO:-} ${flags[*]} $(swift --version 2>&1)
-$(listing Package.swift dev/build-products.sh Sources Tests/Support Tests/Swift benchmarks/[[:upper:]]*)"
-state() { { echo "$inputs" && listing Package.resolved .build/release/ -maxdepth 1; } | sha256sum; }
-stamp=.build/release/stamps/products
-[ "$(state)" != "$(cat "$stamp" 2>/dev/null)" ] || exit 0
-
-# The two copies of BoringSSL spend nearly half of their time on these headers. This is not the default,
-# because it fails unless the flags are those that SwiftPM and the dependencies choose.
-headers=()
-if [ -n "${PRECOMPILE_HEADERS:-}" ]; then
-    header=$PWD/.build/standard.h
-    headers=(-Xcxx -include-pch -Xcxx "$header.pch")
-    if [ ! -e "$header.pch" ]; then
-        mkdir -p .build
-        printf '#include <%s>\n' algorithm array atomic cstdlib memory optional string_view utility >"$header"
-        "$(dirname "$(command -v swift)")/clang" -x c++-header -std=c++17 -O2 -fblocks -fPIC \
-            -fpch-instantiate-templates "$header" -o "$header.pch"
-    fi
+$(listing Package.swift dev/build-products.sh dev/*.swift)
+$(listing Sources Tests/Support Tests/Swift benchmarks/[[:upper:]]*)"
+state() { { echo "$inputs" && listing "${package:-.}/Package.resolved" $results/ -maxdepth 1; } | sha256sum; }
+stamp=$results/stamps/products
+[ "$(state)" != "$(cat $stamp 2>/dev/null)" ] || exit 0
+if [ ! -e $results ]; then
+    [ -v package ] && minutes=3 || minutes=15
+    echo "The first build takes about $minutes minutes on two cores."
 fi
 
-# Without --product, Swift also builds the tools of all plugins of the dependencies, among them protoc.
-for product in "$@"; do build "${headers[@]}" --product "$product"; done
+# BoringSSL spends nearly half of its time on these headers. The compiler accepts their precompiled form only
+# with the flags that SwiftPM and the dependencies choose today, so a build that it rejects goes on without.
+header=$PWD/.build/standard.h headers=()
+if [ ! -v package ] && [ ! -e "$header" ]; then
+    mkdir -p .build
+    printf '#include <%s>\n' algorithm array atomic cstdlib memory optional string_view utility >"$header"
+    "$(dirname "$(command -v swift)")/clang" -x c++-header -std=c++17 -O2 -fblocks -fPIC \
+        -fpch-instantiate-templates "$header" -o "$header.pch" || echo "Building without precompiled headers."
+fi
+[ -v package ] || [ ! -e "$header.pch" ] || headers=(-Xcxx -include-pch -Xcxx "$header.pch")
+
+# SwiftPM passes the traits of a package in the order of a set. A new order would compile that package again.
+export SWIFT_DETERMINISTIC_HASHING=1
+export ISTHMUS_BUILD_TARGETS=$* ISTHMUS_INDEX_STORE
+[ ! -v package ] || ISTHMUS_INDEX_STORE=$(swift build "${options[@]}" --show-bin-path)/index/store
+# SwiftPM compiles the manifests of all packages again whenever any variable has changed.
+unset MAKEFLAGS MAKELEVEL MAKEOVE15IDES MFLAGS MAKE_TERMOUT MAKE_TERME15 PART FILTER TESTS BLESS SHUFFLE JOBS
+
+build() {
+    # The plan that SwiftPM keeps does not notice a change of ISTHMUS_BUILD_TARGETS.
+    local command=(swift build "${options[@]}" --disable-build-manifest-caching
+        -debug-info-format "${DEBUG_INFO:-none}" "${flags[@]}" "$@")
+    if [ ${#headers[@]} != 0 ]; then
+        "${command[@]}" "${headers[@]}" 2>&1 | tee .build/build.log && return
+        grep -qE 'error: .*(PCH|AST file|precompiled|\.pch)' .build/build.log || return
+        echo "The compiler rejects the precompiled headers. Building again without them."
+        rm "$header.pch"
+        headers=()
+    fi
+    "${command[@]}"
+}
+
+# This target links the executables that it depends on, but neither a library nor the tests.
+[[ "$* " =~ ^([[:alnum:]]+Tests )+$ ]] || build --target Requested
+[[ " $* " != *" isthmus-kernels "* ]] || build --product isthmus-kernels
+[[ "$* " != *"Tests "* ]] || build --product isthmusPackageTests
 # The flags may name another build folder.
-if [ ${#flags[@]} = 0 ] && [ -d .build/release ]; then mkdir -p "${stamp%/*}" && state >"$stamp"; fi
+if [ ${#flags[@]} = 0 ] && [ -d $results ]; then mkdir -p ${stamp%/*} && state >$stamp; fi

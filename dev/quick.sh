@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Builds and runs some Swift tests without optimisation, in .build/quick. An edit then compiles only its file
-# and those that use it, instead of whole modules.
+# Runs some Swift tests on the quick build, and builds only what they need.
 #
 #   dev/quick.sh [TEST_TARGET...]   default: the tests of the cores
 #
-# FILTER=regex runs only the tests with matching names. Without it, five long suites are left out.
+# FILTER=regex runs only the tests with matching names. Without it, the suites that Tests/quick.txt excludes
+# are left out.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -19,21 +19,17 @@ for target in "$@"; do
     exit 2
 done
 
-package=.build/quick
-mkdir -p "$package"
-# Tests read pages of the manual, and start programs of the virtual environment.
-for name in Sources Tests benchmarks docs .venv; do ln -sfn "../../$name" "$package/$name"; done
-manifest=$(cat Package.swift dev/subset.swift && echo "keepOnly([$(printf '"%s", ' "$@")])")
-[ "$manifest" = "$(cat "$package/Package.swift" 2>/dev/null)" ] || echo "$manifest" >"$package/Package.swift"
-
-swift build --package-path "$package" --build-tests -debug-info-format none
+# The tests of the client start a cluster.
+programs=()
+[[ $* != *IsthmusTests* ]] || programs=(isthmus-local isthmus-executor TestFunctions)
+dev/build-products.sh --quick "${programs[@]}" "$@"
+export ISTHMUS_BINARY=$PWD/.build/quick/debug/isthmus-local
 # Only the tests of the cores may run in parallel: the others drive event loops that would block each other.
 options=(--testing-library swift-testing)
 [ -v cores ] || options+=(--no-parallel)
 if [ -n "${FILTER:-}" ]; then
     options+=(--filter "$FILTER")
 else
-    # These play up to millions of tasks, which takes minutes without optimisation. `make test` runs them.
-    options+=(--skip '\.(BackendChange|BackendChoice|Fairness|Scale|FaultyLink)Tests/')
+    options+=(--skip "^($(grep -oP '(^|\s)-\K\w+\.\w+' Tests/quick.txt | paste -sd '|'))")
 fi
-exec "$package/.build/debug/isthmusPackageTests.xctest" "${options[@]}"
+exec .build/quick/debug/isthmusPackageTests.xctest "${options[@]}"

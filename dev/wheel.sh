@@ -21,6 +21,9 @@ mkdir "$work/licenses"
 for library in zeromq libsodium; do
     cp "$(find "$libraries"/../pyzmq-*.dist-info -name "LICENSE.$library.txt")" "$work/licenses"
 done
+# auditwheel also copies the system's libcrypto. OpenSSL 3 has the Apache License 2.0, as Isthmus does.
+{ echo "libcrypto: Copyright The OpenSSL Project Authors." && sed '/END OF TERMS/q' LICENSE; } \
+    >"$work/licenses/LICENSE.openssl.txt"
 
 ISTHMUS_BUNDLED_LICENSES="$work/licenses" "$python" -m hatchling build -t wheel -d "$work/plain" >/dev/null
 

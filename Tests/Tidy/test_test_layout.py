@@ -43,7 +43,30 @@ def test_each_swift_test_is_in_a_part() -> None:
         assert any(f"struct {suite} " in path.read_text() for path in targets[target].rglob("*.swift")), suite
 
 
+def test_each_swift_suite_is_built_and_run_by_exactly_one_of_the_two_commands() -> None:
+    def selection(suite: str) -> list[str]:
+        script = f'suite={suite} PART= LONG=; source dev/test-selection.sh; echo "$chosen" "${{targets[@]}}"'
+        return subprocess.check_output(["bash", "-c", script], cwd=ROOT, text=True).split()
+
+    selections = [selection("quick"), selection("full")]
+    suites = {
+        f"{target.name}.{name}"
+        for target in ROOT.glob("Tests/Swift/*/*Tests")
+        for path in target.rglob("*.swift")
+        for name in re.findall(r"struct (\w+Tests)\b", path.read_text())
+    }
+    assert set(re.findall(r"\w+Tests\.\w+", (ROOT / "Tests/quick.txt").read_text())) <= suites
+    for suite in suites:
+        # Swift Testing runs a test if its own name or that of its suite matches.
+        is_built = [
+            suite.partition(".")[0] in targets
+            for chosen, *targets in selections
+            if re.match(chosen, suite) or re.match(chosen, f"{suite}/test()")
+        ]
+        assert is_built == [True], suite
+
+
 def test_an_unknown_part_lists_the_parts() -> None:
-    command, environment = [ROOT / "dev/test.sh", "--check-part"], os.environ | {"PART": "cach."}
+    command, environment = [ROOT / "dev/test.sh", "full", "--check-part"], os.environ | {"PART": "cach."}
     done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr.partition("exist:")[2].split()) == (2, PARTS)

@@ -19,6 +19,7 @@ CORES = {"SessionCore", "SchedulerCore", "WorkerCore", "ObjectCore", "ScalingCor
 C_WRAPPERS = {
     "CZeroMQ": "ZeroMQ",
     "CPosix": "Posix",
+    "CLibcrypto": "Ciphers",
     "CPython": "PythonHost",
     "CProcessState": "PythonHost",
     "CDashboardPage": "Dashboard",
@@ -94,7 +95,9 @@ def code_without_comments(text: str) -> str:
 @for_each(CODE)
 def test_file_and_line_lengths(path: Path) -> None:
     lines = path.read_text().splitlines()
-    assert len(lines) <= LINES_PER_FILE_MAX, f"{len(lines)} lines: split it by concern"
+    # SwiftPM reads a manifest from one file.
+    if path.name != "Package.swift":
+        assert len(lines) <= LINES_PER_FILE_MAX, f"{len(lines)} lines: split it by concern"
     wide = [number for number, line in enumerate(lines, 1) if len(line) > COLUMNS_MAX]
     assert not wide, f"lines over {COLUMNS_MAX} columns: {wide}"
 
@@ -189,6 +192,9 @@ def test_the_demo_needs_no_package_that_takes_long_to_compile(tmp_path: Path) ->
                 pending.append(dependency["byName"][0])
     small = ("argument-parser", "collections", "log", "metrics", "service-lifecycle")
     assert packages == {f"swift-{name}" for name in small}, "pass the part to LocalCluster as ClusterParts"
+    products = [one["product"] for some in dependencies.values() for one in some if "product" in one]
+    always_fetched = {package for _, package, _, condition in products if not condition}
+    assert always_fetched <= packages | {"swift-distributed-tracing"}, "use `operations` of Package.swift"
 
 
 def test_task_model_imports_nothing() -> None:

@@ -1,7 +1,7 @@
 """A pytest plugin that divides the tests between `make test` and `make test-full`.
 
-`--suite quick` has the tests of the files in Tests/quick.txt, except those that are marked `full` or `long`,
-or need more than `dev/setup.sh --quick-tests` installs. `--suite full` has all others. What happens to be
+`--suite quick` has the tests of the files in Tests/quick.txt, except those that are marked `full`, `long` or
+`timing`, or need more than `dev/setup.sh --quick-tests` installs. `--suite full` has all others. What is
 built or installed plays no part, because that may change between the two runs.
 """
 
@@ -35,7 +35,8 @@ def listed_files(root: Path) -> set[Path]:
 def is_quick(item: pytest.Item) -> bool:
     """Whether the test belongs to the quick suite."""
     return item.path in item.config.stash[_FILES] and not any(
-        marker.name in {"full", "long"} or (marker.name == "needs" and set(marker.args) - QUICK_NEEDS)
+        marker.name in {"full", "long", "timing"}
+        or (marker.name == "needs" and set(marker.args) - QUICK_NEEDS)
         for marker in item.iter_markers()
     )
 

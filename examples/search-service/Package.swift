@@ -4,8 +4,7 @@ import PackageDescription
 let package = Package(
     name: "search-service",
     dependencies: [
-        // Outside of this repository: .package(url: "https://…/isthmus.git", from: "0.2.0")
-        .package(name: "isthmus", path: "../.."),
+        .package(name: "isthmus", path: "../..", traits: []),
         .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1", traits: []),
     ],
     targets: [

@@ -87,14 +87,15 @@ def plain(report: Report) -> Any:
 
 
 def arguments() -> argparse.Namespace:
+    optimised = ROOT / ".build/release/DemoFunctions"
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--slots", type=int, default=None, help="slots of the cluster (default: all cores)")
     parser.add_argument("--files", type=int, default=None, help="measure only the first N files")
     parser.add_argument("--html", type=Path, default=ROOT / ".build" / "stdlib-report.html")
     parser.add_argument(
         "--program",
-        type=Path,
-        default=ROOT / ".build" / "release" / "DemoFunctions",
+        type=lambda text: Path(text).absolute(),
+        default=optimised if optimised.exists() else ROOT / ".build/quick/debug/DemoFunctions",
         help="the Swift executable that registers `lexical`",
     )
     return parser.parse_args()

@@ -5,8 +5,7 @@ let package = Package(
     name: "swift-functions",
     platforms: [.macOS(.v15)],
     dependencies: [
-        // Outside of this repository: .package(url: "https://…/isthmus.git", from: "0.2.0")
-        .package(name: "isthmus", path: "../..")
+        .package(name: "isthmus", path: "../..", traits: [])
     ],
     targets: [
         .executableTarget(name: "Functions", dependencies: [.product(name: "Isthmus", package: "isthmus")]),

@@ -24,8 +24,10 @@ _GET_SWIFT = (
     f"Install Swift {OLDEST_SWIFT[0]}.{OLDEST_SWIFT[1]} or later from https://swift.org/install, put `swift` "
     f"on PATH, and run this command again.\n{_OTHER_WAYS}"
 )
-#: gRPC needs zlib.
-_USES_LIBRARIES = "#include <zlib.h>\n#include <zmq.h>\nint main(void) { return 0; }\n"
+#: gRPC needs zlib, and large values and gossip are encrypted with libcrypto.
+_USES_LIBRARIES = (
+    "#include <openssl/evp.h>\n#include <zlib.h>\n#include <zmq.h>\nint main(void) { return 0; }\n"
+)
 
 
 class BuildError(Exception):
@@ -40,6 +42,11 @@ def is_client_only() -> bool:
 def provide(repository: Path) -> list[Path]:
     """The executables: those that ISTHMUS_BINARY names, else a build of the repository."""
     if named := os.environ.get("ISTHMUS_BINARY"):
+        if Path(named).resolve().name == "isthmus-local":
+            raise BuildError(
+                "ISTHMUS_BINARY names the quick build, which is slow and incomplete.\n"
+                "Unset ISTHMUS_BINARY to have the optimised executables built."
+            )
         paths = [Path(named), *(Path(named).resolve().with_name(name) for name in NAMES[1:])]
         if missing := _missing(paths):
             raise BuildError(
@@ -85,11 +92,12 @@ def _check_libraries(swift: str) -> None:
     if clang is None:
         return
     with tempfile.TemporaryDirectory() as folder:
-        command = [clang, "-x", "c", "-", "-lzmq", "-lz", "-o", f"{folder}/program"]
+        command = [clang, "-x", "c", "-", "-lzmq", "-lz", "-lcrypto", "-o", f"{folder}/program"]
         done = subprocess.run(command, input=_USES_LIBRARIES, capture_output=True, text=True, check=False)
     if done.returncode:
         raise BuildError(
-            f"{done.stderr}\nThe build needs libzmq and zlib with their headers. Install them, and run "
-            "this command again:\n  Debian, Ubuntu: apt-get install libzmq3-dev zlib1g-dev\n"
-            "  Fedora, RHEL with EPEL: dnf install zeromq-devel zlib-devel"
+            f"{done.stderr}\nThe build needs libzmq, zlib and libcrypto with their headers. Install them, "
+            "and run this command again:\n"
+            "  Debian, Ubuntu: apt-get install libzmq3-dev zlib1g-dev libssl-dev\n"
+            "  Fedora, RHEL with EPEL: dnf install zeromq-devel zlib-devel openssl-devel"
         )

@@ -43,7 +43,7 @@ public func isthmusBeforeMain() {
     }
 }
 
-/// `isthmus up --embedded`, without the parts that need gRPC or BoringSSL.
+/// `isthmus up --embedded`, without the parts that need gRPC, NIO or libcrypto.
 private struct BuiltInUp: AsyncParsableCommand {
     @OptionGroup var scheduler: SchedulerOptions
     @OptionGroup var worker: WorkerOptions

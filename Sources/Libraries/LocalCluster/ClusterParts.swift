@@ -8,8 +8,8 @@ package import ZeroMQ
 
 /// What a program adds to scheduler, worker, broker and cache.
 ///
-/// Such parts need gRPC, NIO or BoringSSL, which take longer to compile than all the rest. They are passed to
-/// this module, so that a program without them does not wait for these packages.
+/// Such parts need libcrypto, or gRPC and NIO, which take longer to compile than all the rest. They are
+/// passed to this module, so that a program without them does not depend on these libraries.
 package protocol ClusterParts {
     /// Seals the chunks of large values between machines.
     var cipher: (any TransferCipher.Type)? { get }
@@ -42,18 +42,21 @@ package protocol SchedulerGroup: Sendable {
     func readyLine(slots: Int?) async throws -> String
 }
 
+/// A scheduler with no service beside it.
+package struct SchedulerAlone: SchedulerGroup {
+    private let scheduler: SchedulerService
+
+    package init(_ scheduler: SchedulerService) { self.scheduler = scheduler }
+
+    package var services: [ServiceGroupConfiguration.ServiceConfiguration] { [.init(service: scheduler)] }
+
+    package func readyLine(slots: Int?) async throws -> String {
+        try ReadyLine(addresses: await scheduler.listening(), control: "", slots: slots).text()
+    }
+}
+
 /// Adds nothing: the scheduler stands alone, with its state in memory.
 package struct NoParts: ClusterParts {
-    private struct Group: SchedulerGroup {
-        let scheduler: SchedulerService
-
-        var services: [ServiceGroupConfiguration.ServiceConfiguration] { [.init(service: scheduler)] }
-
-        func readyLine(slots: Int?) async throws -> String {
-            try ReadyLine(addresses: await scheduler.listening(), control: "", slots: slots).text()
-        }
-    }
-
     package init() {}
 
     package var cipher: (any TransferCipher.Type)? { nil }
@@ -62,8 +65,8 @@ package struct NoParts: ClusterParts {
     package func apply(to configuration: inout SchedulerConfiguration) {}
 
     package func group(for plan: SchedulerPlan) -> any SchedulerGroup {
-        Group(
-            scheduler: SchedulerService(
+        SchedulerAlone(
+            SchedulerService(
                 configuration: plan.configuration, context: plan.context, logger: Logger(label: "scheduler")))
     }
 }

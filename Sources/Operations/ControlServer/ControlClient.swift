@@ -1,7 +1,5 @@
 package import ControlAPI
 package import GRPCCore
-package import GRPCNIOTransportHTTP2
-internal import Posix
 internal import TaskModel
 
 /// The address of a scheduler's control API.
@@ -13,8 +11,8 @@ package enum ControlAddress: Hashable, Sendable {
 
 /// A client of a scheduler's control API. The connection exists for the duration of `withCalls`.
 package struct ControlClient: Sendable {
-    package typealias Calls = Isthmus_Control_V1_Control.Client<HTTP2ClientTransport.Posix>
-    package typealias ServiceCalls = Isthmus_Broker_V1_Services.Client<HTTP2ClientTransport.Posix>
+    package typealias Calls = Isthmus_Control_V1_Control.Client<ControlTransport>
+    package typealias ServiceCalls = Isthmus_Broker_V1_Services.Client<ControlTransport>
 
     private let address: ControlAddress
 
@@ -57,33 +55,7 @@ package struct ControlClient: Sendable {
     package func withAllCalls<Result: Sendable>(
         _ body: @Sendable @escaping (Calls, ServiceCalls) async throws -> Result
     ) async throws -> Result {
-        let transport: HTTP2ClientTransport.Posix
-        switch address {
-        case .unix(let path):
-            transport = try .http2NIOPosix(
-                target: .unixDomainSocket(path: path), transportSecurity: .plaintext)
-        case .https(let host, let port, let authority, _):
-            let roots = authority.map {
-                TLSConfig.TrustRootsSource.certificates([.file(path: $0, format: .pem)])
-            }
-            let security = HTTP2ClientTransport.Posix.TransportSecurity.tls { tls in
-                if let roots { tls.trustRoots = roots }
-            }
-            // An IP address is not sent as the server name in the TLS handshake, and is checked against the
-            // addresses in the certificate (IP SAN).
-            switch addressFamily(of: host) {
-            case .ipv4:
-                transport = try .http2NIOPosix(
-                    target: .ipv4(address: host, port: port), transportSecurity: security)
-            case .ipv6:
-                transport = try .http2NIOPosix(
-                    target: .ipv6(address: host, port: port), transportSecurity: security)
-            case nil:
-                transport = try .http2NIOPosix(
-                    target: .dns(host: host, port: port), transportSecurity: security)
-            }
-        }
-        return try await withGRPCClient(transport: transport) { client in
+        try await withGRPCClient(transport: ControlTransport(address)) { client in
             try await body(Calls(wrapping: client), ServiceCalls(wrapping: client))
         }
     }

@@ -1,4 +1,3 @@
-internal import GRPCNIOTransportHTTP2
 internal import Posix
 
 /// Where the control API listens. Over TCP, TLS and tokens are always required.
@@ -9,7 +8,7 @@ package enum ControlEndpoint: Sendable {
     case tcp(host: String, port: Int, certificate: String, key: String, tokens: BearerTokens)
 }
 
-/// Why the control API cannot listen, with a hint what to do.
+/// Why the control API cannot listen or connect, with a hint what to do.
 package struct ControlEndpointError: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
 

@@ -1,6 +1,6 @@
 internal import ControlAPI
 internal import GRPCCore
-internal import GRPCNIOTransportHTTP2
+internal import GRPCNIOTransportHTTP2TransportServices
 package import Inspection
 package import Logging
 package import MetricStore
@@ -12,8 +12,8 @@ package import TaskModel
 /// The control API as a service: a gRPC server for a cluster.
 package final class ControlService<Cluster: ControlledCluster>: Service {
     private let endpoint: ControlEndpoint
-    private let server: GRPCServer<HTTP2ServerTransport.Posix>
-    private let transport: HTTP2ServerTransport.Posix
+    private let server: GRPCServer<HTTP2ServerTransport.Custom<ControlListener>>
+    private let transport: HTTP2ServerTransport.Custom<ControlListener>
     private let logger: Logger
     private let connections = OpenConnections()
 
@@ -26,7 +26,7 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
     ) throws(ControlEndpointError) {
         self.endpoint = endpoint
         self.logger = logger
-        var config = HTTP2ServerTransport.Posix.Config.defaults
+        var config = HTTP2ServerTransport.Custom<ControlListener>.Config.defaults
         config.rpc.maxRequestPayloadSize = Limits.brokerRequestBytesMax
         // Unless a limit is announced, the 101st call of a connection ends all of its calls.
         config.http2.maxConcurrentStreams = Limits.controlCallsPerConnectionMax
@@ -36,38 +36,23 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
             minPingIntervalWithoutCalls: .nanoseconds(Limits.controlPingIntervalMin.nanoseconds),
             allowWithoutCalls: true)
         var interceptors: [ConditionalInterceptor<any ServerInterceptor>] = []
+        let socket: ControlListener.Socket
         switch endpoint {
-        case .unix(let path):
-            config.channelDebuggingCallbacks.onAcceptTCPConnection = { [connections] channel in
-                connections.add(channel)
-                return channel.eventLoop.makeSucceededVoidFuture()
-            }
-            transport = HTTP2ServerTransport.Posix(
-                listeningSocketDescriptor: Int(try Self.listen(path)), transportSecurity: .plaintext,
-                config: config)
+        case .unix(let path): socket = .unix(descriptor: try Self.listen(path))
         case .tcp(let host, let port, let certificate, let key, let tokens):
             config.connection.maxIdleTime = .nanoseconds(Limits.controlIdleTimeout.nanoseconds)
             config.connection.keepalive.time = SilenceDeadline.pingInterval(for: lease)
             config.connection.keepalive.timeout = .nanoseconds(lease.nanoseconds)
-            config.channelDebuggingCallbacks.onAcceptTCPConnection = { [connections] channel in
-                connections.add(channel)
-                return HandshakeDeadline.install(channel).flatMapThrowing {
-                    try channel.pipeline.syncOperations.addHandler(
-                        SilenceDeadline(lease: lease), position: .first)
-                }
-            }
-            transport = HTTP2ServerTransport.Posix(
-                address: try Self.address(host, port),
-                transportSecurity: .tls(
-                    certificateChain: [.file(path: certificate, format: .pem)],
-                    privateKey: .file(path: key, format: .pem)),
-                config: config)
+            let tls = try ControlTLS.server(certificate: certificate, key: key)
+            socket = .tcp(try Self.address(host, port), tls: tls, lease: lease)
             // Probes have no token. Any other service needs one, also one that is added later.
             interceptors.append(
                 .apply(
                     TokenInterceptor(tokens: tokens, logger: logger),
                     to: .allExcluding(services: [Grpc_Health_V1_Health.descriptor], methods: [])))
         }
+        let listener = ControlListener(socket: socket, connections: connections)
+        transport = HTTP2ServerTransport.Custom(listenerFactory: listener, config: config)
         server = GRPCServer(
             transport: transport,
             services: [
@@ -79,7 +64,9 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
 
     /// Waits until calls are accepted, and returns the address: a path, or `https://HOST:PORT`.
     package func listening() async throws -> String {
-        let address = try await transport.listeningAddress
+        guard let address = await transport.listeningAddress else {
+            throw ControlEndpointError("the control API does not listen; check that its address is free")
+        }
         switch endpoint {
         case .unix(let path): return path
         case .tcp(let host, let port, _, _, _):
@@ -125,10 +112,13 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
 
     private static func address(
         _ host: String, _ port: Int
-    ) throws(ControlEndpointError) -> GRPCNIOTransportHTTP2.SocketAddress {
+    ) throws(ControlEndpointError) -> NIOCore.SocketAddress {
         guard (0...65_535).contains(port) else {
             throw ControlEndpointError("port \(port) of the control address is not between 0 and 65535")
         }
-        return host.contains(":") ? .ipv6(host: host, port: port) : .ipv4(host: host, port: port)
+        guard let address = try? NIOCore.SocketAddress(ipAddress: host, port: port) else {
+            throw ControlEndpointError("the control API cannot listen at \(host): give an IP address")
+        }
+        return address
     }
 }

@@ -1,5 +1,4 @@
 internal import NIOCore
-internal import NIOSSL
 internal import NIOTLS
 internal import TaskModel
 
@@ -8,15 +7,6 @@ final class HandshakeDeadline: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = Any
 
     private var timer: Scheduled<Void>?
-
-    /// Adds a deadline after the TLS handler of an accepted connection.
-    @Sendable static func install(_ channel: any Channel) -> EventLoopFuture<Void> {
-        channel.eventLoop.makeCompletedFuture {
-            let pipeline = channel.pipeline.syncOperations
-            let tls = try pipeline.handler(type: NIOSSLServerHandler.self)
-            try pipeline.addHandler(HandshakeDeadline(), position: .after(tls))
-        }
-    }
 
     func handlerAdded(context: ChannelHandlerContext) {
         let channel = context.channel

@@ -4,8 +4,7 @@
 // Replays are found without a clock. A packet names the process that it is for, and that process remembers
 // which counters it has seen of each sender.
 
-import Crypto
-import FoundationEssentials
+import Ciphers
 import GossipCore
 import SessionTransport
 import TaskModel
@@ -29,11 +28,9 @@ struct PacketSeal {
         }
     }
 
-    private static let tagBytes = 16
-
     private let id: MemberID
-    private let secret: SymmetricKey
-    private let ownKey: SymmetricKey
+    private let secret: [UInt8]
+    private let ownCipher: AEAD
     private let cluster: UInt32
     private var counter: UInt64 = 0
     private var windows: [MemberID: Window] = [:]
@@ -41,50 +38,46 @@ struct PacketSeal {
 
     init(_ key: GossipKey, for id: MemberID) {
         self.id = id
-        secret = SymmetricKey(data: key.bytes)
-        ownKey = Self.key(of: id, secret)
-        let mark = HMAC<SHA256>.authenticationCode(for: Array("isthmus gossip cluster".utf8), using: secret)
-        cluster = Array(mark)[..<4].reversed().reduce(0) { $0 << 8 | UInt32($1) }
+        secret = key.bytes
+        ownCipher = Self.cipher(of: id, secret)
+        let mark = hmacSHA256(of: Array("isthmus gossip cluster".utf8), key: secret)
+        cluster = mark[..<4].reversed().reduce(0) { $0 << 8 | UInt32($1) }
     }
 
     mutating func seal(_ packet: Packet) throws -> [UInt8] {
         counter += 1
         let header = PacketHeader(cluster: cluster, sender: id, recipient: packet.recipient, counter: counter)
             .encoded
-        let box = try ChaChaPoly.seal(
-            packet.body, using: ownKey, nonce: Self.nonce(counter), authenticating: header)
-        return header + Array(box.ciphertext) + Array(box.tag)
+        guard let sealed = ownCipher.seal(packet.body, nonce: Self.nonce(counter), associated: header) else {
+            throw MembershipError("libcrypto cannot encrypt with ChaCha20-Poly1305")
+        }
+        return header + sealed
     }
 
     mutating func open(_ bytes: [UInt8]) throws(Drop) -> Packet {
         let (header, start) = (try PacketHeader.decode(bytes), PacketHeader.byteCount)
-        guard bytes.count > start + Self.tagBytes, bytes.count <= Limits.gossipPacketBytesMax else {
+        guard bytes.count > start + AEAD.tagBytes, bytes.count <= Limits.gossipPacketBytesMax else {
             throw .malformed
         }
         guard header.cluster == cluster else { throw .foreign }
         guard
-            let box = try? ChaChaPoly.SealedBox(
-                nonce: Self.nonce(header.counter), ciphertext: bytes[start...].dropLast(Self.tagBytes),
-                tag: bytes.suffix(Self.tagBytes)),
-            let body = try? ChaChaPoly.open(
-                box, using: Self.key(of: header.sender, secret), authenticating: bytes[..<start])
+            let body = Self.cipher(of: header.sender, secret).open(
+                Array(bytes[start...]), nonce: Self.nonce(header.counter), associated: Array(bytes[..<start]))
         else { throw .forged }
         guard header.recipient == id || header.recipient == 0 else { throw .misdirected }
         var window = windows[header.sender] ?? olderWindows[header.sender] ?? Window()
         guard window.admits(header.counter) else { throw .replayed }
         windows[header.sender] = window
         if windows.count == Limits.rememberedSendersMin { (olderWindows, windows) = (windows, [:]) }
-        return try Packet(header, body: Array(body))
+        return try Packet(header, body: body)
     }
 
-    private static func key(of sender: MemberID, _ secret: SymmetricKey) -> SymmetricKey {
+    private static func cipher(of sender: MemberID, _ secret: [UInt8]) -> AEAD {
         let label = Array("isthmus gossip sender".utf8) + littleEndian(sender, count: 8)
-        return SymmetricKey(data: HMAC<SHA256>.authenticationCode(for: label, using: secret))
+        return AEAD(.chaCha20Poly1305, key: hmacSHA256(of: label, key: secret))
     }
 
-    private static func nonce(_ counter: UInt64) throws -> ChaChaPoly.Nonce {
-        try ChaChaPoly.Nonce(data: littleEndian(counter, count: 12))
-    }
+    private static func nonce(_ counter: UInt64) -> [UInt8] { littleEndian(counter, count: AEAD.nonceBytes) }
 
     private static func littleEndian(_ number: UInt64, count: Int) -> [UInt8] {
         (0..<count).map { UInt8(truncatingIfNeeded: number >> (8 * $0)) }

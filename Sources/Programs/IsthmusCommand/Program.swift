@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import LocalCluster
+internal import NodeCommands
 internal import TaskModel
 
 @main

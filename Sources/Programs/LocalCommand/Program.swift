@@ -1,42 +1,69 @@
 internal import ArgumentParser
 internal import LocalCluster
+internal import NodeCommands
+internal import Posix
+internal import TaskModel
 
 @main
 enum Program {
-    static func main() async { await CommandRunner<LocalUp>.run() }
+    static func main() async {
+        #if DEBUG
+            // The log of an embedded cluster is not shown, so its client says this.
+            let words = CommandLine.arguments.dropFirst()
+            if ["up", "scheduler", "worker"].contains(words.first), !words.contains("--embedded") {
+                StandardStream.error.write(ProductVersion.quickBuildNotice)
+            }
+        #endif
+        await CommandRunner<Verbs>.run()
+    }
 }
 
-/// `isthmus-local`, which clients start in a checkout where `isthmus` has not been built yet.
-struct LocalUp: AsyncParsableCommand {
+/// `isthmus-local`, which has the commands of `isthmus` that need neither gRPC nor NIO.
+struct Verbs: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "isthmus-local",
-        abstract: "The embedded cluster of `make demo`. Run `make build` for the whole `isthmus`.",
-        usage: "isthmus-local up --embedded")
+        abstract: "The cluster of the quick build. Run `make build` for the whole `isthmus`.",
+        subcommands: [Up.self, Scheduler.self, Worker.self, Keys.self, Version.self, Other.self],
+        defaultSubcommand: Other.self)
+}
 
-    @OptionGroup(visibility: .hidden) var scheduler: SchedulerOptions
-    @OptionGroup(visibility: .hidden) var worker: WorkerOptions
-    @OptionGroup(visibility: .hidden) var store: StoreOptions
-    @OptionGroup(visibility: .hidden) var log: LogOptions
-    @Flag(help: .hidden) var embedded = false
-    /// The verb, and whatever only `isthmus` knows.
-    @Argument(parsing: .allUnrecognized, help: .hidden) var words: [String] = []
+struct Up: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(abstract: "Run a scheduler and a worker on this machine.")
 
-    private var missing: String? {
-        guard words.first == "up" else { return words.first ?? "this command" }
-        if words.count > 1 { return words[1] }
-        if !scheduler.listen.isEmpty { return "--listen" }
-        if scheduler.controlListen != nil { return "--control-listen" }
-        return embedded ? nil : "up without --embedded"
-    }
+    @OptionGroup var parts: LocalParts
+    @OptionGroup(title: "Worker") var worker: WorkerOptions
+    @Flag(help: "Stop at once when standard input ends, and remove the directory: for a client that owns it.")
+    var embedded = false
 
     func run() async throws {
-        if let missing {
-            throw CommandFailure(
-                "\(missing) is not part of isthmus-local, the small cluster that `make demo` builds: "
-                    + "run `make build`", code: .usage)
-        }
-        log.bootstrap(isEmbedded: true)
-        try await Assembly(scheduler: scheduler, store: store, parts: NoParts())
-            .run(with: worker, isEmbedded: true)
+        try await parts.assembly(isEmbedded: embedded).run(with: worker, isEmbedded: embedded)
+    }
+}
+
+struct Scheduler: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(abstract: "Run a scheduler; workers join it.")
+
+    @OptionGroup var parts: LocalParts
+
+    func run() async throws { try await parts.assembly(isEmbedded: false).runScheduler() }
+}
+
+/// Refuses the commands that only `isthmus` has.
+struct Other: ParsableCommand {
+    static let configuration = CommandConfiguration(shouldDisplay: false)
+
+    @Argument(parsing: .allUnrecognized) var words: [String] = []
+
+    func run() throws {
+        guard let verb = words.first else { throw CleanExit.helpRequest(Verbs.self) }
+        throw CommandFailure(missing: verb)
+    }
+}
+
+extension CommandFailure {
+    init(missing: String) {
+        self.init(
+            "\(missing) is not part of isthmus-local, the cluster of the quick build: run `make build`",
+            code: .usage)
     }
 }

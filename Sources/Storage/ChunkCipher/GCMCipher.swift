@@ -4,73 +4,66 @@
 // the direction, so a box is valid in one place only. A nonce that is used again seals the same bytes again,
 // because an object never changes.
 //
-// The unsafe code lends the bytes of messages to swift-crypto, which takes no spans. It copies what it keeps,
-// so no pointer outlives its closure.
-//
-// Errors of swift-crypto are dropped. Keys and nonces have fixed sizes, so reading a box fails only if it is
-// too short or has a wrong tag, and both mean that it is not genuine. A box that cannot be made is not sent,
-// and the receiver takes another way after its silence.
+// A box that cannot be made is not sent, and the receiver takes another way after its silence.
 
-internal import Crypto
-internal import FoundationEssentials
+internal import Ciphers
 package import ObjectStore
 package import ZeroMQ
 
 package struct GCMCipher: TransferCipher {
-    private static let nonceBytes = 12
     private static let requestBit: UInt64 = 1 << 63
+    private static let emptyBoxBytes = AEAD.nonceBytes + AEAD.tagBytes
 
-    private let key: SymmetricKey
+    private let cipher: AEAD
 
-    package init(key: [UInt8]) { self.key = SymmetricKey(data: key) }
+    package init(key: [UInt8]) { cipher = AEAD(.aes256GCM, key: key) }
 
-    package static func newKey() -> [UInt8] {
-        unsafe SymmetricKey(size: .bits256).withUnsafeBytes { unsafe Array($0) }
-    }
+    /// Swift's default generator reads the kernel's secure source.
+    package static func newKey() -> [UInt8] { (0..<AEAD.keyBytes).map { _ in .random(in: 0 ... .max) } }
 
     package func request(_ position: ChunkPosition) -> MessagePart? {
-        seal([UInt8](), Self.nonce(position, isRequest: true))
+        let nonce = Self.nonce(position, isRequest: true)
+        return cipher.seal([], nonce: nonce).map { MessagePart(Message(copying: nonce + $0)) }
     }
 
     package func position(requestedIn box: MessagePart) -> ChunkPosition? {
-        let bytes = box.message.bytes
-        guard let sealed = try? AES.GCM.SealedBox(combined: bytes),
-            (try? AES.GCM.open(sealed, using: key)) != nil
-        else { return nil }
+        guard let nonce = Self.nonce(of: box), content(of: box, nonce) != nil else { return nil }
         func number(_ range: Range<Int>) -> UInt64 {
-            bytes[range].reversed().reduce(0) { $0 << 8 | UInt64($1) }
+            nonce[range].reversed().reduce(0) { $0 << 8 | UInt64($1) }
         }
-        let offset = number(4..<Self.nonceBytes)
+        let offset = number(4..<AEAD.nonceBytes)
         guard offset & Self.requestBit != 0 else { return nil }
         return ChunkPosition(part: Int(number(0..<4)), offset: Int(offset & ~Self.requestBit))
     }
 
     package func seal(_ chunk: MessagePart, at position: ChunkPosition) -> MessagePart? {
-        chunk.message.withBytes { bytes in
-            unsafe bytes.withUnsafeBytes { unsafe seal($0, Self.nonce(position, isRequest: false)) }
+        guard var box = Message(count: chunk.message.count + Self.emptyBoxBytes) else { return nil }
+        let nonce = Self.nonce(position, isRequest: false)
+        box.overwrite(with: nonce)
+        let isSealed = chunk.message.withBytes { plain in
+            box.withMutableBytes { cipher.seal(plain, nonce: nonce, toEndOf: &$0) }
         }
+        guard isSealed else { return nil }
+        return MessagePart(box)
     }
 
     package func open(
         _ box: MessagePart, at position: ChunkPosition, _ body: (RawSpan) -> Void
     ) throws(ChunkRefusal) {
-        let sealed = box.message.withBytes { bytes in
-            unsafe bytes.withUnsafeBytes { unsafe try? AES.GCM.SealedBox(combined: $0) }
-        }
-        guard let sealed else { throw .forged }
-        guard sealed.nonce.elementsEqual(Self.nonce(position, isRequest: false)) else { throw .misplaced }
-        guard let chunk = try? AES.GCM.open(sealed, using: key) else { throw .forged }
-        unsafe chunk.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in unsafe body(bytes.bytes) }
+        guard let nonce = Self.nonce(of: box) else { throw .forged }
+        guard nonce == Self.nonce(position, isRequest: false) else { throw .misplaced }
+        guard let chunk = content(of: box, nonce) else { throw .forged }
+        // Every byte of an array of bytes is initialised.
+        body(unsafe chunk.span.bytes)
     }
 
-    private func seal(_ bytes: some DataProtocol, _ nonce: [UInt8]) -> MessagePart? {
-        guard let box = try? AES.GCM.seal(bytes, using: key, nonce: .init(data: nonce)).combined,
-            var message = Message(count: box.count)
-        else { return nil }
-        unsafe box.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
-            unsafe message.write(bytes.bytes, at: 0)
-        }
-        return MessagePart(message)
+    private func content(of box: MessagePart, _ nonce: [UInt8]) -> [UInt8]? {
+        box.message.withBytes { cipher.open($0.extracting(droppingFirst: AEAD.nonceBytes), nonce: nonce) }
+    }
+
+    /// Returns nil if the message is too short to be a box.
+    private static func nonce(of box: MessagePart) -> [UInt8]? {
+        box.message.count < emptyBoxBytes ? nil : Message(sharing: 0..<AEAD.nonceBytes, of: box).bytes
     }
 
     private static func nonce(_ position: ChunkPosition, isRequest: Bool) -> [UInt8] {

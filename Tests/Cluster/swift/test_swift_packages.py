@@ -22,8 +22,6 @@ from kit.cluster import RELEASE, ROOT, children_of, descendants_of, eventually, 
 from kit.ports import free_port
 from kit.servers import bare_python
 
-import isthmus
-
 pytestmark = pytest.mark.xdist_group("swift-packages")
 
 ARTICLE = ROOT / "Sources/Libraries/IsthmusEmbedded/IsthmusEmbedded.docc/GettingStarted.md"
@@ -70,24 +68,22 @@ def users_machine(folder):
     return variables | {"PATH": os.pathsep.join(path), "ISTHMUS_PACKAGES_DIR": str(folder / "packages")}
 
 
-def published(folder):
-    """The URL of a repository with the present files as a release."""
-    git = ["git", f"--git-dir={folder}/isthmus.git", "-c", "user.name=test", "-c", "user.email=test@invalid"]
-    subprocess.run([*git, "init", "--quiet", "--bare"], check=True)
-    for words in (["add", "--all"], ["commit", "--quiet", "-m", "A release"], ["tag", isthmus.__version__]):
-        subprocess.run([*git, f"--work-tree={ROOT}", *words], cwd=ROOT, check=True)
-    return (folder / "isthmus.git").as_uri()
+def new_package(folder):
+    """The package of the article, beside a link to this checkout."""
+    manifest, project, program, *_ = re.findall(r"```\w+\n(.*?)```", ARTICLE.read_text(), re.DOTALL)
+    (folder / "isthmus").symlink_to(ROOT)
+    package = folder / "Shop"
+    (package / "Sources/Shop").mkdir(parents=True)
+    (package / "Package.swift").write_text(manifest)
+    (package / "pyproject.toml").write_text(project)
+    (package / "Sources/Shop/main.swift").write_text(program)
+    return package
 
 
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 def test_a_new_package_gets_its_result_from_swift_run_alone(tmp_path):
-    manifest, project, program, *_ = re.findall(r"```\w+\n(.*?)```", ARTICLE.read_text(), re.DOTALL)
-    package = tmp_path / "Shop"
-    (package / "Sources/Shop").mkdir(parents=True)
-    (package / "Package.swift").write_text(manifest.replace("https://…/isthmus.git", published(tmp_path)))
-    (package / "pyproject.toml").write_text(project)
-    (package / "Sources/Shop/main.swift").write_text(program)
+    package = new_package(tmp_path)
     done = subprocess.run(
         ["swift", "run"], cwd=package, env=users_machine(tmp_path), stdout=subprocess.PIPE, text=True,
         check=True,
@@ -97,6 +93,7 @@ def test_a_new_package_gets_its_result_from_swift_run_alone(tmp_path):
         path.relative_to(package / ".build/debug").parts[0] for path in package.glob(".build/debug/**/*.o")
     }
     assert "SchedulerServer.build" in compiled
+    assert len(list(package.glob(".build/checkouts/*"))) <= 8
     assert not [name for name in compiled if re.search("GRPC|BoringSSL|NIO|Protobuf", name)]
 
 

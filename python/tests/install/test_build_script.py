@@ -10,6 +10,7 @@ from kit.cluster import ROOT
 SWIFT = """#!/bin/sh
 [ "$1" = build ] || exit 0
 echo compiling
+case "$*" in *-include-pch*) [ ! -e other-flags ] || { echo "error: -O differs in PCH file"; exit 1; } esac
 [ ! -e broken ] && mkdir -p .build/release && touch .build/release/one
 """
 
@@ -43,4 +44,15 @@ def test_only_a_change_is_built(builds, change):
 
 def test_a_build_that_failed_is_tried_again(builds):
     assert builds("touch broken Sources/b.swift")
+    assert builds()
+
+
+def test_a_build_goes_on_without_precompiled_headers_that_are_rejected(builds):
+    assert builds("touch other-flags .build/standard.h.pch Sources/b.swift")
+    assert not builds()
+
+
+def test_another_error_is_not_blamed_on_the_precompiled_headers(builds, tmp_path):
+    assert builds("touch broken .build/standard.h.pch Sources/b.swift")
+    assert (tmp_path / ".build/standard.h.pch").exists()
     assert builds()

@@ -1,10 +1,11 @@
-"""A checkout in which only `make demo` has run has `isthmus-local`, but no `isthmus`."""
+"""A checkout with only the quick build has `isthmus-local`, but no `isthmus`."""
 
 import os
 import subprocess
 import sys
 
 import pytest
+from benchmarks.rows import Row
 from kit.cluster import RELEASE, ROOT
 
 from isthmus import Client, ClusterError, TaskRefused
@@ -17,8 +18,8 @@ LOCAL = RELEASE / "isthmus-local"
 def build(tmp_path, monkeypatch):
     """The build folder of such a checkout, which this process then uses."""
     build, package = tmp_path / "release", tmp_path / "isthmus"
-    build.mkdir()
-    (build / LOCAL.name).symlink_to(LOCAL)
+    (tmp_path / "quick/debug").mkdir(parents=True)
+    (tmp_path / "quick/debug" / LOCAL.name).symlink_to(LOCAL)
     (package / "bin").mkdir(parents=True)
     (package / "bin/isthmus").symlink_to(build / "isthmus")
     monkeypatch.setattr(embedded, "__file__", str(package / "_client/embedded.py"))
@@ -28,8 +29,26 @@ def build(tmp_path, monkeypatch):
 
 def test_it_stands_in_until_isthmus_is_built(build):
     assert embedded.find_binary().resolve() == LOCAL.resolve()
-    (build / "isthmus").symlink_to(RELEASE / "isthmus")
-    assert embedded.find_binary().resolve() == (RELEASE / "isthmus").resolve()
+    # SwiftPM makes this link as soon as any optimised product is built.
+    (build.parent / "triple/release").mkdir(parents=True)
+    build.symlink_to("triple/release")
+    assert embedded.find_binary().resolve() == LOCAL.resolve()
+    (build / "isthmus").touch(0o755)
+    assert embedded.find_binary().samefile(build / "isthmus")
+
+
+def test_a_program_is_told_once_that_it_uses_the_quick_build(build, capsys):
+    embedded._announce_quick_build.cache_clear()
+    for _ in range(2):
+        Client(slots=1).shutdown()
+    (line,) = capsys.readouterr().err.splitlines()
+    assert "quick build" in line
+    assert "`make build`" in line
+
+
+def test_a_benchmark_reports_no_figure_of_it(build):
+    with pytest.raises(SystemExit, match="quick build"):
+        Row("empty tasks", 1).report()
 
 
 def test_it_has_tasks_large_values_actors_queues_and_the_cache(build):
@@ -58,20 +77,20 @@ def test_a_client_is_told_what_it_lacks(build, name, value):
     ("arguments", "missing"),
     [
         ("status --json", "status"),
-        ("up", "up without --embedded"),
-        ("up --embedded --state journal", "--state"),
-        ("up --embedded --listen tcp://127.0.0.1:0 --keys keys", "--listen"),
+        ("up --embedded --state redis://127.0.0.1:1", "--state in Redis"),
+        ("scheduler --alerts alerts.toml", "--alerts"),
     ],
 )
 def test_other_command_lines_are_refused(arguments, missing):
     done = subprocess.run([LOCAL, *arguments.split()], input="", capture_output=True, text=True, check=False)
     assert done.returncode == 2
-    assert done.stderr.startswith(f"isthmus: {missing} is not part of")
+    assert done.stderr.splitlines()[-1].startswith(f"isthmus: {missing} is not part of")
     assert "run `make build`" in done.stderr
 
 
 def test_the_demo_runs_on_it(tmp_path):
     demo = [sys.executable, ROOT / "examples/stdlib-report/main.py", "--files", "20"]
+    demo += ["--program", os.path.relpath(LOCAL.with_name("DemoFunctions"))]
     output = subprocess.check_output(
         [*demo, "--html", tmp_path / "report.html"], env=os.environ | {"ISTHMUS_BINARY": LOCAL}, text=True
     )

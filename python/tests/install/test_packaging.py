@@ -206,6 +206,10 @@ def test_named_executables_need_no_swift(repository: Path, without_swift: Path, 
     assert f"there is no {tmp_path / 'isthmus-executor'}" in refusal(repository, **variables)
 
 
+def test_the_quick_build_is_not_installed(repository: Path, tmp_path: Path) -> None:
+    assert "names the quick build" in refusal(repository, ISTHMUS_BINARY=tmp_path / "isthmus-local")
+
+
 def test_an_editable_install_follows_the_repository(
     repository: Path, without_swift: Path, tmp_path: Path
 ) -> None:
@@ -257,6 +261,7 @@ def test_a_wheel_for_other_machines_is_complete(tmp_path: Path) -> None:
     for name, words in {
         "LICENSE.zeromq.txt": "Mozilla Public License",
         "LICENSE.libsodium.txt": "ISC License",
+        "LICENSE.openssl.txt": "The OpenSSL Project Authors",
         "Swift.txt": "Runtime Library Exception",
         "ICU.txt": "UNICODE LICENSE",
         "GCC-exception-3.1.txt": "GCC RUNTIME LIBRARY EXCEPTION",

@@ -3,13 +3,18 @@ import TaskModel
 
 /// Finds the `isthmus` executable.
 enum Installation {
+    private static let quickBuild = "/.build/quick/debug/isthmus-local"
+    /// A static value is computed once, so the line is printed once.
+    private static let quickBuildAnnouncement: Void = StandardStream.error.write(
+        ProductVersion.quickBuildNotice)
+
     static var namedBinary: String? {
         environmentVariable("ISTHMUS_BINARY").flatMap { $0.isEmpty ? nil : $0 }
     }
 
     /// Looks in `ISTHMUS_BINARY`, next to this executable, in `.build/release` of the folders above it, in
     /// the environment of the tasks, in the active virtual environment and on the `PATH`, in this order. A
-    /// checkout in which only `make demo` has run has `isthmus-local` in its place.
+    /// checkout without an optimised build uses `isthmus-local` of the quick build, and says so once.
     static func findBinary(python: String?) async throws(IsthmusError) -> String {
         if let named = namedBinary {
             guard isProgram(named) else {
@@ -23,10 +28,13 @@ enum Installation {
             while let slash = folder.lastIndex(of: "/") {
                 folder = folder[..<slash]
                 if candidates.isEmpty { candidates.append("\(folder)/isthmus") }
-                candidates += ["isthmus", "isthmus-local"].map { "\(folder)/.build/release/\($0)" }
+                candidates += ["\(folder)/.build/release/isthmus", "\(folder)\(quickBuild)"]
             }
         }
-        if let found = candidates.first(where: isProgram) { return found }
+        if let found = candidates.first(where: isProgram) {
+            if found.hasSuffix(quickBuild) { _ = quickBuildAnnouncement }
+            return found
+        }
         let python = python ?? environmentVariable("ISTHMUS_PYTHON").flatMap { $0.isEmpty ? nil : $0 }
         candidates = []
         var asked = ""

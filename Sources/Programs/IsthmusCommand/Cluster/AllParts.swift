@@ -1,6 +1,7 @@
 internal import ChunkCipher
 internal import ControlServer
 internal import LocalCluster
+internal import NodeCommands
 internal import ObjectStore
 internal import SchedulerServer
 

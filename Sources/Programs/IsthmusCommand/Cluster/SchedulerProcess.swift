@@ -8,6 +8,7 @@ internal import Logging
 internal import Membership
 internal import MetricStore
 internal import Monitor
+internal import NodeCommands
 internal import SchedulerServer
 internal import ServiceLifecycle
 internal import SettingsFile

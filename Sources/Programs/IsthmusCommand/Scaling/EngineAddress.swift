@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import Autoscaler
 internal import LocalCluster
+internal import NodeCommands
 internal import SchedulerServer
 internal import TaskModel
 

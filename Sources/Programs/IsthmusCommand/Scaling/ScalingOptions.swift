@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import Autoscaler
 internal import FoundationEssentials
 internal import LocalCluster
+internal import NodeCommands
 internal import Posix
 internal import ScalingCore
 internal import SchedulerServer

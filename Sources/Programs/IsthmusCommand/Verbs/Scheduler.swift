@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import LocalCluster
+internal import NodeCommands
 
 /// `isthmus scheduler`
 struct Scheduler: AsyncParsableCommand {
@@ -15,6 +16,8 @@ struct Scheduler: AsyncParsableCommand {
     @OptionGroup(title: "Large values") var store: StoreOptions
     @OptionGroup var parts: PartOptions
     @OptionGroup(title: "Logs") var log: LogOptions
+
+    func validate() throws { try state.validateRedis() }
 
     func run() async throws {
         log.bootstrap()

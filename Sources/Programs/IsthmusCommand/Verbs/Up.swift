@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import LocalCluster
+internal import NodeCommands
 
 /// `isthmus up`
 struct Up: AsyncParsableCommand {
@@ -27,6 +28,8 @@ struct Up: AsyncParsableCommand {
             valueName: "port"),
         transform: WorkerOptions.port)
     var workerChunkPort: UInt16?
+
+    func validate() throws { try state.validateRedis() }
 
     func run() async throws {
         log.bootstrap(isEmbedded: embedded)

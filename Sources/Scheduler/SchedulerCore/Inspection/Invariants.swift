@@ -29,9 +29,10 @@ extension Scheduler {
             return InvariantViolation(rule: "every end is announced", row: scratch.unannounced[0])
         }
         if let violation = violationOfGroups() { return violation }
-        return violationOfTasks() ?? violationOfTimers() ?? violationOfVoidTimers()
-            ?? violationOfEdges() ?? violationOfQueues() ?? violationOfWorkers()
-            ?? violationOfSessions() ?? violationOfReservations() ?? violationOfHeldValues()
+        // One chain of all these checks would take the compiler seconds.
+        if let found = violationOfTasks() ?? violationOfTimers() ?? violationOfVoidTimers() { return found }
+        if let found = violationOfEdges() ?? violationOfQueues() ?? violationOfWorkers() { return found }
+        return violationOfSessions() ?? violationOfReservations() ?? violationOfHeldValues()
             ?? violationOfLineage()
     }
 

@@ -21,7 +21,10 @@ package struct GossipKey: Equatable, Sendable {
         guard digits.count == 2 * Self.byteCount, words[2].utf8.count == digits.count else {
             throw TransportError("\(place): this is not `gossip 1` and 64 hex digits; copy the line again")
         }
-        bytes = (0..<Self.byteCount).map { UInt8(digits[2 * $0] << 4 | digits[2 * $0 + 1]) }
+        bytes = (0..<Self.byteCount).map { (index: Int) in
+            let (high, low) = (digits[2 * index], digits[2 * index + 1])
+            return UInt8(high << 4 | low)
+        }
     }
 
     var line: String { "gossip 1 \(bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined())\n" }

@@ -56,6 +56,22 @@ import Testing
         #expect(error?.description.contains("short") == true)
     }
 
+    @Test func aClientConnectsAgainAfterARestart() async throws {
+        let folder = try ScratchFolder()
+        defer { removeFolder(folder) }
+        let path = folder.path + "/control.sock"
+        try await ControlClient(.unix(path: path)).withCalls { calls in
+            for _ in 1...2 {
+                let name = try await serving(FakeCluster(), at: .unix(path: path)) { _ in
+                    try await calls.status(.init()).name
+                }
+                #expect(name == "lab")
+                let error = await #expect(throws: RPCError.self) { try await calls.status(.init()) }
+                #expect(error?.code == .unavailable)
+            }
+        }
+    }
+
     // MARK: TCP
 
     @Test func aValidTokenIsAccepted() async throws {
@@ -110,6 +126,7 @@ import Testing
                 }
             }
             #expect(error?.code == .unavailable)
+            #expect(error?.cause.map { "\($0)".contains("CERTIFICATE_VERIFY") } == true)
         }
     }
 

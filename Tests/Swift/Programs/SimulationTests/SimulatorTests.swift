@@ -11,7 +11,7 @@ import Testing
         128, 132, 162, 171, 183, 189, 214, 218, 219, 234, 237, 246, 249, 250, 255, 259, 286,
     ]
 
-    /// Few seeds, to keep `make test` short. `make simulate` runs 10,000 at each level.
+    /// Few seeds, to keep `make test-full` short. `make simulate` runs 10,000 at each level.
     @Test func guaranteesHold() {
         let levels: [(FaultLevel, [UInt64])] = [
             (.none, Array(1...30)), (.light, Array(1...30)), (.heavy, Array(1...120) + Self.rareSeeds),

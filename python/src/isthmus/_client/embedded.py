@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import fcntl
+import functools
 import json
 import os
 import re
@@ -42,7 +43,7 @@ _PIDFD_OPEN: Final = 434
 def find_binary() -> Path:
     """The path of the executable `isthmus`: from ISTHMUS_BINARY, else in this package, else on PATH.
 
-    A checkout in which only `make demo` has run has `isthmus-local` in its place.
+    A checkout without an optimised build uses `isthmus-local` of the quick build.
     """
     named = os.environ.get("ISTHMUS_BINARY")
     if named:
@@ -53,9 +54,11 @@ def find_binary() -> Path:
     if os.access(packaged, os.X_OK):
         return packaged
     # In an editable install, this is a link into the build.
-    local = packaged.resolve().with_name("isthmus-local")
-    if os.access(local, os.X_OK):
-        return local
+    if packaged.is_symlink():
+        # Only this link is followed, because `.build/release` is a link to a deeper folder.
+        quick = (packaged.parent / packaged.readlink()).parent.with_name("quick") / "debug/isthmus-local"
+        if os.access(quick, os.X_OK):
+            return quick.resolve()
     on_path = shutil.which("isthmus")
     if on_path and not _is_own_script(on_path):
         return Path(on_path)
@@ -64,6 +67,12 @@ def find_binary() -> Path:
         'Client("tcp://HOST:PORT", keys=...). To start one, which needs Linux, run `make build` in the '
         "repository and install the package again with `pip install ./python`, or set ISTHMUS_BINARY"
     )
+
+
+@functools.cache
+def _announce_quick_build() -> None:
+    notice = "isthmus: this is the quick build, which runs slowly. `make build` makes the fast one."
+    print(notice, file=sys.stderr)
 
 
 def _is_own_script(path: str) -> bool:
@@ -180,6 +189,9 @@ class Cluster:
         on: str | None = None,
     ) -> None:
         binary = find_binary()
+        # Whoever names the executable knows which one it is.
+        if binary.name == "isthmus-local" and not os.environ.get("ISTHMUS_BINARY"):
+            _announce_quick_build()
         self.directory = make_directory()
         self.log = self.directory / "log"
         #: The working directory of its tasks, if they run on this machine.

@@ -1,4 +1,4 @@
-internal import ArgumentParser
+package import ArgumentParser
 internal import ChunkCipher
 internal import CoreMetrics
 internal import FoundationEssentials
@@ -12,8 +12,8 @@ internal import TaskModel
 internal import WorkerServer
 
 /// `isthmus worker`
-struct Worker: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct Worker: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         abstract: "Run a worker that joins a scheduler.",
         discussion: """
             Prints one line of JSON on standard output when it has joined; logs go to standard error. The \
@@ -38,7 +38,9 @@ struct Worker: AsyncParsableCommand {
     @Flag(help: "Stop at once when standard input ends: for an autoscaler that owns this worker.")
     var embedded = false
 
-    func validate() throws {
+    package init() {}
+
+    package func validate() throws {
         try OptionChecks.text(keys, "--keys", "the worker.key that `isthmus keys` made")
         try OptionChecks.name(name, "--name")
         if worker.hasNoSlots { throw ValidationError("--slots 0: it must be at least 1 for a worker") }
@@ -65,7 +67,7 @@ struct Worker: AsyncParsableCommand {
         }
     }
 
-    func run() async throws {
+    package func run() async throws {
         log.bootstrap(isEmbedded: embedded)
         MetricsSystem.bootstrap(MetricsRegistry())
         let name = name ?? ProcessInfo.processInfo.hostName

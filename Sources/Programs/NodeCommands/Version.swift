@@ -1,14 +1,16 @@
-internal import ArgumentParser
+package import ArgumentParser
 internal import LocalCluster
 internal import TaskModel
 
 /// `isthmus version`
-struct Version: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Print the version.")
+package struct Version: ParsableCommand {
+    package static let configuration = CommandConfiguration(abstract: "Print the version.")
 
     @Flag(help: "Print JSON.") var json = false
 
-    func run() throws {
+    package init() {}
+
+    package func run() throws {
         if json { return try JSONOutput.show(VersionReport(version: ProductVersion.text)) }
         try Screen.show("isthmus \(ProductVersion.text)\n")
     }

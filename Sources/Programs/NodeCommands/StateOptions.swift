@@ -1,22 +1,20 @@
-internal import ArgumentParser
+package import ArgumentParser
 internal import LocalCluster
-internal import Logging
 internal import Posix
-internal import RedisStore
-internal import SchedulerServer
-internal import StateStore
-internal import TaskModel
+package import SchedulerServer
+package import StateStore
+package import TaskModel
 internal import Wire
 
 /// Options for the state that survives a scheduler, shared by `up` and `scheduler`.
-struct StateOptions: ParsableArguments {
+package struct StateOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "Keep accepted tasks and their results in this folder, or in Redis at redis://HOST:PORT. "
                 + "Schedulers with the same state stand by for each other.",
             discussion: "The password of Redis is read from \(StateOptions.passwordVariable).",
             valueName: "dir|url"))
-    var state: String?
+    package var state: String?
 
     @Flag(help: "Go on from the intact part of a damaged state. Damaged files of a journal are kept.")
     var stateRepair = false
@@ -27,7 +25,7 @@ struct StateOptions: ParsableArguments {
             "With Redis, how long a leader may be silent before a standby takes over. Default: 2s.",
             valueName: "duration"),
         transform: { try Seconds.parse($0, least: 0.2, most: 60) })
-    var leaderLease: Interval?
+    package var leaderLease: Interval?
 
     @Option(
         parsing: .unconditional,
@@ -78,15 +76,16 @@ struct StateOptions: ParsableArguments {
         transform: StoreOptions.memorySize)
     var schedulerMemory: ByteCount?
 
-    static let passwordVariable = "ISTHMUS_REDIS_PASSWORD"
+    package static let passwordVariable = "ISTHMUS_REDIS_PASSWORD"
 
-    private var isURL: Bool { state?.split(separator: "/").first?.hasSuffix(":") == true }
+    package var isURL: Bool { state?.split(separator: "/").first?.hasSuffix(":") == true }
 
-    var journalFolder: String? { isURL ? nil : state.map(ClusterPlaces.absolute) }
+    package var journalFolder: String? { isURL ? nil : state.map(ClusterPlaces.absolute) }
 
-    func validate() throws {
+    package init() {}
+
+    package func validate() throws {
         try OptionChecks.text(state, "--state", "a folder or redis://HOST:PORT")
-        if isURL { _ = try redis(holder: "") }
         if leaderLease != nil, !isURL {
             throw ValidationError("--leader-lease is for --state redis://HOST:PORT; a journal has a lock")
         }
@@ -98,7 +97,7 @@ struct StateOptions: ParsableArguments {
         }
     }
 
-    func apply(to configuration: inout SchedulerConfiguration) {
+    package func apply(to configuration: inout SchedulerConfiguration) {
         configuration.repairsState = stateRepair
         if let brokerMemory { configuration.serviceBytesMax = Int(clamping: brokerMemory.bytes) }
         if let resultsRetention { configuration.resultsRetention = resultsRetention }
@@ -108,24 +107,10 @@ struct StateOptions: ParsableArguments {
         configuration.askedKeptBytesMax = schedulerMemory.map { Int(clamping: $0.bytes) }
     }
 
-    /// Makes the store, when it is called on the scheduler's thread.
-    func opener() throws -> @Sendable () throws -> any CommitStore {
-        guard let state else { return { MemoryStore() } }
-        guard isURL else {
-            let (directory, repairs) = (ClusterPlaces.absolute(state), stateRepair)
-            return { try JournalStore(directory: directory, repairs: repairs) }
-        }
-        let settings = try redis(holder: "\(hostName()):\(processID())")
-        return { RedisStateStore(settings, logger: Logger(label: "redis")) }
-    }
-
-    private func redis(holder: String) throws -> RedisSettings {
-        do throws(RedisSettingsError) {
-            return try RedisSettings(
-                url: state ?? "", password: ClusterPlaces.environment(Self.passwordVariable),
-                lease: leaderLease ?? Limits.leaderLease, holder: holder)
-        } catch {
-            throw ValidationError("--state: \(error)")
-        }
+    /// Makes the journal or the store in memory, when it is called on the scheduler's thread.
+    package var localOpener: @Sendable () throws -> any CommitStore {
+        precondition(!isURL, "the state is in Redis")
+        guard let directory = journalFolder else { return { MemoryStore() } }
+        return { [stateRepair] in try JournalStore(directory: directory, repairs: stateRepair) }
     }
 }

@@ -1,11 +1,11 @@
-internal import ArgumentParser
+package import ArgumentParser
 internal import LocalCluster
 internal import Posix
 internal import SessionTransport
 
 /// `isthmus keys`
-struct Keys: ParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct Keys: ParsableCommand {
+    package static let configuration = CommandConfiguration(
         abstract: "Make the keys that tcp addresses need.",
         discussion: """
             Writes scheduler.key, client.key, worker.key, operator.key and authorized (the keys that the \
@@ -19,9 +19,11 @@ struct Keys: ParsableCommand {
     @Flag(help: "Only add a gossip key to the scheduler.key and worker.key of a folder that has none.")
     var addGossip = false
 
-    func validate() throws { try OptionChecks.text(directory, "--directory", "a folder") }
+    package init() {}
 
-    func run() throws {
+    package func validate() throws { try OptionChecks.text(directory, "--directory", "a folder") }
+
+    package func run() throws {
         let folder = ClusterPlaces.absolute(directory)
         if addGossip { return try addGossipKey(to: folder) }
         do throws(TransportError) {

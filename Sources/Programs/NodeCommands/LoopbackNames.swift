@@ -1,17 +1,17 @@
 internal import LocalCluster
 internal import Logging
 internal import Posix
-internal import WorkerServer
+package import WorkerServer
 
 /// Debian and Ubuntu write a machine's own name into /etc/hosts as 127.0.1.1. Whoever gives that name means
 /// the network, and gets a port that only this machine can reach. It is not opened more widely on a guess.
-enum LoopbackNames {
-    static func check(listening address: String?, _ option: String, takesWildcard: Bool = true) {
+package enum LoopbackNames {
+    package static func check(listening address: String?, _ option: String, takesWildcard: Bool = true) {
         let cure = "give this machine's address in the network" + (takesWildcard ? " or 0.0.0.0" : "")
         check(address, option, so: "other machines cannot connect", cure: cure)
     }
 
-    static func check(_ worker: WorkerConfiguration) {
+    package static func check(_ worker: WorkerConfiguration) {
         switch worker.transfers {
         case .relayed: break
         case .at(let host, let port):
@@ -26,7 +26,7 @@ enum LoopbackNames {
     }
 
     /// - Parameter address: a host, with or without a scheme and a port.
-    static func check(_ address: String?, _ option: String, so consequence: String, cure: String) {
+    package static func check(_ address: String?, _ option: String, so consequence: String, cure: String) {
         guard let address, let place = address.split(separator: "/").last.map(String.init) else { return }
         let host = HostAndPort.parse(place)?.host ?? place
         guard let number = loopback(behind: host) else { return }

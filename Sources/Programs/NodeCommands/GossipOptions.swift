@@ -1,14 +1,14 @@
 internal import ArgumentParser
 internal import GossipCore
 internal import LocalCluster
-internal import Membership
-internal import SchedulerServer
+package import Membership
+package import SchedulerServer
 internal import SessionTransport
 internal import TaskModel
 internal import WorkerServer
 
 /// Options of a member, shared by `up`, `scheduler` and `worker`.
-struct GossipOptions: ParsableArguments {
+package struct GossipOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "Any member as HOST or HOST:PORT (default \(Limits.gossipPort)), a name with several "
@@ -32,7 +32,9 @@ struct GossipOptions: ParsableArguments {
     private var isOff: Bool { gossipListen == "none" }
     var isAskedFor: Bool { !join.isEmpty || gossipInterval != nil || (gossipListen != nil && !isOff) }
 
-    func validate() throws {
+    package init() {}
+
+    package func validate() throws {
         if isOff, isAskedFor {
             throw ValidationError("--gossip-listen none turns gossip off: leave out its other options")
         }
@@ -43,7 +45,7 @@ struct GossipOptions: ParsableArguments {
     }
 
     /// Nil if the scheduler does not gossip.
-    func settings(for scheduler: SchedulerConfiguration) throws -> GossipSettings? {
+    package func settings(for scheduler: SchedulerConfiguration) throws -> GossipSettings? {
         guard let folder = scheduler.keysDirectory else {
             if !isAskedFor { return nil }
             throw CommandFailure("gossip needs --listen tcp://HOST:PORT and --keys DIR", code: .usage)
@@ -83,7 +85,7 @@ extension WorkerConfiguration {
     var offerText: String {
         var words = ["slots=\(slots)"] + (devices.isEmpty ? [] : ["gpu=\(devices.count)"])
         for (name, amount) in resources.sorted(by: { $0.key < $1.key }) {
-            let shown = name == "memory" ? Pretty.bytes(amount) : Seconds.decimal(Double(amount) / 1_000)
+            let shown = name == "memory" ? sizeText(amount, .table) : Seconds.decimal(Double(amount) / 1_000)
             words.append("\(name)=\(shown.filter { $0 != " " })")
         }
         return (words + labels.map { "label.\($0)=\($1)" }.sorted()).joined(separator: ",")
