@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
+import functools
 import inspect
 import io
 import os
@@ -45,6 +46,7 @@ def executor_binary() -> Path:
     return path
 
 
+@functools.cache
 def library_of(python: str | Path) -> str:
     """The libpython of an interpreter."""
     # Not `INSTSONAME`: in a conda environment, that is the static library.
@@ -133,21 +135,14 @@ class Executor:
         command = command or [
             str(executor_binary()), "--python", str(python), "--library", library or library_of(python)
         ]  # fmt: skip
-        descriptors = [self.files[0], self.files[1], theirs.fileno()]
-
-        def place() -> None:
-            kept = [fcntl.fcntl(number, fcntl.F_DUPFD, 10) for number in descriptors]
-            for target, number in zip((1, 2, 3), kept, strict=True):
-                os.dup2(number, target)
-                os.close(number)
-            # A worker does the same. Shells start background jobs with this signal ignored.
-            signal.signal(signal.SIGINT, signal.SIG_DFL)
-
+        # A worker also resets this signal, which shells ignore for background jobs. The shell moves the
+        # socket to its place, because `preexec_fn` would need a slow fork of this large process.
+        prefix = ["env", "--default-signal=INT", "sh", "-c", 'exec "$@" 3<&0 </dev/null', "sh"]
         self.process = subprocess.Popen(
-            command,
-            stdin=subprocess.DEVNULL,
-            preexec_fn=place,  # noqa: PLW1509 - no other thread runs here
-            pass_fds=(3,),
+            [*prefix, *command],
+            stdin=theirs,
+            stdout=self.files[0],
+            stderr=self.files[1],
             close_fds=True,
             start_new_session=True,
             env=env,

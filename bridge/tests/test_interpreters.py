@@ -90,7 +90,7 @@ def test_libraries_of_isthmus_do_not_shadow_those_of_tasks(executor: driver.Exec
     expected = subprocess.check_output([str(python), "-c", plain], text=True).strip()
     version, mapped = executor.call(versions).value()
     assert version == expected
-    assert all(str(python.parent.parent) in path for path in mapped)
+    assert all(str(python.parent.parent.resolve()) in path for path in mapped)
 
 
 def test_the_bridge_is_not_on_the_search_path(executor: driver.Executor) -> None:

@@ -8,12 +8,14 @@ import subprocess
 from typing import TYPE_CHECKING
 
 import executor_driver as driver
+import pytest
 from executor_driver import NEUTRAL, PICKLE, RAW, Executor, Payload, pickled
 
 from isthmus_bridge import chunks, dependencies, neutral
 from isthmus_bridge.errors import Failure
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
     from pathlib import Path
 
 FUNCTION_NOT_LOADABLE, ARGUMENTS_NOT_LOADABLE, NOT_SERIALIZABLE, INITIALIZER_FAILED = 13, 16, 7, 6
@@ -25,6 +27,21 @@ def neutral_function(path: str) -> Payload:
 
 def arguments(*args: object, **kwargs: object) -> Payload:
     return pickled((args, kwargs))
+
+
+@pytest.fixture(scope="module")
+def shared_executor(python: Path, library: str) -> Iterator[Executor]:
+    with Executor(python, library) as executor:
+        executor.ready()
+        yield executor
+
+
+@pytest.fixture
+def executor(shared_executor: Executor) -> Executor:
+    """No test here ends its executor, so it only has to forget the session of the previous one."""
+    shared_executor.send(driver.FORGET_SESSION, driver.SESSION.to_bytes(8, "little"))
+    shared_executor.functions.clear()
+    return shared_executor
 
 
 class TestFunctions:
