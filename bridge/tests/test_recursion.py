@@ -38,8 +38,10 @@ PROGRAM = """
     def through_the_client(address):
         with isthmus.Client(address) as client:
             def down(n):
-                client.submit(abs, n).result()
-                client.submit(lambda: n).result()
+                # Calls that are further from the limit cannot reach it.
+                if n > sys.getrecursionlimit() - 200:
+                    client.submit(abs, n).result()
+                    client.submit(lambda: n).result()
                 return down(n + 1)
             return down(0)
 
