@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 
 import pytest
+from actor_classes import Gate, Notes, Saved, SavedAsync
 from kit.cluster import DEADLINE_SECONDS as WAIT
 from kit.cluster import RELEASE, eventually
 
@@ -22,72 +23,6 @@ import isthmus
 def client():
     with isthmus.Client(slots=2, swift=RELEASE / "TestFunctions") as made:
         yield made
-
-
-class Notes:
-    def __init__(self, *first, stopped=None):
-        self.notes, self.stopped = list(first), stopped
-
-    def add(self, note):
-        self.notes.append(note)
-        return len(self.notes)
-
-    def all(self):
-        return self.notes
-
-    def run(self, function, *args):
-        return function(*args)
-
-    def count(self, end):
-        yield from range(end)
-
-    def crash_once(self, marker):
-        if not marker.exists():
-            marker.touch()
-            os._exit(1)
-        return self.notes
-
-    def __stop__(self):
-        if self.stopped:
-            self.stopped.write_text(str(len(self.notes)))
-
-
-class Saved(Notes):
-    checkpoint_seconds = 0
-
-    def __checkpoint__(self):
-        return self.notes
-
-    def __restore__(self, state):
-        self.notes = state
-
-
-class SavedAsync(Saved):
-    async def add(self, note):
-        await asyncio.sleep(0)
-        return super().add(note)
-
-
-class Gate:
-    def __init__(self):
-        self.inside = self.most = 0
-        self.open = asyncio.Event()
-        self.background = asyncio.create_task(asyncio.Event().wait())
-
-    async def enter(self, count):
-        self.inside += 1
-        self.most = max(self.most, self.inside)
-        if self.inside == count:
-            self.open.set()
-        await self.open.wait()
-        self.inside -= 1
-
-    async def count(self, end):
-        for number in range(end):
-            yield number
-
-    def facts(self):
-        return self.most, self.background.done()
 
 
 def test_calls_run_in_order_and_take_futures(client):

@@ -18,7 +18,7 @@ import pytest
 from client_support import StandIns, eventually
 
 from isthmus import Client, LimitExceeded
-from isthmus._base.limits import LOOKAHEAD_BYTES_MAX, LOOKAHEAD_ELEMENTS_MAX
+from isthmus._base.limits import LOOKAHEAD_BYTES_MAX, LOOKAHEAD_CHUNKS_MAX, LOOKAHEAD_ELEMENTS_MAX
 
 WAIT = 30.0
 INPUTS: list[Callable[[int], Iterable[int]]] = [range, lambda count: (n for n in range(count))]
@@ -48,17 +48,18 @@ def test_a_map_runs_even_if_nobody_reads_it(
 def test_results_of_map_can_be_read_after_shutdown(
     stand_ins: StandIns, made: Callable[[int], Iterable[int]], options: dict[str, Any]
 ) -> None:
+    count = 2 * LOOKAHEAD_CHUNKS_MAX
     address = stand_ins.start()
     with Client(address) as client:
-        results = client.options(**options).map(abs, made(2_000))
-        begun = client.options(**options).map(abs, range(2_000))
+        results = client.options(**options).map(abs, made(count))
+        begun = client.options(**options).map(abs, range(count))
         assert next(begun) == 0
-    assert list(results) == list(range(2_000))
-    assert list(begun) == list(range(1, 2_000))
+    assert list(results) == list(range(count))
+    assert list(begun) == list(range(1, count))
     client = Client(address)
-    results = client.options(**options).map(abs, made(2_000))
+    results = client.options(**options).map(abs, made(count))
     client.shutdown(wait=False)
-    assert list(results) == list(range(2_000))
+    assert list(results) == list(range(count))
     client.shutdown()
 
 
@@ -118,16 +119,10 @@ def test_an_endless_map_uses_limited_memory(stand_ins: StandIns) -> None:
         assert client.map(abs, [-1]) is not None
 
 
-def made(trace: str, size: int) -> bytes:
-    with Path(trace).open("a") as file:
-        file.write("made\n")
-    return bytes(size)
-
-
 def test_large_results_are_computed_ahead_only_within_limits(cluster: Client, tmp_path: Path) -> None:
     trace = tmp_path / "trace"
     size = LOOKAHEAD_BYTES_MAX // 8
-    results = cluster.map(partial(made, str(trace)), [size] * 48)
+    results = cluster.map(partial(tasks.noted_bytes, str(trace)), [size] * 48)
     for taken, result in enumerate(results, 1):
         assert len(result) == size
         if taken in (1, 8):
@@ -139,16 +134,9 @@ def test_large_results_are_computed_ahead_only_within_limits(cluster: Client, tm
     assert lines(trace) == 48
 
 
-def append_after(gate: Path, trace: Path, number: int) -> None:
-    """All calls but the first wait for the gate."""
-    if number:
-        tasks.wait_for_file(str(gate))
-    tasks.append_line(str(trace), number)
-
-
 def test_dropping_a_started_iterator_cancels_the_rest(client: Client, tmp_path: Path) -> None:
     gate, trace = tmp_path / "gate", tmp_path / "trace"
-    results = client.map(partial(append_after, gate, trace), range(5_000), chunksize=1)
+    results = client.map(partial(tasks.append_after, gate, trace), range(5_000), chunksize=1)
     next(results)
     del results
     gc.collect()

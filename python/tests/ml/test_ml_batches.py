@@ -11,6 +11,7 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 import pytest
+from actor_classes import Scale
 
 import isthmus
 from isthmus.ml import _batches, map_batches
@@ -20,22 +21,6 @@ from isthmus.ml import _batches, map_batches
 def client():
     with isthmus.Client(slots=2) as client:
         yield client
-
-
-class Scale:
-    """`size` and `name` are also settings of actors."""
-
-    def __init__(self, size=1, name=None):
-        self.size = size
-        if name is not None:
-            with name.open("a") as log:
-                print(os.getpid(), file=log)
-
-    def __call__(self, batch):
-        return [self.size * item for item in batch]
-
-    def inverse(self, batch):
-        return [1 / item for item in batch]
 
 
 def test_the_model_is_built_once_per_actor_and_results_are_in_order(client, tmp_path):

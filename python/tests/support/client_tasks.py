@@ -141,3 +141,16 @@ class Throws:
 
 def unpicklable_here(kind: type[BaseException], size: int) -> tuple[Throws, bytes]:
     return Throws(kind), bytes(size)
+
+
+def noted_bytes(trace: str, size: int) -> bytes:
+    with Path(trace).open("a") as file:
+        file.write("made\n")
+    return bytes(size)
+
+
+def append_after(gate: Path, trace: Path, number: int) -> None:
+    """All calls but the first wait for the gate."""
+    if number:
+        wait_for_file(str(gate))
+    append_line(str(trace), number)
