@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 
-import datashader
 import numpy as np
 import pandas as pd
 
@@ -37,14 +36,24 @@ def cut(frame, seed, parts):
     return [shuffled.iloc[start:end] for start, end in itertools.pairwise(ends)]
 
 
-def _reduction(name):
-    return {
+def interpreted_datashader():
+    """Numba would compile each reduction for a second, which is far longer than these few rows take."""
+    import numba
+
+    numba.config.DISABLE_JIT = True
+    import datashader
+
+    return datashader
+
+
+def oracle(frame, reduction="count", size=(WIDTH, HEIGHT), **ranges):
+    datashader = interpreted_datashader()
+    reductions = {
         "count": datashader.count(),
         "sum": datashader.sum("fare"),
         "mean": datashader.mean("fare"),
         "by": datashader.by("kind"),
-    }[name]
-
-
-def oracle(frame, reduction="count", size=(WIDTH, HEIGHT), **ranges):
-    return datashader.Canvas(*size, **ranges).points(frame, "x", "y", _reduction(reduction)).to_numpy()
+    }
+    # Compiled, datashader computes with float64. NumPy's scalars would stay float32.
+    frame = frame.astype({"x": "float64", "y": "float64"})
+    return datashader.Canvas(*size, **ranges).points(frame, "x", "y", reductions[reduction]).to_numpy()

@@ -8,7 +8,6 @@ import tempfile
 from pathlib import Path
 
 import dask.dataframe as dd
-import datashader
 import numpy as np
 import pandas as pd
 import polars as pl
@@ -17,7 +16,7 @@ import pyarrow.parquet as pq
 import pytest
 from kit.cluster import Cluster
 from numpy.testing import assert_allclose, assert_array_equal
-from viz_support import HEIGHT, KINDS, RANGES, WIDTH, cut, oracle, trips
+from viz_support import HEIGHT, KINDS, RANGES, WIDTH, cut, interpreted_datashader, oracle, trips
 
 from isthmus import TaskView, viz
 from isthmus.viz import _counting, _limits
@@ -167,6 +166,7 @@ def segments(seed, rows=400, reach=1.0):
 
 
 def test_lines_within_the_bounds_equal_datashader(cluster):
+    datashader = interpreted_datashader()
     frame = segments(0)
     expected = datashader.Canvas(WIDTH, HEIGHT).line(frame, ENDS[::2], ENDS[1::2], datashader.count(), axis=1)
     for data in frame, [cluster.put(part) for part in cut(frame, 0, 3)]:
