@@ -15,6 +15,8 @@ from nbclient import NotebookClient
 from nbclient.exceptions import CellExecutionError
 from traitlets.config import Config
 
+from isthmus._base.limits import CREDIT_BYTES_DEFAULT
+
 CELL_SECONDS = 60
 
 
@@ -49,16 +51,23 @@ def shown(cell: nbformat.NotebookNode) -> str:
     return "".join(texts)
 
 
-@pytest.fixture
-def notebook(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Notebook]:
+@pytest.fixture(scope="module")
+def kernel(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Notebook]:
     sources = [str(ROOT / "python" / "src"), str(ROOT / "bridge" / "src"), str(HERE)]
-    monkeypatch.setenv("PYTHONPATH", os.pathsep.join(sources))
-    monkeypatch.setenv("JUPYTER_PATH", str(Path(sys.prefix) / "share" / "jupyter"))
-    made = Notebook(tmp_path)
-    with made.client.setup_kernel():
-        made.run("import isthmus, os, time\nclient = isthmus.Client(slots=2)")
-        yield made
-        made.run("client.cancel_all(running=True)\nclient.shutdown()")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTHONPATH", os.pathsep.join(sources))
+        patch.setenv("JUPYTER_PATH", str(Path(sys.prefix) / "share" / "jupyter"))
+        made = Notebook(tmp_path_factory.mktemp("kernel"))
+        with made.client.setup_kernel():
+            yield made
+
+
+@pytest.fixture
+def notebook(kernel: Notebook) -> Iterator[Notebook]:
+    """The shared kernel, with a new client and without the names of earlier tests."""
+    kernel.run("import isthmus, os, time\nclient = isthmus.Client(slots=2)")
+    yield kernel
+    kernel.run("client.cancel_all(running=True)\nclient.shutdown()\n%reset -f")
 
 
 def test_rerunning_a_cell_changes_later_tasks(notebook: Notebook) -> None:
@@ -184,9 +193,9 @@ def test_the_stop_button_interrupts_a_submit(notebook: Notebook, tmp_path: Path)
     cell = "wait_begins('wait_for_credit'); kept = [client.submit(work, block) for _ in range(30)]"
     check_stop_button(notebook, cell, tmp_path / "one")
     # The tasks of the cell were cancelled, so both slots and all credit are available again.
-    assert (
-        notebook.run("[client.submit(len, block).result() for _ in range(30)] == [50_000_000] * 30") == "True"
-    )
+    count = CREDIT_BYTES_DEFAULT // 50_000_000 + 2
+    sizes = notebook.run(f"print([client.submit(len, block).result() for _ in range({count})])")
+    assert sizes.strip() == str([50_000_000] * count)
 
 
 def test_client_and_future_are_shown_as_html(notebook: Notebook) -> None:

@@ -27,17 +27,20 @@ expect.set_options(timeout=60_000)
 
 
 @pytest.fixture(scope="module")
-def browser():
+def window():
+    """A new window costs Chromium far more than a new tab."""
     require("chromium")
-    with chromium() as started:
-        yield started
+    with chromium() as browser, browser.new_context(viewport={"width": WIDTH, "height": HEIGHT}) as context:
+        context.set_default_timeout(60_000)
+        # The window would close with its last tab.
+        context.new_page()
+        yield context
 
 
 @pytest.fixture
-def page(browser):
-    with browser.new_context(viewport={"width": WIDTH, "height": HEIGHT}) as context:
-        context.set_default_timeout(60_000)
-        page, problems = context.new_page(), []
+def page(window):
+    with window.new_page() as page:
+        problems = []
         page.on("pageerror", lambda error: problems.append(error.stack))
         page.on("console", lambda message: "Policy" in message.text and problems.append(message.text))
         yield page
