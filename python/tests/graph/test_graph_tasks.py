@@ -115,9 +115,14 @@ def test_ctrl_c_stops_the_tasks(cluster, submitted, monkeypatch, work):
     endless = (
         graph.betweenness if work == "chunks" else lambda: graph.pagerank(tolerance=0, iterations=10**15)
     )
-    threading.Thread(target=interrupt).start()
-    with pytest.raises(KeyboardInterrupt):
-        endless()
+    # A shell ignores this signal for its background jobs.
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        threading.Thread(target=interrupt).start()
+        with pytest.raises(KeyboardInterrupt):
+            endless()
+    finally:
+        signal.signal(signal.SIGINT, previous)
     assert all(future.cancelled() for future in futures)
     # This needs all slots.
     assert cluster.options(resources={"cpu": 2}).submit(abs, -1).result(60) == 1
