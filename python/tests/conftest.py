@@ -14,8 +14,14 @@ sys.path.insert(0, str(Path(__file__).resolve().with_name("support")))
 
 from client_support import StandIns
 from kit.clients import shared
+from kit.runners import SharingFolder
 
 from isthmus import Client
+
+
+def pytest_collect_directory(path: Path, parent: pytest.Collector) -> SharingFolder | None:
+    """The fixtures of a folder end with its last test."""
+    return SharingFolder.from_parent(parent, path=path) if (path / "conftest.py").exists() else None
 
 
 @pytest.fixture(scope="module")

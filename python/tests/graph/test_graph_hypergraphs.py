@@ -65,9 +65,9 @@ def links(graph):
 
 
 @pytest.fixture(scope="module", params=[0, 6, 12, 3, 9])
-def pair(request, shared_clients):
+def pair(request, cluster):
     document = random_document(request.param)
-    return read_hif(document, client=shared_clients("cluster")), document
+    return read_hif(document, client=cluster), document
 
 
 def test_degrees_sizes_and_the_dual(pair):

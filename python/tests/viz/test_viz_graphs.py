@@ -19,8 +19,8 @@ RED, BLUE, GREY = (255, 0, 0), (0, 0, 255), (140, 140, 140)
 
 
 @pytest.fixture(scope="module")
-def client():
-    with isthmus.Client(slots=2) as client:
+def client(cluster):
+    with isthmus.Client(cluster.address) as client:
         yield client
 
 

@@ -1,0 +1,3 @@
+"""The files of this folder share one cluster."""
+
+from folder_cluster import cluster, pytest_itemcollected  # noqa: F401
