@@ -207,12 +207,25 @@ class Program:
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_changed_function_is_sent_again(cluster: Client, change: str) -> None:
     program = Program()
+    definitions = cluster._connection.submitter._values.known
+
+    def check() -> None:
+        assert cluster.submit(program.task).result(60) == program.task()
+
+    def check_until_defined() -> None:
+        """The first calls in each state contain the function, and only later ones use a definition."""
+        for _ in range(6):
+            check()
+            if id(program.task) in definitions:
+                break
+
+    check_until_defined()
     for number in (7, 8):
-        here = [cluster.submit(program.task).result(60) for _ in range(6)]
-        assert here == [program.task()] * 6
+        # The change comes after a call that has found the function unchanged.
+        check()
         program.change(change, number)
         program.space["remembered"].cache_clear()
-        assert [cluster.submit(program.task).result(60) for _ in range(6)] == [program.task()] * 6
+        check_until_defined()
 
 
 @settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
