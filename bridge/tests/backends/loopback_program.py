@@ -1,4 +1,7 @@
-"""Starts engines in the network namespace of `test_loopback`, and reports what they did in its network."""
+"""Starts engines in the network namespace of `test_loopback`, and reports what they did in its network.
+
+A start of Ray is slow, so other checks that need the same kind of Ray run here as well.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +15,10 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from kit.cluster import RELEASE, Cluster
+
+import isthmus
+
 SECONDS = 120
 
 
@@ -19,18 +26,45 @@ def home() -> str:
     return os.environ["HOME"]
 
 
+def check_a_graph_on_several_engines(client: isthmus.Client) -> None:
+    """Its tasks wait until their engines have started, and it has the values of a single process."""
+    import numpy as np
+    import pandas as pd
+
+    frame = pd.DataFrame({"shop": np.arange(200_000) % 7, "price": np.arange(200_000.0)})
+    native, ray, dask = (client.options(backend=name) for name in ("native", "ray", "dask"))
+    table = native.submit(frame.copy)
+    prices = ray.submit(np.multiply, ray.submit(lambda table: table.price.to_numpy(), table), 2)
+    total = client.submit(isthmus.swift("sum"), prices)
+    shares = dask.submit(pd.DataFrame.div, dask.submit(pd.DataFrame.abs, table), total)
+    last = native.submit(pd.DataFrame.cumsum, shares)
+    assert last.result(2 * SECONDS).equals((frame / (2 * frame.price.sum())).cumsum())
+    places = [one.outcome and one.outcome.backend for one in (table, prices, total, shares, last)]
+    assert places == ["native", "ray", "native", "dask", "native"], places
+
+
+def check_that_a_missing_client_server_is_named() -> None:
+    """This needs a Ray of `ray.init`, in a network of its own because `ray:auto` means a fixed port."""
+    import pytest
+
+    from isthmus_bridge.backends.base import BackendError
+    from isthmus_bridge.backends.loading import load
+
+    with pytest.raises(BackendError, match=r"^ray:auto: the Ray on this machine has no client server"):
+        load("ray:auto")
+
+
 @contextlib.contextmanager
 def product() -> Iterator[list[str]]:
-    from isthmus import Client
-
-    with Client(slots=1, backends=["ray?slots=1", "dask?slots=1"]) as client:
+    backends = ["ray?slots=1", "dask?slots=1"]
+    with isthmus.Client(slots=1, swift=RELEASE / "TestFunctions", backends=backends) as client:
+        check_a_graph_on_several_engines(client)
         yield [client.options(backend=name).submit(home).result(SECONDS) for name in ("ray", "dask")]
 
 
 @contextlib.contextmanager
 def tests() -> Iterator[list[str]]:
     from backend_engines import KINDS
-    from kit.cluster import Cluster
 
     with contextlib.ExitStack() as stack:
         cluster = Cluster(Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="isthmus-test-"))))
@@ -70,6 +104,7 @@ def tpu() -> Iterator[list[str]]:
 
     with ray.init(num_cpus=1, resources={"TPU": 1}):
         yield [ray.get(ray.remote(home).remote())]
+        check_that_a_missing_client_server_is_named()
 
 
 @contextlib.contextmanager

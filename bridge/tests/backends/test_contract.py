@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 
     from isthmus.client import TaskView
 
-MANY = 10_000
+#: This fills several groups of calls, and more than one batch of the client's releases.
+MANY = 5_000
 
 
 def test_tasks_run_on_the_engine(client: TaskView, engine: Engine) -> None:

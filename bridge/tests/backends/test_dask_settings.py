@@ -23,15 +23,18 @@ from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.loading import load
 
 
-def test_a_new_cluster_has_only_private_sockets() -> None:
+def test_a_client_starts_engines_and_its_dask_has_only_private_sockets() -> None:
     def look():
         import distributed
 
         nested = distributed.get_client().submit(abs, -4).result()
         return os.getppid(), dask.config.get("isthmus.sockets"), nested
 
-    with isthmus.Client(slots=1, backends=["dask?slots=2"]) as client:
+    with isthmus.Client(slots=1, backends=["futures?slots=1", "dask?slots=2"]) as client:
         there = client.options(backend="dask")
+        # These tasks wait until their engines have started.
+        places = [view.submit(os.getpid) for view in (client.options(backend="futures"), there, client)]
+        assert len({place.result(2 * SECONDS) for place in places}) == 3
         pid, folder, nested = there.submit(look).result(2 * SECONDS)
         assert nested == 4
         assert there.submit(len, bytes(3 << 20)).result(SECONDS) == 3 << 20

@@ -84,25 +84,8 @@ def test_tasks_survive_a_killed_backend_worker(
 def test_a_terminated_backend_worker_finishes_running_tasks(
     client: TaskView, engine: Engine, cluster: Cluster, tmp_path: Path
 ) -> None:
-    futures = [client.submit(hold(str(tmp_path))) for _ in range(4)]
-    first = eventually(lambda: len(started(tmp_path)) == 2 and started(tmp_path), "both slots are taken")
-    engine.terminate("backend")
-    eventually(lambda: cluster.nodes()[0]["state"] == "draining", "it takes nothing new")
-    (tmp_path / "gate").touch()
-    try:
-        assert engine.processes["backend"].wait(SECONDS) == 0
-        eventually(lambda: sum(one.done() for one in futures) == len(started(tmp_path)), "what ran has ended")
-        assert {future.result(0) for future in futures if future.done()} >= set(first)
-    finally:
-        engine.start_again("backend")
-    assert all(future.result(SECONDS) > 0 for future in futures)
-    assert len(started(tmp_path)) == 4
+    """Taking the waiting tasks back does not interrupt the running ones."""
 
-
-@pytest.mark.engines("ray", "celery")
-def test_taking_tasks_back_does_not_interrupt_running_ones(
-    client: TaskView, engine: Engine, cluster: Cluster, tmp_path: Path
-) -> None:
     def hold_with_default_handlers(held: Callable[[], int]) -> int:
         # Each worker has them between the end of a call and its reply. A signal would lose the outcome.
         signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -113,13 +96,19 @@ def test_taking_tasks_back_does_not_interrupt_running_ones(
         node = cluster.nodes()[0]
         return (node["state"], node["running"], node["queued"]) == ("draining", 2, 0)
 
-    futures = [client.submit(hold_with_default_handlers, hold(str(tmp_path))) for _ in range(4)]
-    eventually(lambda: len(started(tmp_path)) == 2, "both slots are taken")
+    held, stops_by_signal = hold(str(tmp_path)), engine.name in ("ray", "celery")
+    call = (hold_with_default_handlers, held) if stops_by_signal else (held,)
+    futures = [client.submit(*call) for _ in range(4)]
+    first = eventually(lambda: len(started(tmp_path)) == 2 and started(tmp_path), "both slots are taken")
     engine.terminate("backend")
     try:
-        eventually(has_only_running_tasks, "the waiting tasks are back")
+        eventually(lambda: cluster.nodes()[0]["state"] == "draining", "it takes nothing new")
+        if stops_by_signal:
+            eventually(has_only_running_tasks, "the waiting tasks are back")
         (tmp_path / "gate").touch()
         assert engine.processes["backend"].wait(SECONDS) == 0
+        eventually(lambda: sum(one.done() for one in futures) == len(started(tmp_path)), "what ran has ended")
+        assert {future.result(0) for future in futures if future.done()} >= set(first)
     finally:
         engine.start_again("backend")
     assert all(future.result(SECONDS) > 0 for future in futures)

@@ -5,13 +5,10 @@ from __future__ import annotations
 import pickle
 from typing import TYPE_CHECKING, Any
 
-import numpy as np
-import pandas as pd
 import pytest
 from backend_engines import SECONDS
-from kit.cluster import RELEASE, eventually
+from kit.cluster import eventually
 
-import isthmus
 from isthmus_bridge import dependencies
 from isthmus_bridge.backends import base, loading
 from isthmus_bridge.calls import PICKLE
@@ -104,19 +101,3 @@ def test_dask_passes_the_value_of_a_task_on(client: TaskView) -> None:
     # While Dask replaces a worker that an earlier test has killed, the backend worker starts new sessions.
     # Each knows only its own values.
     assert eventually(count_in_one_session, "both tasks run in one session") == (SIZE, [1])
-
-
-@pytest.mark.starts_ray
-def test_a_graph_on_several_engines_has_the_values_of_a_single_process() -> None:
-    frame = pd.DataFrame({"shop": np.arange(200_000) % 7, "price": np.arange(200_000.0)})
-    backends = ["ray?slots=1", "dask?slots=1"]
-    with isthmus.Client(slots=1, swift=RELEASE / "TestFunctions", backends=backends) as client:
-        native, ray, dask = (client.options(backend=name) for name in ("native", "ray", "dask"))
-        table = native.submit(frame.copy)
-        prices = ray.submit(np.multiply, ray.submit(lambda table: table.price.to_numpy(), table), 2)
-        total = client.submit(isthmus.swift("sum"), prices)
-        shares = dask.submit(pd.DataFrame.div, dask.submit(pd.DataFrame.abs, table), total)
-        last = native.submit(pd.DataFrame.cumsum, shares)
-        assert last.result(3 * SECONDS).equals((frame / (2 * frame.price.sum())).cumsum())
-        places = [one.outcome and one.outcome.backend for one in (table, prices, total, shares, last)]
-        assert places == ["native", "ray", "native", "dask", "native"]

@@ -119,27 +119,6 @@ def test_an_object_reference_is_no_result(client: TaskView) -> None:
     assert client.submit(put, lambda one: repr(type(one))).result(SECONDS).endswith("ObjectRef'>")
 
 
-BESIDE_INIT = """
-from isthmus_bridge.backends import ray_local
-from isthmus_bridge.backends.loading import load
-
-ray_local.confine()
-import ray
-
-with ray.init(num_cpus=0):
-    load("ray:auto")
-"""
-
-
-@pytest.mark.starts_ray
-@pytest.mark.needs("namespaces", "iproute2")
-def test_a_cluster_without_a_client_server_is_named() -> None:
-    # In a network of its own, because `ray:auto` means a fixed port.
-    seal = ("unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
-    done = run(*seal, sys.executable, "-c", BESIDE_INIT, PATH=f"{os.environ['PATH']}:/usr/sbin")
-    assert "BackendError: ray:auto: the Ray on this machine has no client server" in done.stderr
-
-
 NO_AUTO_INIT = """
 import sys
 from isthmus_bridge.backends.loading import load
