@@ -14,12 +14,20 @@ import pytest
 from kit.cluster import ROOT
 
 PROGRAM = Path(__file__).with_name("typed_user.py")
+#: The program uses no types of the engines and other libraries, which take most of mypy's time.
+MYPY_SETTINGS = """
+[mypy]
+follow_imports = skip
+[mypy-isthmus.*,isthmus_bridge.*]
+follow_imports = normal
+"""
 
 
-def mypy(_folder: Path) -> str:
-    # The cache is kept, because most of the time goes to the libraries that the package imports.
+def mypy(folder: Path) -> str:
+    (settings := folder / "mypy.ini").write_text(MYPY_SETTINGS)
+    # The cache is kept, because most of the remaining time goes to the package.
     cache = ROOT / ".build" / "mypy-of-a-user"
-    command = ["mypy", "--strict", "--no-error-summary", f"--cache-dir={cache}", "--config-file="]
+    command = ["mypy", "--strict", "--no-error-summary", f"--cache-dir={cache}", f"--config-file={settings}"]
     return run(*command, str(PROGRAM))
 
 
