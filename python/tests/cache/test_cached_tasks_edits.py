@@ -287,6 +287,8 @@ assert all(a == b for a, b in pairs) and len(set(pairs)) == len(pairs), [a == b 
 def test_tensors_count_by_their_content() -> None:
     # In a process of its own, because PyTorch would add its memory and threads to all later tests.
     environment = os.environ | {"PYTHONPATH": str(Path(sys.prefix, "torch"))}
+    # The fixture `project` may have set this, and the next test with PyTorch would compile it again.
+    environment.pop("PYTHONDONTWRITEBYTECODE", None)
     subprocess.run(["unshare", "-rn", sys.executable, "-c", TENSORS], env=environment, check=True)
 
 
