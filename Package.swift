@@ -168,9 +168,10 @@ folder(
         ours("ObjectStore", ["ObjectCore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
         ours("ChunkCipher", ["ObjectStore", "ZeroMQ", "Ciphers"]),
         ours("StateStore", ["Wire", "TaskModel", "Posix"]),
+        ours("RedisRequirement"),
         ours(
             "RedisStore",
-            ["StateStore", "TaskModel", "Posix", logging, nioCore, nioPosix, nioSSL]),
+            ["RedisRequirement", "StateStore", "TaskModel", "Posix", logging, nioCore, nioPosix, nioSSL]),
     ])
 
 folder(

@@ -8,7 +8,7 @@ package import ZeroMQ
 
 /// What a program adds to scheduler, worker, broker and cache.
 ///
-/// Such parts need libcrypto, or gRPC and NIO, which take longer to compile than all the rest. They are
+/// Such parts need libcrypto, or gRPC and NIO, which take as long to compile as all the rest. They are
 /// passed to this module, so that a program without them does not depend on these libraries.
 package protocol ClusterParts {
     /// Seals the chunks of large values between machines.
@@ -42,21 +42,18 @@ package protocol SchedulerGroup: Sendable {
     func readyLine(slots: Int?) async throws -> String
 }
 
-/// A scheduler with no service beside it.
-package struct SchedulerAlone: SchedulerGroup {
-    private let scheduler: SchedulerService
-
-    package init(_ scheduler: SchedulerService) { self.scheduler = scheduler }
-
-    package var services: [ServiceGroupConfiguration.ServiceConfiguration] { [.init(service: scheduler)] }
-
-    package func readyLine(slots: Int?) async throws -> String {
-        try ReadyLine(addresses: await scheduler.listening(), control: "", slots: slots).text()
-    }
-}
-
 /// Adds nothing: the scheduler stands alone, with its state in memory.
 package struct NoParts: ClusterParts {
+    private struct Group: SchedulerGroup {
+        let scheduler: SchedulerService
+
+        var services: [ServiceGroupConfiguration.ServiceConfiguration] { [.init(service: scheduler)] }
+
+        func readyLine(slots: Int?) async throws -> String {
+            try ReadyLine(addresses: await scheduler.listening(), control: "", slots: slots).text()
+        }
+    }
+
     package init() {}
 
     package var cipher: (any TransferCipher.Type)? { nil }
@@ -65,8 +62,8 @@ package struct NoParts: ClusterParts {
     package func apply(to configuration: inout SchedulerConfiguration) {}
 
     package func group(for plan: SchedulerPlan) -> any SchedulerGroup {
-        SchedulerAlone(
-            SchedulerService(
+        Group(
+            scheduler: SchedulerService(
                 configuration: plan.configuration, context: plan.context, logger: Logger(label: "scheduler")))
     }
 }

@@ -2,15 +2,18 @@ internal import ArgumentParser
 internal import ChunkCipher
 internal import LocalCluster
 internal import Logging
+internal import Membership
 internal import NodeCommands
 internal import ObjectStore
 internal import SchedulerServer
+internal import ServiceLifecycle
 
-/// What `isthmus-local` adds to a cluster, which is the journal and the cipher, and the scheduler's options.
+/// What `isthmus-local` adds to a cluster: the journal, the cipher and gossip.
 struct LocalParts: ParsableArguments, ClusterParts {
     @OptionGroup(title: "Scheduler") var scheduler: SchedulerOptions
     @OptionGroup(title: "State") var state: StateOptions
     @OptionGroup(title: "Large values") var store: StoreOptions
+    @OptionGroup(title: "Membership") var gossip: GossipOptions
     @OptionGroup(title: "Logs") var log: LogOptions
     @Argument(parsing: .allUnrecognized, help: .hidden) var unknown: [String] = []
 
@@ -27,12 +30,31 @@ struct LocalParts: ParsableArguments, ClusterParts {
 
     func apply(to configuration: inout SchedulerConfiguration) { state.apply(to: &configuration) }
 
-    func group(for plan: SchedulerPlan) -> any SchedulerGroup {
+    func group(for plan: SchedulerPlan) throws -> any SchedulerGroup {
         for address in scheduler.listen { LoopbackNames.check(listening: address, "--listen") }
         if let worker = plan.worker { LoopbackNames.check(worker) }
-        return SchedulerAlone(
-            SchedulerService(
-                configuration: plan.configuration, context: plan.context, logger: Logger(label: "scheduler"),
-                openStore: state.localOpener))
+        let service = SchedulerService(
+            configuration: plan.configuration, context: plan.context, logger: Logger(label: "scheduler"),
+            openStore: state.localOpener)
+        let member = try gossip.settings(for: plan.configuration).map {
+            try SchedulerGossip($0, for: service, registry: plan.metrics)
+        }
+        return LocalGroup(scheduler: service, gossip: member)
+    }
+}
+
+private struct LocalGroup: SchedulerGroup {
+    let scheduler: SchedulerService
+    let gossip: SchedulerGossip?
+
+    var services: [ServiceGroupConfiguration.ServiceConfiguration] {
+        guard let gossip else { return [.init(service: scheduler)] }
+        return [.init(service: gossip, successTerminationBehavior: .ignore), .init(service: scheduler)]
+    }
+
+    func readyLine(slots: Int?) async throws -> String {
+        var line = ReadyLine(addresses: try await scheduler.listening(), control: "", slots: slots)
+        line.gossip = try await gossip?.listening()
+        return try line.text()
     }
 }

@@ -23,12 +23,16 @@ struct Verbs: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "isthmus-local",
         abstract: "The cluster of the quick build. Run `make build` for the whole `isthmus`.",
+        version: "isthmus \(ProductVersion.text)",
         subcommands: [Up.self, Scheduler.self, Worker.self, Keys.self, Version.self, Other.self],
         defaultSubcommand: Other.self)
 }
 
+private let limitations = "The options --control-* and a state in Redis need the isthmus of `make build`."
+
 struct Up: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Run a scheduler and a worker on this machine.")
+    static let configuration = CommandConfiguration(
+        abstract: "Run a scheduler and a worker on this machine.", discussion: limitations)
 
     @OptionGroup var parts: LocalParts
     @OptionGroup(title: "Worker") var worker: WorkerOptions
@@ -41,7 +45,8 @@ struct Up: AsyncParsableCommand {
 }
 
 struct Scheduler: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Run a scheduler; workers join it.")
+    static let configuration = CommandConfiguration(
+        abstract: "Run a scheduler; workers join it.", discussion: limitations)
 
     @OptionGroup var parts: LocalParts
 
@@ -63,7 +68,7 @@ struct Other: ParsableCommand {
 extension CommandFailure {
     init(missing: String) {
         self.init(
-            "\(missing) is not part of isthmus-local, the cluster of the quick build: run `make build`",
-            code: .usage)
+            "\(missing) is not part of isthmus-local, the cluster of the quick build: check the spelling, "
+                + "or run `make build` for the whole isthmus", code: .usage)
     }
 }

@@ -93,7 +93,7 @@ def test_a_new_package_gets_its_result_from_swift_run_alone(tmp_path):
         path.relative_to(package / ".build/debug").parts[0] for path in package.glob(".build/debug/**/*.o")
     }
     assert "SchedulerServer.build" in compiled
-    assert len(list(package.glob(".build/checkouts/*"))) <= 8
+    assert len(list(package.glob(".build/checkouts/*"))) <= 7
     assert not [name for name in compiled if re.search("GRPC|BoringSSL|NIO|Protobuf", name)]
 
 

@@ -6,7 +6,8 @@ import sys
 
 import pytest
 from benchmarks.rows import Row
-from kit.cluster import RELEASE, ROOT
+from kit.cluster import RELEASE, ROOT, temporary_cluster
+from kit.ports import free_port
 
 from isthmus import Client, ClusterError, TaskRefused
 from isthmus._client import embedded
@@ -86,6 +87,18 @@ def test_other_command_lines_are_refused(arguments, missing):
     assert done.returncode == 2
     assert done.stderr.splitlines()[-1].startswith(f"isthmus: {missing} is not part of")
     assert "run `make build`" in done.stderr
+
+
+def test_a_worker_joins_it_by_gossip():
+    with temporary_cluster() as cluster:
+        keys, place = str(cluster.make_keys()), f"127.0.0.1:{free_port()}"
+        own = ("--directory", str(cluster.directory), "--listen", f"tcp://{place}")
+        cluster.start("scheduler", "scheduler", "--keys", keys, *own, binary=LOCAL)
+        cluster.ready("scheduler")
+        own = ("--join", place, "--gossip-listen", f"127.0.0.1:{free_port()}", "--slots", "1")
+        cluster.start("worker", "worker", "--keys", keys, *own, binary=LOCAL)
+        cluster.ready("worker")
+        assert cluster.client().submit(pow, 2, 10).result() == 1024
 
 
 def test_the_demo_runs_on_it(tmp_path):
