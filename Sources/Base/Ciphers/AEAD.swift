@@ -73,6 +73,7 @@ package struct AEAD: Sendable {
 package func hmacSHA256(of message: [UInt8], key: [UInt8]) -> [UInt8] {
     var code = [UInt8](repeating: 0, count: Int(ISTHMUS_MAC_BYTES))
     guard unsafe isthmus_hmac_sha256(key, Int32(key.count), message, message.count, &code) else {
+        // HMAC accepts every key and message, so only a lack of memory or a broken library leads here.
         fatalError("libcrypto cannot compute HMAC-SHA-256")
     }
     return code

@@ -116,6 +116,7 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
         guard (0...65_535).contains(port) else {
             throw ControlEndpointError("port \(port) of the control address is not between 0 and 65535")
         }
+        // This fails only if the host is not an IP address, which the message says.
         guard let address = try? NIOCore.SocketAddress(ipAddress: host, port: port) else {
             throw ControlEndpointError("the control API cannot listen at \(host): give an IP address")
         }
