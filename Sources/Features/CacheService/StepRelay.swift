@@ -14,9 +14,6 @@ struct StepRelay {
         _ call: Call, among nodes: [(node: Peer, isDraining: Bool)]
     ) throws(ServiceFailure) -> (ServiceNote, NodeID) {
         _ = try call.arguments()
-        guard call.caller.kind != .guest else {
-            throw ServiceFailure(.denied, "the control API cannot use entries, because they may be pickles")
-        }
         guard call.values.count == 1, let step = RelayStep(call.values[0].bytes) else {
             throw ServiceFailure(.invalid, "relay needs one step as its payload")
         }

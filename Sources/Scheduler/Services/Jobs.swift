@@ -49,9 +49,6 @@ package final class Job {
     package init(_ call: Call, _ arguments: Arguments, title: String, _ host: ServiceHost)
         throws(ServiceFailure)
     {
-        guard call.caller.kind != .guest else {
-            throw ServiceFailure(.denied, "the control API cannot define tasks; use a client")
-        }
         var values = call.values
         code = try arguments.flag("code") == true ? values.popLast() : nil
         guard let number = try arguments.number("kind", in: 0...255),

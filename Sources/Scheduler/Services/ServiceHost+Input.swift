@@ -66,9 +66,7 @@ extension ServiceHost {
                 "\(call.valueBytes) bytes are more than the limit of \(Limits.serviceValueBytesMax); send "
                     + "the path or the key of the data instead")
         }
-        if call.caller.kind == .guest, call.values.contains(where: { $0.codec == .pickle }) {
-            throw ServiceFailure(.denied, "the control API takes no pickles, because they run code when read")
-        }
+        if call.caller.kind == .guest { try call.checkAsGuest() }
     }
 
     /// Only calls that wait count, so a caller at the limit can still release what others wait for.

@@ -253,7 +253,7 @@ def test_a_stream_goes_on_beyond_its_first_credit(broker, name):
     assert got == list(range(300))
 
 
-def test_any_verb_can_be_called_but_none_that_runs_code(broker, name):
+def test_verbs_can_be_called_but_none_that_runs_code(broker, name):
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(broker.call, "counters", "wait", name, at_least=5)
         assert broker.call("counters", "add", name, amount=5) == 5
@@ -262,6 +262,56 @@ def test_any_verb_can_be_called_but_none_that_runs_code(broker, name):
     assert tokens[0] < tokens[1]
     assert refusal(broker.call, "locks", "release", name, token=tokens[1]).code() is Code.FAILED_PRECONDITION
     assert refusal(broker.call, "queues", "serve", name).code() is Code.PERMISSION_DENIED
+
+
+@pytest.mark.parametrize(
+    ("service", "verb", "target"),
+    [
+        ("queues", "put", "celery/shop:app/celery"),
+        ("queues", "put", "celery/shop:app/celery.dead"),
+        ("queues", "put", "celery/shop:app/\N{COMBINING ACUTE ACCENT}"),
+        ("queues", "put", "celery/shop:app/"),
+        ("topics", "publish", "isthmus.optuna/study"),
+        ("topics", "publish", "isthmus.optuna/study/trial"),
+    ],
+)
+def test_nothing_is_sent_where_messages_can_run_code(broker, service, verb, target):
+    for value in (Value(raw=b"x"), Value(msgpack=msgpack.packb(b"x")), Value(json="[1]")):
+        request = messages.CallRequest(service=service, verb=verb, name=target, values=[value])
+        errors = [
+            refusal(getattr(broker, verb), target, value),
+            refusal(broker.services.Call, request, timeout=SECONDS),
+            refusal(next, broker.services.Stream(request, timeout=SECONDS)),
+        ]
+        assert {error.code() for error in errors} == {Code.PERMISSION_DENIED}
+    assert broker.call("queues", "purge", target) == 0
+
+
+def test_similar_names_stay_open(broker):
+    for target in ("celery", "celery/orders", "my/celery/a/b", "isthmus.events"):
+        broker.put(target, b"x")
+        broker.publish(target, b"x")
+
+
+def test_the_manual_lists_all_that_a_token_permits(broker, name):
+    page = (ROOT / "docs/deploy/security.md").read_text().split("## Tokens")[1].split("\n## ")[0]
+    for pattern, files in [
+        (r"rpc (\w+)\(", PROTOS.glob("isthmus/**/*.proto")),
+        (r'iew\("(\w+)".*isAction: true', ROOT.glob("Sources/**/*.swift")),
+    ]:
+        found = {word for file in files for word in re.findall(pattern, file.read_text())}
+        assert found
+        assert found <= set(re.findall(r"`(\w+)`", page))
+
+    def offered(service: str) -> str:
+        return str(refusal(broker.call, service, "other", name).details().partition("only ")[2].split(";")[0])
+
+    rows = re.findall(r"^\| `([a-z]+)` \| (.*?) \|", page, re.MULTILINE)
+    permitted = {service: verbs for service in offered("other").split(", ") if (verbs := offered(service))}
+    assert permitted == {service: verbs.replace("`", "") for service, verbs in rows}
+    closed = "actors.load actors.save caches.relay checks.ask jobs.enqueue schedules.put streams.read"
+    for verb in closed.split():
+        assert refusal(broker.call, *verb.split("."), name).code() is Code.PERMISSION_DENIED
 
 
 def test_the_example_of_the_guide(shared, tmp_path):

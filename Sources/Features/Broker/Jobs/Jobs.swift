@@ -31,9 +31,6 @@ final class Jobs: TaskFollower {
     // MARK: Verbs
 
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
-        guard call.caller.kind != .guest || ["status", "cancel", "list"].contains(call.verb) else {
-            throw ServiceFailure(.denied, "the control API can only list and cancel jobs; use a client")
-        }
         switch call.verb {
         case "define": try define(call, host)
         case "enqueue": try enqueue(call, host)

@@ -26,9 +26,6 @@ final class CheckService: UnstoredService {
 
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         defer { workers = [] }
-        guard call.caller.kind != .guest else {
-            throw ServiceFailure(.denied, "checks run a program on workers, so they need a client's key")
-        }
         switch call.verb {
         case "list":
             _ = try call.arguments()
