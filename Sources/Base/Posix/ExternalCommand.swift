@@ -7,12 +7,16 @@ package struct ExternalCommand: Sendable {
     package struct Result: Sendable {
         /// Nil if it was killed, because of its timeout, a cancellation, or too much output.
         package let status: ExitStatus?
+        /// As it was printed, so it is for parsing and not for messages.
         package let output: String
+        /// Their end, without secrets.
         package let errors: String
     }
 
     /// Of both streams together. It is more than a listing of all nodes.
     private static let outputBytesMax = 16 << 20
+    /// More than any message shows.
+    private static let errorBytesMax = 16 << 10
 
     private let arguments: [String]
     private let environment: [String: String]
@@ -53,7 +57,9 @@ package struct ExternalCommand: Sendable {
             status = try child.reap()
         }
         child.killGroup()
-        return Result(status: status, output: try Self.text(of: output), errors: try Self.text(of: errors))
+        return Result(
+            status: status, output: try Self.text(of: output),
+            errors: errors.lastWords(bytesMax: Self.errorBytesMax))
     }
 
     private static func text(of file: borrowing FileDescriptor) throws(PosixError) -> String {

@@ -19,24 +19,24 @@ struct BackendOutput: ~Copyable {
     }
 
     /// Takes what was written since the last call, and frees all but the last part of the file.
-    mutating func collect() throws(PosixError) {
+    mutating func collect(hasEnded: Bool) throws(PosixError) {
         let start = position
         while position < (try file.size()) {
             var bytes = [UInt8](repeating: 0, count: Limits.outputTailBytesMax)
             guard case .bytes(let count) = try file.read(into: &bytes, position: position) else { break }
-            var taken = bytes[..<count]
-            if !isReady {
-                // One line at a time, and only when it is complete.
-                let end = taken.firstIndex(of: UInt8(ascii: "\n"))
-                if end == nil, count < bytes.count { break }
-                taken = taken[...(end ?? count - 1)]
-                isReady = taken.firstRange(of: Self.readyPrefix) != nil
-                position += taken.count
-                if isReady { continue }
-            } else {
-                position += count
+            // Only complete lines, or words of a long one, so that no secret is cut in two.
+            let (read, newline) = (bytes[..<count], UInt8(ascii: "\n"))
+            let end = isReady ? read.lastIndex(of: newline) : read.firstIndex(of: newline)
+            if end == nil, count < bytes.count, !hasEnded { break }
+            let space = count == bytes.count ? read.lastIndex(of: UInt8(ascii: " ")) : nil
+            let last: Int = end ?? space ?? (count - 1)
+            let taken = read[...last]
+            position += taken.count
+            if !isReady, taken.firstRange(of: Self.readyPrefix) != nil {
+                isReady = true
+            } else if !isQuiet {
+                StandardStream.error.write(Array(String(decoding: taken, as: UTF8.self).withoutSecrets.utf8))
             }
-            if !isQuiet { StandardStream.error.write(Array(taken)) }
         }
         if position > start, position > Limits.outputTailBytesMax {
             try file.punchHole(from: 0, count: position - Limits.outputTailBytesMax)
@@ -44,5 +44,5 @@ struct BackendOutput: ~Copyable {
     }
 
     /// The end of a sentence about a process that has given up.
-    var lastWords: String { isQuiet ? ": \(lastLines(of: file))" : "; its own message is above" }
+    var lastWords: String { isQuiet ? ": \(lastCleanLines(of: file))" : "; its own message is above" }
 }

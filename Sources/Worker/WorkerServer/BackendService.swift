@@ -132,11 +132,11 @@ package final class BackendService: Service {
             }
             var child = try ChildProcess(
                 arguments + ["--scheduler", scheduler], environment: environment,
-                descriptors: [nothing.rawValue, output.file.rawValue, isQuiet ? output.file.rawValue : 2])
+                descriptors: [nothing.rawValue, output.file.rawValue, output.file.rawValue])
             var isAsked = false
             while true {
                 let status = try child.reap()
-                try output.collect()
+                try output.collect(hasEnded: status != nil)
                 if let status { return (status, output.lastWords) }
                 if output.isReady { start.withLock { $0 = $0 ?? .success(()) } }
                 if Task.isCancelled { child.killGroup() }

@@ -119,8 +119,10 @@ package actor EngineProvider: NodeProvider {
             let status = try asked.process.reap()
             try asked.exchange()
             if let reply = asked.replies.removeValue(forKey: id) {
-                for warning in reply.warnings { logger.warning("engine", metadata: ["why": "\(warning)"]) }
-                if let error = reply.error { throw ProviderFailure(description: error) }
+                for warning in reply.warnings {
+                    logger.warning("engine", metadata: ["why": "\(warning.withoutSecrets)"])
+                }
+                if let error = reply.error { throw ProviderFailure(description: error.withoutSecrets) }
                 return reply.names
             }
             if let status {

@@ -1,3 +1,4 @@
+import Posix
 import SchedulerCore
 import SessionTransport
 import TaskModel
@@ -200,7 +201,7 @@ final class Placements: Part {
     func checkAvailable(_ hello: Hello) throws(HelloRefusal) {
         guard let name = hello.fields["backend"]?.string else { return }
         backends.problems[name] = nil
-        guard let problem = hello.fields["unavailable"]?.string else { return }
+        guard let problem = hello.fields["unavailable"]?.string?.withoutSecrets else { return }
         if backends.problems.count < Limits.backendsMax, name.utf8.count <= Limits.fieldNameBytesMax {
             backends.problems[name] = problem
         }

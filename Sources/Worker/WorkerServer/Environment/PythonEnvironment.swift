@@ -98,7 +98,7 @@ struct PythonEnvironment: Sendable {
             let status = try wait(for: &child)
             guard status == .code(0) else {
                 let how = status.map { "\($0)" } ?? "did not end within \(probeSeconds) s"
-                let words = lastLines(of: errors)
+                let words = lastCleanLines(of: errors)
                 // Another program than Python complains about the script, so its output quotes parts of it.
                 guard !words.contains("sysconfig"), !words.contains("isthmus ") else {
                     throw WorkerError("\(python) is no Python: asked for its version, it \(how).")

@@ -24,7 +24,7 @@ final class EnvironmentKeeper {
         socket = try pair.ours.duplicate()
     }
 
-    var lastOutput: String { lastLines(of: standardError) }
+    var lastOutput: String { lastCleanLines(of: standardError) }
 
     /// The lines that have arrived, each as its first word and the rest.
     func read() -> [(word: String, text: String)] {

@@ -207,12 +207,14 @@ final class PackageEnvironments {
     func readKeepers(_ poller: borrowing Poller, now: Instant) {
         for environment in all {
             guard let keeper = environment.keeper else { continue }
-            for (word, text) in keeper.read() {
+            for (word, printed) in keeper.read() {
+                let text = printed.withoutSecrets
                 switch word {
                 case "ready":
-                    environment.folder = text
+                    environment.folder = printed
                     settle(environment, as: .ready)
-                case "error": environment.errors.append(text)
+                // These are cleaned together, since a secret may go on in the next line.
+                case "error": environment.errors.append(printed)
                 case "note":
                     environment.notes.append(text)
                     tell(environment.sessions.values, "note \(text)")
@@ -245,7 +247,8 @@ final class PackageEnvironments {
         build(environment, poller, now: now)
     }
 
-    private func fail(_ environment: Environment, _ why: String, now: Instant) {
+    private func fail(_ environment: Environment, _ printed: String, now: Instant) {
+        let why = printed.withoutSecrets
         logger.warning("packages cannot be installed", metadata: ["why": "\(why)"])
         // By their beginning, the scheduler knows to try another worker, and a Python client to go on.
         let words =

@@ -35,6 +35,7 @@ from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBac
 from isthmus_bridge.backends.ray_head import HEAD_ENVIRONMENT, UV_RUN, Head
 from isthmus_bridge.backends.ray_local import MODE
 from isthmus_bridge.backends.ray_probe import CLIENT_PORT
+from isthmus_bridge.files.names import without_secrets
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -397,7 +398,8 @@ class RayBackend(GroupingBackend):
             self.failed(name, base.CLIENT_REQUEST, "Ray cancelled it", may_have_run=may_have_run)
         elif isinstance(error, (known.RuntimeEnvSetupError, ValueError, TypeError)):
             # Ray's client server returns the last two for invalid options. Another attempt would not help.
-            self.failed(name, base.UNSERVABLE, f"Ray refuses its options: {error}", may_have_run=False)
+            why = f"Ray refuses its options: {without_secrets(str(error))}"
+            self.failed(name, base.UNSERVABLE, why, may_have_run=False)
         elif isinstance(error, known.OutOfMemoryError):
             self.failed(
                 name, base.EXECUTOR_CRASHED, f"there was no memory for it: {words}", may_have_run=True

@@ -194,5 +194,9 @@ class _Build:
 
 
 def _shortened(text: str) -> str:
+    """It cuts no word, because the worker could not tell that the rest of a URL is a secret."""
     half = ERROR_CHARACTERS_MAX // 2
-    return text if len(text) <= 2 * half else f"{text[:half]}\n...\n{text[-half:]}"
+    if len(text) <= 2 * half:
+        return text
+    head, tail = (re.sub(r"^\S*", "", part) for part in (text[:half][::-1], text[-half:]))
+    return f"{head[::-1]}\n...\n{tail}"

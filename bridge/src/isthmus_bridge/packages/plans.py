@@ -10,6 +10,7 @@ import json
 import os
 import re
 import sys
+import textwrap
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -96,7 +97,9 @@ def _get(table: dict[str, Any], key: str, kind: type, items: type = object) -> A
             str: "a string",
             list: f"a list of {'strings' if items is str else 'tables'}",
         }
-        raise PackagesError(f"pyproject.toml: {key} has to be {what[kind]}, and is {value!r:.200}")
+        # Only in a whole URL does the worker find the secrets.
+        shown = textwrap.shorten(repr(value), 200, break_long_words=False, break_on_hyphens=False)
+        raise PackagesError(f"pyproject.toml: {key} has to be {what[kind]}, and is {shown}")
     return value
 
 

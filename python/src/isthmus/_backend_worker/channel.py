@@ -181,7 +181,10 @@ class SchedulerChannel:
 
     def _explain_absence(self, why: str) -> None:
         self._end_notice()
-        self._notice = self._connect({"unavailable": why[: limits.ENGINE_PROBLEM_CHARACTERS_MAX]})
+        if len(why) > limits.ENGINE_PROBLEM_CHARACTERS_MAX:
+            # Only in a whole URL does the scheduler find the secrets.
+            why = why[: limits.ENGINE_PROBLEM_CHARACTERS_MAX].rsplit(" ", 1)[0]
+        self._notice = self._connect({"unavailable": why})
 
     def _end_notice(self) -> None:
         if self._notice is not None:
