@@ -228,6 +228,7 @@ folder(
     "Sources/Operations",
     [
         ours("Inspection", ["TaskModel"]),
+        ours("PortGuard", ["TaskModel", nioCore]),
         .target(
             name: "ControlAPI",
             dependencies: [
@@ -240,10 +241,9 @@ folder(
             "ControlServer",
             [
                 "ControlAPI", "SchedulerServer", "WorkerServer", "Wire", "TaskModel", "Posix", "MetricStore",
-                "Inspection", logging, coreMetrics, lifecycle, grpcCore,
+                "Inspection", "PortGuard", logging, coreMetrics, lifecycle, grpcCore,
                 operations("GRPCNIOTransportHTTP2TransportServices", "grpc-swift-nio-transport"),
                 operations("GRPCProtobuf", "grpc-swift-protobuf"), nioCore, nioPosix,
-                operations("NIOTLS", "swift-nio"),
                 operations("NIOHPACK", "swift-nio-http2"),
                 operations("NIOHTTP2", "swift-nio-http2"), nioSSL, protobuf,
             ]),
@@ -260,7 +260,8 @@ folder(
         .target(
             name: "Dashboard",
             dependencies: [
-                "CDashboardPage", "Inspection", "TaskModel", logging, lifecycle, nioCore, nioPosix, nioSSL,
+                "CDashboardPage", "Inspection", "PortGuard", "TaskModel", logging, lifecycle, nioCore,
+                nioPosix, nioSSL,
                 operations("HummingbirdCore", "hummingbird"),
                 operations("HummingbirdTLS", "hummingbird"),
                 operations("HTTPTypes", "swift-http-types"),

@@ -20,7 +20,15 @@ extension Limits {
     /// How old the status that a health probe gets may be. Probes need no token, so their number must not
     /// decide how often the scheduler is asked.
     package static let healthInterval = Interval.milliseconds(200)
-    package static let healthWatchersMax = 1_024
+    /// What a connection may send before its first valid token: the TLS handshake, and two full TLS records,
+    /// over which the largest headers may be spread.
+    static let tokenlessControlBytesMax = 40 << 10
+    /// Its open calls. That is enough to watch the health of every service, and to check it meanwhile.
+    static let tokenlessCallsMax = 8
+    /// Such a call counts once more for each so many bytes of headers.
+    static let tokenlessHeaderBytesPerCall = 2 << 10
+    /// The least time between two lines about refused calls, so that strangers cannot fill the disk.
+    static let refusalLogInterval = Duration.seconds(1)
     /// Calls that run at once on one connection. The caller's library makes further ones wait.
     package static let controlCallsPerConnectionMax = 1_024
     /// The window of a call, which is renewed when half of it is used. No single request gets that far. If a

@@ -31,7 +31,7 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
         // Unless a limit is announced, the 101st call of a connection ends all of its calls.
         config.http2.maxConcurrentStreams = Limits.controlCallsPerConnectionMax
         config.http2.targetWindowSize = Limits.controlWindowBytes
-        config.channelDebuggingCallbacks.onAcceptHTTP2Stream = RequestSizeGuard.install
+        config.channelDebuggingCallbacks.onAcceptHTTP2Stream = ControlListener.prepare
         config.connection.keepalive.clientBehavior = .init(
             minPingIntervalWithoutCalls: .nanoseconds(Limits.controlPingIntervalMin.nanoseconds),
             allowWithoutCalls: true)
@@ -40,16 +40,14 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
         switch endpoint {
         case .unix(let path): socket = .unix(descriptor: try Self.listen(path))
         case .tcp(let host, let port, let certificate, let key, let tokens):
-            config.connection.maxIdleTime = .nanoseconds(Limits.controlIdleTimeout.nanoseconds)
             config.connection.keepalive.time = SilenceDeadline.pingInterval(for: lease)
             config.connection.keepalive.timeout = .nanoseconds(lease.nanoseconds)
             let tls = try ControlTLS.server(certificate: certificate, key: key)
-            socket = .tcp(try Self.address(host, port), tls: tls, lease: lease)
+            let check = TokenInterceptor(tokens: tokens, logger: logger)
+            socket = .tcp(try Self.address(host, port), tls: tls, lease: lease, tokens: check)
             // Probes have no token. Any other service needs one, also one that is added later.
             interceptors.append(
-                .apply(
-                    TokenInterceptor(tokens: tokens, logger: logger),
-                    to: .allExcluding(services: [Grpc_Health_V1_Health.descriptor], methods: [])))
+                .apply(check, to: .allExcluding(services: [Grpc_Health_V1_Health.descriptor], methods: [])))
         }
         let listener = ControlListener(socket: socket, connections: connections)
         transport = HTTP2ServerTransport.Custom(listenerFactory: listener, config: config)

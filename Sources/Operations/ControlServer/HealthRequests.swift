@@ -17,7 +17,6 @@ actor HealthRequests<Cluster: ControlledCluster>: Grpc_Health_V1_Health.SimpleSe
     /// The latest question to the scheduler, which all probes share. It has no time until it is answered.
     private var question: Task<Bool, Never>?
     private var answeredAt: ContinuousClock.Instant?
-    private var watchers = 0
 
     init(cluster: Cluster) { self.cluster = cluster }
 
@@ -37,11 +36,6 @@ actor HealthRequests<Cluster: ControlledCluster>: Grpc_Health_V1_Health.SimpleSe
         request: Grpc_Health_V1_HealthCheckRequest, response: RPCWriter<Grpc_Health_V1_HealthCheckResponse>,
         context: ServerContext
     ) async throws {
-        guard watchers < Limits.healthWatchersMax else {
-            throw ControlError.tooManyWatchers(limit: Limits.healthWatchersMax)
-        }
-        watchers += 1
-        defer { watchers -= 1 }
         try await context.whileWanted {
             var reported = Status.unknown
             while true {

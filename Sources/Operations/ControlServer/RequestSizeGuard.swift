@@ -21,13 +21,6 @@ final class RequestSizeGuard: ChannelDuplexHandler {
     private var hasResponded = false
     private var hasEnded = false
 
-    /// Adds a guard to an accepted stream.
-    @Sendable static func install(_ channel: any Channel) -> EventLoopFuture<Void> {
-        channel.eventLoop.makeCompletedFuture {
-            try channel.pipeline.syncOperations.addHandler(RequestSizeGuard(), position: .first)
-        }
-    }
-
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch unwrapInboundIn(data) {
         case .headers(let frame):

@@ -33,7 +33,7 @@ final class SilenceDeadline: ChannelInboundHandler {
         let delay = TimeAmount.nanoseconds(lease.nanoseconds / Self.checksPerLease)
         timer = context.eventLoop.assumeIsolated().scheduleTask(in: delay) { [self] in
             silentChecks += 1
-            // This handler is the first, so closing does not wait for the peer to end TLS.
+            // This handler stands below TLS, so closing does not wait for the peer to end it.
             if silentChecks > Self.checksPerLease { return context.close(promise: nil) }
             scheduleCheck(context)
         }

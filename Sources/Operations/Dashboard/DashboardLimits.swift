@@ -2,9 +2,9 @@ internal import NIOCore
 internal import TaskModel
 
 extension Limits {
-    /// The scheduler's peers need the other file descriptors.
+    /// Those that have shown a token. The scheduler's peers need the other file descriptors.
     static let dashboardConnectionsMax = 400
-    /// Below the limit of connections, so that open pages do not lock probes out.
+    /// Below the limit of connections, so that open pages do not lock scrapes out.
     static let dashboardPagesMax = 200
     /// Then a page has to ask again. jupyter-server-proxy goes on reading the stream of a page that has left,
     /// so each click would take up one of the pages for hours.

@@ -5,6 +5,7 @@ package import Logging
 internal import NIOCore
 internal import NIOPosix
 internal import NIOSSL
+internal import PortGuard
 internal import ServiceLifecycle
 internal import TaskModel
 
@@ -23,16 +24,20 @@ package struct DashboardServer: Service {
         quiet.logLevel = .critical
         (self.settings, self.logger) = (settings, quiet)
         let routes = Routes(settings: settings, views: views, probes: probes)
+        let admission = Admission()
         let size = Limits.dashboardRequestBytesMax
         let http = HTTP1Channel(
-            responder: { (request, writer: consuming ResponseWriter, _) in
-                try await routes.respond(to: request.head, writer)
+            responder: { (request, writer: consuming ResponseWriter, channel) in
+                let token = routes.validToken(of: request.head)
+                let stays = try await admission.keeps(channel, hasToken: token != nil)
+                try await routes.respond(to: request.head, token: token ?? "", isLast: !stays, writer)
+                if !stays { try await admission.dismiss(channel) }
             },
             configuration: .init(
-                idleTimeout: Limits.dashboardIdleTimeout,
+                additionalChannelHandlers: [FirstRequestHandler()], idleTimeout: Limits.dashboardIdleTimeout,
                 httpDecoderConfiguration: .init(maxHeaderFieldSize: size, maxHeaderListSize: size)))
         guard let (certificate, key) = settings.tls else {
-            channel = LimitedChannel(http)
+            channel = LimitedChannel(http, admission)
             return
         }
         do {
@@ -40,7 +45,7 @@ package struct DashboardServer: Service {
                 certificateChain: try NIOSSLCertificate.fromPEMFile(certificate).map { .certificate($0) },
                 privateKey: .privateKey(try NIOSSLPrivateKey(file: key, format: .pem)))
             tls.minimumTLSVersion = .tlsv12
-            channel = LimitedChannel(try TLSChannel(http, tlsConfiguration: tls))
+            channel = LimitedChannel(try TLSChannel(http, tlsConfiguration: tls), admission)
         } catch {
             throw DashboardError(
                 description: "the dashboard cannot use the certificate \(certificate) with the key \(key): "
@@ -58,9 +63,11 @@ package struct DashboardServer: Service {
         defer { bound.continuation.finish() }
         for port in settings.ports {
             let server = channel.server(
-                configuration: ServerConfiguration(address: .hostname(settings.host, port: port)),
+                configuration: ServerConfiguration(
+                    address: .hostname(settings.host, port: port), backlog: Limits.guardedPortBacklog),
                 onServerRunning: { bound.continuation.yield($0.localAddress?.port ?? port) },
-                eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: logger)
+                // With one thread, connections are not accepted faster than their guards count them.
+                eventLoopGroup: MultiThreadedEventLoopGroup.singleton.next(), logger: logger)
             do {
                 // Streams of events never end, so there is nothing to wait for.
                 return try await cancelWhenGracefulShutdown { try await server.run() }

@@ -1,32 +1,30 @@
 internal import HummingbirdCore
 internal import Logging
 internal import NIOCore
-internal import Synchronization
 internal import TaskModel
 
-/// Keeps peers from holding on to the server: it limits the number of connections, drops those that do not
+/// Keeps peers from holding on to the server: it gives each connection a guard, drops those that do not
 /// read, and closes all when the server is cancelled. Hummingbird would wait for their peers.
 final class LimitedChannel<Base: ServerChildChannel>: ServerChildChannel {
     private let base: Base
-    private let open = Atomic(0)
+    private let admission: Admission
 
-    init(_ base: Base) { self.base = base }
+    init(_ base: Base, _ admission: Admission) { (self.base, self.admission) = (base, admission) }
 
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Base.Value> {
         channel.setOption(.socketOption(.so_sndbuf), value: Limits.dashboardSendBufferBytes).flatMapThrowing {
             try channel.pipeline.syncOperations.addHandlers(
                 IdleStateHandler(writeTimeout: Limits.dashboardStallTimeout), StallHandler())
-        }.flatMap { self.base.setup(channel: channel, logger: logger) }.map { value in
+        }.flatMap { self.base.setup(channel: channel, logger: logger) }.flatMapThrowing { value in
             // A server that is cancelled discards the connections that it has not handled yet, and NIO traps
             // if one is released while it is open.
             channel.closeFuture.whenComplete { _ in withExtendedLifetime(value) {} }
+            try self.admission.addGuard(to: channel)
             return value
         }
     }
 
     func handle(value: Base.Value, logger: Logger) async {
-        if open.add(1, ordering: .relaxed).newValue > Limits.dashboardConnectionsMax { drop(value.channel) }
-        defer { open.subtract(1, ordering: .relaxed) }
         await withTaskCancellationHandler {
             await base.handle(value: value, logger: logger)
         } onCancel: {

@@ -9,7 +9,7 @@ internal import TaskModel
 struct Routes: Sendable {
     private enum Route {
         case reply(Reply)
-        case events(Subscription, token: String)
+        case events(Subscription)
     }
 
     /// The answer at /api.
@@ -23,14 +23,26 @@ struct Routes: Sendable {
     let probes: Probes
     let answers = SharedAnswers()
 
-    func respond(to request: HTTPRequest, _ writer: consuming ResponseWriter) async throws {
+    func validToken(of request: HTTPRequest) -> String? {
+        // `route` reports a query that is not valid.
+        let inURL = try? Target(request.path ?? "").arguments["token"]
+        // A proxy may pass on credentials of its own.
+        let given = [request.bearerToken(in: .authorization), request.bearerToken(in: .ofPage), inURL]
+        return given.compactMap(\.self).first { settings.role($0) != nil }
+    }
+
+    func respond(
+        to request: HTTPRequest, token: String, isLast: Bool, _ writer: consuming ResponseWriter
+    ) async throws {
         let route: Route
-        do throws(Reply) { route = try await self.route(request) } catch { route = .reply(error) }
+        do throws(Reply) { route = try await self.route(request, token) } catch { route = .reply(error) }
         switch route {
         case .reply(let reply):
             let body = request.method == .head ? ResponseBody() : ResponseBody(byteBuffer: reply.body)
-            try await writer.write(response: reply.head, body: body)
-        case .events(let subscription, let token):
+            var head = reply.head
+            if isLast { head.headerFields[.connection] = "close" }
+            try await writer.write(response: head, body: body)
+        case .events(let subscription):
             defer { answers.pageLeft() }
             let end = request.isOfPage ? ContinuousClock.now + Limits.dashboardPageStreamTime : nil
             try await subscription.send(answers, to: writer) {
@@ -39,13 +51,10 @@ struct Routes: Sendable {
         }
     }
 
-    private func route(_ request: HTTPRequest) async throws(Reply) -> Route {
+    private func route(_ request: HTTPRequest, _ token: String) async throws(Reply) -> Route {
         var target = try Target(request.path ?? "")
         try checkSource(of: request, path: target.path)
-        let inURL = target.arguments.removeValue(forKey: "token")
-        // A proxy may pass on credentials of its own.
-        let given = [request.bearerToken(in: .authorization), request.bearerToken(in: .ofPage), inURL]
-        let token = given.compactMap(\.self).first { settings.role($0) != nil } ?? ""
+        target.arguments["token"] = nil
         if target.path.hasPrefix("/api/") {
             return .reply(try await call(target, request, try role(token, request)))
         }
@@ -68,7 +77,7 @@ struct Routes: Sendable {
             try role(token, request)
             let subscription = try Subscription(target.arguments, views: views)
             try answers.admitPage()
-            return .events(subscription, token: token)
+            return .events(subscription)
         default:
             if let file = PageFiles.byPath[target.path] { return .reply(file) }
             throw Reply(

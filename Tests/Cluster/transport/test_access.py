@@ -7,7 +7,6 @@ import os
 import secrets
 import shutil
 import socket
-import ssl
 import subprocess
 import sys
 import time
@@ -166,38 +165,6 @@ def test_the_control_address_in_the_ready_line_works(control: tuple[str, list[st
     elsewhere = ask(address, ["--token-file", options[1], "--authority", str(CERTIFICATES / "server.crt")])
     assert elsewhere.returncode == 1
     assert "is not trusted: give --authority FILE" in elsewhere.stderr
-
-
-@pytest.mark.timing
-@pytest.mark.parametrize("control", ["127.0.0.1"], indirect=True)
-def test_an_unfinished_handshake_on_the_control_port_ends(control: tuple[str, list[str]]) -> None:
-    address, options = control
-    host, _, port = address.removeprefix("https://").rpartition(":")
-    where = (host.strip("[]"), int(port))
-    idle = [socket.create_connection(where) for _ in range(20)]
-    context = ssl.create_default_context(cafile=options[3])
-    context.set_alpn_protocols(["h2"])
-    with context.wrap_socket(socket.create_connection(where), server_hostname=where[0]) as finished:
-        began = time.monotonic()
-        for connection in idle:
-            connection.settimeout(20)
-            assert connection.recv(1) == b""
-            connection.close()
-        assert time.monotonic() - began < 15
-        finished.settimeout(0.1)
-        # A connection that has completed its handshake in time remains open.
-        finished.settimeout(0.5)
-        assert not was_closed(finished)
-    assert ask(address, options).returncode == 0
-
-
-def was_closed(connection: ssl.SSLSocket) -> bool:
-    try:
-        while connection.recv(1_000):
-            continue
-    except TimeoutError:
-        return False
-    return True
 
 
 @pytest.mark.parametrize("kind", ["ipc", "tcp"])

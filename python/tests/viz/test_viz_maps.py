@@ -1,7 +1,9 @@
 """The tiles of a map, its server and its export. test_viz_map_page.py has the page."""
 
+import contextlib
 import errno
 import itertools
+import socket
 import tempfile
 import threading
 from pathlib import Path
@@ -233,6 +235,24 @@ def test_only_the_token_and_a_local_name_open_the_map(served):
         assert get(served, "scene.js", Host=host)[0] == 403
     assert get(served, "scene.js", Host="localhost:9")[0] == 200
     assert get(served, "", path=url.path[:-1])[0] == 307
+
+
+def test_connections_without_the_token_are_few_and_short(served, monkeypatch):
+    with contextlib.ExitStack() as stack:
+
+        def stranger(text):
+            peer = stack.enter_context(socket.create_connection(("127.0.0.1", urlsplit(served.url).port), 30))
+            peer.sendall(text)
+            return stack.enter_context(peer.makefile("rb"))
+
+        assert stranger(b"GET / HTTP/1.1\r\nEndless: ").read().startswith(b"HTTP/1.1 403")
+        monkeypatch.setattr(limits, "STRANGER_SECONDS", 0)
+        assert stranger(b"").read() == b""
+        monkeypatch.setattr(limits, "STRANGER_SECONDS", 60)
+        monkeypatch.setattr(limits, "STRANGERS_MAX", 2)
+        oldest, _ = stranger(b""), stranger(b"")
+        assert get(served, "scene.js")[0] == 200
+        assert oldest.read() == b""
 
 
 @pytest.mark.parametrize(

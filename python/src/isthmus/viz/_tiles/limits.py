@@ -55,3 +55,9 @@ CACHE_TIMEOUT_SECONDS = 1
 POLL_SECONDS = 0.05
 #: A connection that is silent for so long is closed, which ends its thread.
 IDLE_SECONDS = 60
+#: The time in which a connection has to show the token. The server looks twice a second, so none lasts 5 s.
+STRANGER_SECONDS = 4.25
+#: Connections that have not shown it. Each has a thread.
+STRANGERS_MAX = 256
+#: They get at most one in so many of the descriptors that the process may have.
+STRANGER_DESCRIPTOR_SHARE = 16

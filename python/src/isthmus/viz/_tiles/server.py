@@ -24,6 +24,7 @@ from typing import Any
 from ..._hyperlink import Hyperlink
 from . import files, limits
 from .pyramid import Pyramid
+from .strangers import Strangers
 from .tasks import Unwanted
 from .world import Tile
 
@@ -36,6 +37,7 @@ HEADERS = {
     "Referrer-Policy": "no-referrer",
     "X-Content-Type-Options": "nosniff",
 }
+_TOKEN = re.compile(rb"[A-Z]+ /+([^/? ]*)")
 _PLACE = "([0-9]{1,2})/([0-9]{1,10})/([0-9]{1,10})"
 
 log = logging.getLogger("isthmus.viz")
@@ -117,6 +119,7 @@ class _Server(socketserver.ThreadingTCPServer):
     def __init__(self, title: str, port: int) -> None:
         self.title, self.token = title, secrets.token_urlsafe(24)
         self.connections: set[socket.socket] = set()
+        self.strangers = Strangers()
         super().__init__((ADDRESS, port), _Handler)
 
     def stop(self) -> None:
@@ -128,17 +131,23 @@ class _Server(socketserver.ThreadingTCPServer):
             with contextlib.suppress(OSError):
                 connection.shutdown(socket.SHUT_RDWR)
 
+    def service_actions(self) -> None:
+        self.strangers.end_overdue()
+
     def process_request(self, request: Any, client_address: Any) -> None:
+        self.strangers.add(request)
         self.connections.add(request)
         super().process_request(request, client_address)
 
     def close_request(self, request: Any) -> None:
+        self.strangers.remove(request)
         self.connections.discard(request)
         super().close_request(request)
 
 
 class _Handler(BaseHTTPRequestHandler):
     server: _Server
+    raw_requestline: bytes
     protocol_version = "HTTP/1.1"
     timeout = limits.IDLE_SECONDS
     disable_nagle_algorithm = True
@@ -150,12 +159,21 @@ class _Handler(BaseHTTPRequestHandler):
     def log_message(self, *_: Any) -> None:
         """The paths contain the token."""
 
+    def parse_request(self) -> bool:
+        """Check the token in the first line, which has at most 64 KiB. The headers could have megabytes."""
+        given = _TOKEN.match(self.raw_requestline)
+        if given and secrets.compare_digest(given[1], self.server.token.encode()):
+            self.server.strangers.remove(self.connection)
+            return super().parse_request()
+        self.requestline, self.request_version = "", self.protocol_version
+        reason = "Open this map with its whole address, which is in `url`."
+        self._refuse(HTTPStatus.FORBIDDEN, reason, Connection="close")
+        return False
+
     def do_GET(self) -> None:
-        token, slash, name = self.path.partition("?")[0].removeprefix("/").partition("/")
+        _, slash, name = self.path.partition("?")[0].removeprefix("/").partition("/")
         if not HOSTS.fullmatch(self.headers.get("Host", "")):
             self._refuse(HTTPStatus.FORBIDDEN, f"Open this map as {ADDRESS} or localhost.")
-        elif not secrets.compare_digest(token.encode(), self.server.token.encode()):
-            self._refuse(HTTPStatus.FORBIDDEN, "Open this map with its whole address, which is in `url`.")
         elif not slash:
             self._send(HTTPStatus.TEMPORARY_REDIRECT, b"", {"Location": f"/{self.server.token}/"})
         else:
@@ -205,8 +223,8 @@ class _Handler(BaseHTTPRequestHandler):
         poll.register(self.connection, getattr(select, "POLLRDHUP", select.POLLHUP))
         return not poll.poll(0)
 
-    def _refuse(self, status: HTTPStatus, reason: str) -> None:
-        headers = {"Content-Type": "text/plain; charset=utf-8", "Cache-Control": "no-store"}
+    def _refuse(self, status: HTTPStatus, reason: str, **more: str) -> None:
+        headers = {"Content-Type": "text/plain; charset=utf-8", "Cache-Control": "no-store", **more}
         self._send(status, reason.encode(errors="replace"), headers)
 
     def _send(self, status: HTTPStatus, body: bytes, headers: dict[str, str]) -> None:
