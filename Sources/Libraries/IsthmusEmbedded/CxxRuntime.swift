@@ -18,8 +18,8 @@ enum CxxRuntime {
         let folder = URL(filePath: library).deletingLastPathComponent()
         let own = folder.appending(path: "libstdc++.so.6").path
         guard let name = try? FileManager.default.destinationOfSymbolicLink(atPath: own),
-            let maps = try? String(contentsOfFile: "/proc/self/maps", encoding: .utf8),
-            let loaded = maps.split(separator: "\n").lazy.compactMap(release).first,
+            // Foundation would read only the first 4 KiB of this file.
+            let loaded = KernelFile("/proc/self/maps").words.lazy.compactMap({ release(of: $0[...]) }).first,
             let offered = release(of: name[...]), offered > loaded,
             // The variable cannot name such a path.
             !own.contains(where: { " :".contains($0) }), let program = try? executablePath()

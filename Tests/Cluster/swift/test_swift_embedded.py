@@ -22,7 +22,10 @@ pytestmark = pytest.mark.xdist_group("embedded")
 
 @pytest.fixture(scope="module")
 def program(tmp_path_factory):
-    return deploy(tmp_path_factory.mktemp("a deployment"))
+    # The long path pushes the libraries beyond the first page of /proc/self/maps.
+    folder = tmp_path_factory.mktemp("a deployment").joinpath(*["-" * 200] * 5)
+    folder.mkdir(parents=True)
+    return deploy(folder)
 
 
 def project(folder, *dependencies):
