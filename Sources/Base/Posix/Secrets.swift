@@ -43,8 +43,12 @@ private struct SecretShapes {
         "password", "passwd", "passphrase", "secret", "token", "credential", "credentials", "signature",
         "sig", "authorization", "apikey", "accesskey", "accountkey", "secretkey", "privatekey",
     ]
+    /// The queries of these addresses have only options, which errors need to name.
+    private static let schemesWithOptions = ["celery", "dask", "ray", "redis", "rediss"]
     /// The rest of a password is sought this far after a space or a line break in it.
     private static let passwordBytesMax = 256
+    /// The same for a query. Signed URLs have up to a few kilobytes.
+    private static let queryBytesMax = 4 << 10
 
     /// The users and passwords of URLs.
     private(set) var users: [Range<Int>] = []
@@ -73,11 +77,17 @@ private struct SecretShapes {
     private mutating func readAddress(_ range: Range<Int>, in word: ArraySlice<UInt8>) {
         let (address, before) = (text[range], word[..<range.lowerBound])
         let isWeb = before.ends(with: "http://") || before.ends(with: "https://")
-        // pip shows paths without their host. The query of an engine's address has only options.
+        let hasOptions = Self.schemesWithOptions.contains { before.ends(with: "\($0)://") }
+        // pip shows paths without their host.
         if let mark = address.firstIndex(among: "?"),
-            isWeb || (before.isEmpty && address[..<mark].firstIndex(among: "/") != nil)
+            before.isEmpty ? address[..<mark].firstIndex(among: "/") != nil : !hasOptions
         {
-            queries.append(unquoted(from: mark + 1))
+            // A query with a space in it goes on up to the last word of its line that has a parameter.
+            let line = text[word.endIndex...].prefix(Self.queryBytesMax).prefix { !$0.isAmong("\n") }
+            let last = line.split(whereSeparator: \.isSpace).last { word in
+                word.firstIndex(among: "&").flatMap { word[$0...].firstIndex(among: "=") } != nil
+            }
+            queries.append(mark + 1..<unquoted(from: last?.startIndex ?? mark + 1).upperBound)
         }
         let host = address.prefix { !$0.isAmong("/?#") }
         if let end = endOfUser(in: address) {

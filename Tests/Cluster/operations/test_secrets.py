@@ -33,6 +33,8 @@ CLEANED = {
     "http//me:Zq7@host": "http//me:***@host",
     "cut https://me:Zq7...": "cut https://***",
     "(http://host:80/a.whl?x=(Zq7)'Zq7&Zq7)": "(http://host:80/a.whl?***)",
+    "htps://host/a.whl?hmac=Zq7": "htps://host/a.whl?***",
+    "http://host/a?d=b; c=a&hmac=Zq7 is gone": "http://host/a?*** is gone",
     "with url: /a.whl?x=Zq7 (404)": "with url: /a.whl?*** (404)",
     '{"password" = "Zq7 \\" Zq7", "a" = 1}': '{"password" = "***", "a" = 1}',
     "join --token Zq7 SecretAccessKey=Zq7 now": "join --token *** SecretAccessKey=*** now",
