@@ -37,7 +37,7 @@ REPLY, FORGET_OPTIONS = 25, 26
 FINISHED, WORKER_STARTED, RETURNED, REPORT = range(33, 37)
 FUNCTION, ASSIGN, RETRACT, STOP, WORKER_SETUP, FORGET_SESSION, FORGET_WORKER_FUNCTION, DRAIN = range(49, 57)
 VALUE, FORGET_VALUES, FREE_SLOT, RECORDED = 57, 58, 59, 62
-_KNOWN_RECORDS: Final = frozenset((*range(1, 19), *range(20, 26), *range(33, 38), *range(49, 70)))
+_KNOWN_RECORDS: Final = frozenset((*range(1, 19), *range(20, 27), *range(33, 38), *range(49, 70)))
 #: The verbs of a `batches` record.
 LIST_BATCHES, DESCRIBE_BATCH, FORGET_BATCH = 1, 2, 3
 
