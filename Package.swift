@@ -142,8 +142,10 @@ folder(
         ours("Wire", ["TaskModel"]),
         .target(name: "CPosix"),
         ours("Posix", ["TaskModel", "CPosix"]),
-        .target(name: "CLibcrypto", linkerSettings: [.linkedLibrary("crypto")]),
-        ours("Ciphers", ["CLibcrypto"]),
+        .target(name: "CLibcrypto"),
+        .target(name: "CLinkedLibcrypto", linkerSettings: [.linkedLibrary("crypto")]),
+        .systemLibrary(name: "CSodium", providers: [.apt(["libsodium-dev"])]),
+        ours("Ciphers", ["CLibcrypto", "CSodium"]),
         .target(name: "CStandalone", exclude: ["linker"]),
         ours("SettingsFile", ["Posix", "TaskModel", operations("TOMLKit", "TOMLKit")]),
         ours("MetricStore", ["TaskModel", coreMetrics]),
@@ -158,15 +160,18 @@ folder(
         .systemLibrary(name: "CZeroMQ", providers: [.apt(["libzmq3-dev"])]),
         ours("ZeroMQ", ["CZeroMQ", "Posix"]),
         inlined("SessionCore", ["TaskModel"]),
-        ours("SessionTransport", ["SessionCore", "Wire", "TaskModel", "ZeroMQ", "Posix", deque]),
+        ours("SessionTransport", ["SessionCore", "Wire", "TaskModel", "ZeroMQ", "Posix", "Ciphers", deque]),
+        ours(
+            "ChunkTransport", ["SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix", "Ciphers", deque]),
     ])
 
 folder(
     "Sources/Storage",
     [
         ours("ObjectCore", ["TaskModel"]),
-        ours("ObjectStore", ["ObjectCore", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
-        ours("ChunkCipher", ["ObjectStore", "ZeroMQ", "Ciphers"]),
+        ours(
+            "ObjectStore",
+            ["ObjectCore", "ChunkTransport", "SessionTransport", "Wire", "TaskModel", "ZeroMQ", "Posix"]),
         ours("StateStore", ["Wire", "TaskModel", "Posix"]),
         ours("RedisRequirement"),
         ours(
@@ -183,7 +188,7 @@ folder(
             "SchedulerServer",
             [
                 "SchedulerCore", "ObjectCore", "StateStore", "ObjectStore", "SessionTransport", "Wire",
-                "Services", "TaskModel", "ZeroMQ", "Posix", logging, lifecycle, metrics,
+                "ChunkTransport", "Services", "TaskModel", "ZeroMQ", "Posix", logging, lifecycle, metrics,
             ]),
     ])
 
@@ -290,7 +295,7 @@ folder(
             "Isthmus",
             [
                 "SessionTransport", "ExecutorRuntime", "Wire", "TaskModel", "ZeroMQ", "Posix", "CacheCore",
-                "CacheWire", "MetricReports", coreMetrics, logging,
+                "CacheWire", "ChunkTransport", "MetricReports", coreMetrics, logging,
             ]),
         ours("IsthmusRedis", ["Isthmus", "RedisStore", "TaskModel"]),
         ours("IsthmusTracing", ["Isthmus", tracing]),
@@ -325,7 +330,7 @@ folder(
             "NodeCommands",
             [
                 "LocalCluster", "SchedulerServer", "WorkerServer", "SessionTransport", "StateStore", "Wire",
-                "TaskModel", "Posix", "GossipCore", "Membership", "MetricStore", "ChunkCipher",
+                "TaskModel", "Posix", "GossipCore", "Membership", "MetricStore", "CLinkedLibcrypto",
                 argumentParser, logging, coreMetrics, lifecycle,
             ]),
         standalone(
@@ -335,7 +340,7 @@ folder(
                 "SessionTransport", "ObjectStore", "StateStore", "RedisStore", "TaskModel", "ZeroMQ", "Posix",
                 "Isthmus", "Wire", "GossipCore", "Membership", "Autoscaler", "ScalingCore",
                 "SettingsFile", "MetricStore", "Inspection", "MonitorState", "Monitor", "Dashboard",
-                "ChunkCipher", "NodeCommands", argumentParser, logging, coreMetrics, lifecycle, grpcCore,
+                "NodeCommands", argumentParser, logging, coreMetrics, lifecycle, grpcCore,
                 protobuf,
             ]),
         standalone("LocalCommand", ["LocalCluster", "NodeCommands", argumentParser]),
@@ -345,7 +350,7 @@ folder(
             [
                 "SchedulerServer", "SchedulerCore", "WorkerCore", "SessionCore", "SessionTransport",
                 "StateStore", "ObjectCore", "ObjectStore", "Services", "Broker", "Wire", "TaskModel",
-                "ZeroMQ", "WorkerServer",
+                "ZeroMQ", "WorkerServer", "ChunkTransport",
             ]),
         standalone(
             "SimulatorCommand",
@@ -437,7 +442,7 @@ folder(
             "SchedulerServerTests",
             [
                 "TestSupport", "SchedulerServer", "ObjectStore", "SessionTransport", "Wire", "TaskModel",
-                "SchedulerCore", "StateStore", "ZeroMQ", "Posix", logging, lifecycle,
+                "ChunkTransport", "SchedulerCore", "StateStore", "ZeroMQ", "Posix", logging, lifecycle,
                 .product(name: "ServiceLifecycleTestKit", package: "swift-service-lifecycle"),
             ]),
     ])

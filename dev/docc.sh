@@ -10,7 +10,7 @@ graphs=$(mktemp -d)
 trap 'rm -rf "$graphs"' EXIT
 tools=$(dirname "$(readlink -f "$(command -v swift)")")
 flags=()
-for map in .build/release/C{Posix,Python,ProcessState}.build Sources/Transport/CZeroMQ; do
+for map in .build/release/C{Posix,Python,ProcessState,Libcrypto}.build Sources/*/C{ZeroMQ,Sodium}; do
     flags+=(-Xcc "-fmodule-map-file=$PWD/$map/module.modulemap")
 done
 "$tools/swift-symbolgraph-extract" -module-name IsthmusEmbedded -I .build/release/Modules "${flags[@]}" \

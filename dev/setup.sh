@@ -62,11 +62,12 @@ lacks_system_python() {
         ! { runs_tasks "$path" && "$path" -c 'import ensurepip'; } 2>/dev/null
 }
 
-# libzmq is used for TCP, libcrypto for large values and gossip, and zlib by gRPC.
+# libzmq and libsodium are used for TCP, libcrypto for large values and gossip, and zlib by gRPC.
 # Swift fetches packages with git.
 find_missing() {
     missing=()
     links zmq.h zmq || missing+=(libzmq)
+    links sodium.h sodium || missing+=(libsodium)
     links openssl/evp.h crypto || missing+=(libcrypto)
     links zlib.h z || missing+=(zlib)
     has git || missing+=(git)
@@ -77,10 +78,12 @@ packages_for() {
     for thing in "${missing[@]}"; do
         case $1:$thing in
         apt-get:libzmq) echo libzmq3-dev ;;
+        apt-get:libsodium) echo libsodium-dev ;;
         apt-get:libcrypto) echo libssl-dev ;;
         apt-get:zlib) echo zlib1g-dev ;;
         apt-get:Python) printf '%s\n' python3-dev python3-venv ;;
         dnf:libzmq | zypper:libzmq) echo zeromq-devel ;;
+        dnf:libsodium | zypper:libsodium) echo libsodium-devel ;;
         dnf:libcrypto) echo openssl-devel ;;
         zypper:libcrypto) echo libopenssl-devel ;;
         dnf:zlib | zypper:zlib) echo zlib-devel ;;

@@ -17,6 +17,10 @@ libraries=$("$python" -c 'import importlib.util, pathlib
 print(pathlib.Path(importlib.util.find_spec("zmq").origin).parents[1] / "pyzmq.libs")')
 cp -R "$libraries" "$work/libraries"
 ln -s "$(basename "$work"/libraries/libzmq-*.so*)" "$work/libraries/libzmq.so.5"
+# The executables also use libsodium themselves. What they call is the same in both of its interfaces.
+for version in 23 26; do
+    ln -s "$(basename "$work"/libraries/libsodium-*.so*)" "$work/libraries/libsodium.so.$version"
+done
 mkdir "$work/licenses"
 for library in zeromq libsodium; do
     cp "$(find "$libraries"/../pyzmq-*.dist-info -name "LICENSE.$library.txt")" "$work/licenses"

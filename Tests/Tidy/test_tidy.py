@@ -20,6 +20,7 @@ C_WRAPPERS = {
     "CZeroMQ": "ZeroMQ",
     "CPosix": "Posix",
     "CLibcrypto": "Ciphers",
+    "CSodium": "Ciphers",
     "CPython": "PythonHost",
     "CProcessState": "PythonHost",
     "CDashboardPage": "Dashboard",

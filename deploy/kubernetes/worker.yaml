@@ -32,7 +32,6 @@ spec:
             - --python=/opt/isthmus/bin/python
             # With IPv6, put the address in brackets.
             - --transfer-listen=tcp://$(POD_IP):7075
-            - --chunk-port=7076
             - --cache-port=7074
             - --gang-ports=7100-7199
             # For each slot. Without it, one greedy task makes the kernel kill the whole container.
@@ -49,7 +48,6 @@ spec:
           ports:
             - {name: cache, containerPort: 7074}
             - {name: transfers, containerPort: 7075}
-            - {name: chunks, containerPort: 7076}
           # There is a slot for each cpu. Keep the memory above the sum of the bounds.
           resources:
             limits: {cpu: "4", memory: 16Gi}

@@ -26,7 +26,8 @@ _GET_SWIFT = (
 )
 #: gRPC needs zlib, and large values and gossip are encrypted with libcrypto.
 _USES_LIBRARIES = (
-    "#include <openssl/evp.h>\n#include <zlib.h>\n#include <zmq.h>\nint main(void) { return 0; }\n"
+    "#include <openssl/evp.h>\n#include <sodium.h>\n#include <zlib.h>\n#include <zmq.h>\n"
+    "int main(void) { return 0; }\n"
 )
 
 
@@ -92,12 +93,12 @@ def _check_libraries(swift: str) -> None:
     if clang is None:
         return
     with tempfile.TemporaryDirectory() as folder:
-        command = [clang, "-x", "c", "-", "-lzmq", "-lz", "-lcrypto", "-o", f"{folder}/program"]
+        command = [clang, "-x", "c", "-", "-lzmq", "-lsodium", "-lz", "-lcrypto", "-o", f"{folder}/program"]
         done = subprocess.run(command, input=_USES_LIBRARIES, capture_output=True, text=True, check=False)
     if done.returncode:
         raise BuildError(
-            f"{done.stderr}\nThe build needs libzmq, zlib and libcrypto with their headers. Install them, "
-            "and run this command again:\n"
+            f"{done.stderr}\nThe build needs libzmq, libsodium, zlib and libcrypto with their headers. "
+            "Install them, and run this command again:\n"
             "  Debian, Ubuntu: apt-get install libzmq3-dev zlib1g-dev libssl-dev\n"
-            "  Fedora, RHEL with EPEL: dnf install zeromq-devel zlib-devel openssl-devel"
+            "  Fedora, RHEL with EPEL: dnf install zeromq-devel libsodium-devel zlib-devel openssl-devel"
         )

@@ -5,9 +5,11 @@
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
@@ -19,6 +21,9 @@
 
 #ifndef MADV_POPULATE_READ
 #define MADV_POPULATE_READ 22
+#endif
+#ifndef MADV_POPULATE_WRITE
+#define MADV_POPULATE_WRITE 23
 #endif
 #ifndef MADV_COLLAPSE
 #define MADV_COLLAPSE 25
@@ -32,6 +37,8 @@ enum {
     /// From this size on, two threads fill a segment: one can clear pages while the other copies. The system
     /// lets only one thread write to a file at a time, so more would gain nothing.
     TWO_THREADS_MIN = 32 << 20,
+    /// How many huge pages the second thread is ahead of a value that arrives, so that the two do not meet.
+    PAGES_AHEAD = 4,
 };
 
 static rlim_t limit_of(int resource) {
@@ -134,6 +141,85 @@ void *cposix_segment_map_shared(int descriptor, size_t count) {
     make_huge(descriptor, 0, count);
     void *start = mmap(NULL, count, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0);
     return start == MAP_FAILED ? NULL : start;
+}
+
+struct cposix_arrival {
+    int file;
+    char *memory;
+    size_t count;
+    /// The huge pages before this one have memory.
+    atomic_size_t reached;
+    bool has_helper;
+    pthread_t helper;
+    sem_t has_moved;
+    atomic_bool has_ended;
+    atomic_bool is_provided[];
+};
+
+/// Gives memory to one huge page, so that writing it cannot raise SIGBUS.
+static bool provide(struct cposix_arrival *arrival, size_t page) {
+    size_t start = page * HUGE_PAGE;
+    if (start >= arrival->count || arrival->is_provided[page]) return true;
+    size_t length = arrival->count - start < HUGE_PAGE ? arrival->count - start : HUGE_PAGE;
+    if (length == HUGE_PAGE) {
+        // As in `make_huge`.
+        madvise(arrival->memory + start, 1, MADV_POPULATE_READ);
+        madvise(arrival->memory + start, length, MADV_COLLAPSE);
+    }
+    // Linux has this advice since 5.14.
+    return arrival->is_provided[page] = madvise(arrival->memory + start, length, MADV_POPULATE_WRITE) == 0
+        || posix_fallocate(arrival->file, (off_t)start, (off_t)length) == 0;
+}
+
+/// Clearing pages can take longer than receiving their bytes. The helper then skips some, which the receiver
+/// provides itself, so both threads stay busy.
+static void *provide_ahead(void *shared) {
+    struct cposix_arrival *arrival = shared;
+    while (!arrival->has_ended) {
+        provide(arrival, arrival->reached + PAGES_AHEAD);
+        sem_wait(&arrival->has_moved);
+    }
+    return NULL;
+}
+
+struct cposix_arrival *cposix_arrival_begin(int descriptor, size_t count) {
+    // The private mapping only finds an address at which huge pages can be mapped.
+    char *memory = cposix_segment_map(descriptor, count);
+    if (!memory) return NULL;
+    struct cposix_arrival *arrival = NULL;
+    if (mmap(memory, count, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, descriptor, 0) != MAP_FAILED) {
+        arrival = calloc(1, sizeof *arrival + (count / HUGE_PAGE + 1) * sizeof(atomic_bool));
+    }
+    if (!arrival) {
+        munmap(memory, count);
+        return NULL;
+    }
+    // A copy of this mapping in a child would keep the file from being sealed.
+    madvise(memory, count, MADV_DONTFORK);
+    arrival->file = descriptor;
+    arrival->memory = memory;
+    arrival->count = count;
+    sem_init(&arrival->has_moved, 0, 0);
+    arrival->has_helper = count >= TWO_THREADS_MIN && start_thread(&arrival->helper, provide_ahead, arrival);
+    return arrival;
+}
+
+void *cposix_arrival_room(struct cposix_arrival *arrival, size_t start, size_t end) {
+    if (arrival->reached < start / HUGE_PAGE) arrival->reached = start / HUGE_PAGE;
+    while (arrival->reached * HUGE_PAGE < end) {
+        if (!provide(arrival, arrival->reached)) return NULL;
+        arrival->reached += 1;
+        sem_post(&arrival->has_moved);
+    }
+    return arrival->memory + start;
+}
+
+void cposix_arrival_end(struct cposix_arrival *arrival) {
+    arrival->has_ended = true;
+    sem_post(&arrival->has_moved);
+    if (arrival->has_helper) pthread_join(arrival->helper, NULL);
+    munmap(arrival->memory, arrival->count);
+    free(arrival);
 }
 
 int cposix_segment_open(size_t count, int descriptor_share) {

@@ -11,6 +11,9 @@ package struct AEAD: Sendable {
     package static let nonceBytes = Int(ISTHMUS_NONCE_BYTES)
     package static let tagBytes = Int(ISTHMUS_TAG_BYTES)
 
+    /// False on a machine without libcrypto, where nothing can be sealed or opened.
+    package static var isAvailable: Bool { isthmus_libcrypto_load() }
+
     private let algorithm: Algorithm
     private let key: [UInt8]
 
@@ -47,6 +50,18 @@ package struct AEAD: Sendable {
             initialized = isGenuine ? count : 0
         }
         return isGenuine ? plain : nil
+    }
+
+    /// Decrypts to `output` from `offset` on. If it returns false, what it has written must not be used.
+    package func open(_ sealed: RawSpan, nonce: [UInt8], into output: inout MutableRawSpan, at offset: Int)
+        -> Bool
+    {
+        let count = sealed.byteCount - Self.tagBytes
+        precondition(
+            count > 0 && offset >= 0 && count <= output.byteCount - offset, "the output is too short")
+        return unsafe output.withUnsafeMutableBytes {
+            unsafe run(encrypts: false, nonce, [], sealed, into: $0.baseAddress! + offset)
+        }
     }
 
     package func open(_ sealed: [UInt8], nonce: [UInt8], associated: [UInt8] = []) -> [UInt8]? {

@@ -35,6 +35,9 @@ package enum Machine {
         return String(nulTerminated: address)
     }
 
+    /// How many descriptors this process may have.
+    package static var descriptorsMax: Int { sysconf(Int32(_SC_OPEN_MAX)) }
+
     /// Lets this process have so many descriptors, or as many as it may ask for.
     package static func allowDescriptors(_ count: Int) {
         var limit = rlimit()

@@ -59,14 +59,38 @@ private final class SegmentFile: Sendable {
 }
 
 /// Fills a segment from its beginning to its end.
-package final class SegmentWriter {
+///
+/// Safe because the mapping is only lent as a span, and never after it was unmapped.
+@safe package final class SegmentWriter {
     private let file: FileDescriptor
+    private let count: Int
+    /// The mapping of `fill`.
+    private var arrival: OpaquePointer?
 
     /// Throws if the process is short of descriptors, or may not write a file of this size.
     package init(count: Int) throws(PosixError) {
         let created = cposix_segment_open(count, Int32(Limits.segmentDescriptorShare))
         file = FileDescriptor(owning: try checked("creating a segment", created))
+        self.count = count
     }
+
+    deinit { unmap() }
+
+    /// Lends the next bytes of the segment, so that they can be made in their place.
+    package func fill<Result>(_ range: Range<Int>, _ body: (inout MutableRawSpan) -> Result)
+        throws(PosixError) -> Result
+    {
+        precondition(range.lowerBound >= 0 && range.upperBound <= count, "beyond the end of the segment")
+        if unsafe arrival == nil { unsafe arrival = cposix_arrival_begin(file.rawValue, count) }
+        guard unsafe arrival != nil,
+            let start = unsafe cposix_arrival_room(arrival, range.lowerBound, range.upperBound)
+        else { throw PosixError("filling a segment", code: ENOMEM) }
+        let memory = unsafe UnsafeMutableRawBufferPointer(start: start, count: range.count)
+        var bytes = unsafe memory.mutableBytes
+        return body(&bytes)
+    }
+
+    private func unmap() { if let ended = unsafe arrival.take() { unsafe cposix_arrival_end(ended) } }
 
     package func write(_ bytes: RawSpan, at position: Int) throws(PosixError) {
         let target = file.rawValue
@@ -80,7 +104,6 @@ package final class SegmentWriter {
     @unsafe package func withMemory<Result>(
         _ body: (UnsafeMutableRawBufferPointer) -> Result
     ) throws(PosixError) -> Result {
-        let count = try file.size()
         guard let start = unsafe cposix_segment_map_shared(file.rawValue, count) else {
             throw PosixError("mmap")
         }
@@ -89,6 +112,7 @@ package final class SegmentWriter {
     }
 
     package func seal() throws(PosixError) -> Segment {
+        unmap()
         _ = try checked("sealing a segment", cposix_segment_seal(file.rawValue))
         return try Segment(try file.duplicate())
     }

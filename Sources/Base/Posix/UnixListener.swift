@@ -42,18 +42,7 @@ package struct UnixListener: ~Copyable {
     package var rawValue: Int32 { descriptor.rawValue }
 
     /// The next waiting connection, in non-blocking mode; nil if there is none.
-    package func accept() throws(PosixError) -> FileDescriptor? {
-        while true {
-            let accepted = cposix_accept(descriptor.rawValue)
-            if accepted >= 0 { return FileDescriptor(owning: accepted) }
-            switch errno {
-            case EAGAIN: return nil
-            // The client has already disconnected, or a signal has arrived.
-            case ECONNABORTED, EINTR: continue
-            default: throw PosixError("accept")
-            }
-        }
-    }
+    package func accept() throws(PosixError) -> FileDescriptor? { try descriptor.accept() }
 
     /// Gives up ownership of the descriptor without closing it.
     package consuming func release() -> Int32 { descriptor.release() }

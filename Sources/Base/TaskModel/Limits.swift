@@ -127,18 +127,18 @@ package enum Limits {
     package static let acknowledgeFrames = 64
     /// How long a process that ends keeps trying to send its goodbye.
     package static let goodbyeLinger = Interval.milliseconds(500)
-    /// Interval of libzmq's own pings. They make the kernel notice a machine that is gone.
+    /// Interval of TCP's keepalive probes. They make the kernel notice a machine that is gone.
     package static let connectionHeartbeat = Interval.seconds(5)
-    package static let connectionBacklog = 1_024
+    package static let connectionBacklog = 4_096
     /// Connections to a Unix socket per possible session: the session's own connection, and one that is
     /// still in its handshake or was abandoned by a session that has reconnected.
     package static let connectionsPerSessionMax = 2
     /// A connection is closed if its peer has read none of the pending data for this long. A silent peer is
     /// given the same time.
     package static let connectionStallMax = connectionHeartbeat * 3
-    /// How long no connections are accepted on a Unix socket after the system refused to open one.
+    /// How long no connections are accepted on a port with ZMTP after the system refused to open one.
     package static let acceptPause = Interval.milliseconds(100)
-    /// How long no connections are accepted over tcp while the system refuses to open more descriptors.
+    /// How long no connections are accepted by a node of the cache after that.
     package static let listenPause = Interval.seconds(1)
     /// Descriptors that a scheduler reserves. It releases them when the system has none left, so that its
     /// control API still works.
@@ -469,8 +469,6 @@ package enum Limits {
     package static let tokenBytesMin = 32
     /// Distinct metrics (name and labels) of one process. Further ones are not counted.
     package static let metricsMax = 1_024
-    /// Maximum duration of the TLS handshake of a connection to the control API.
-    package static let controlHandshakeTimeout = handshakeTimeout
     /// A connection to the control API without a call is closed after this time. A watcher's call counts as
     /// one.
     package static let controlIdleTimeout = Interval.seconds(300)

@@ -50,8 +50,8 @@ extension Limits {
     /// Messages that a direct connection queues before it drops one. libzmq learns of sent messages only
     /// when half of them have gone, so this is more than twice the windows of all uploads.
     package static let directQueueMessages = 4 * uploadsPerStoreMax * windowChunksMax
-    /// libzmq allocates several blocks to encrypt or decrypt a chunk. Unless `malloc` reuses blocks of this
-    /// size, it returns their pages to the system after each window, and they fault again.
+    /// Each chunk is encrypted into a new block. Unless `malloc` reuses blocks of this size, it returns their
+    /// pages to the system after each window, and they fault again.
     package static let transferHeapBytes = 4 << 20
     /// A transfer goes on through the scheduler if the direct connection brings nothing for this long.
     package static let directSilenceMax = Interval.seconds(2)
@@ -59,7 +59,7 @@ extension Limits {
     package static let directRetryDelay = Interval.seconds(60)
     /// Connections to other stores that stay open for later transfers.
     package static let storeConnectionsMax = 64
-    /// Maximum size of a message to a store's port, which only takes requests of 40 bytes and the handshake.
+    /// What a message between stores may have beyond its chunk. A request has 40 bytes.
     package static let storeRequestBytesMax = 1 << 10
 
     // MARK: Transfers of clients

@@ -39,6 +39,10 @@ package struct Transfer: Hashable, Sendable, BitwiseCopyable {
     /// Whether both stores are on the scheduler's machine, so that they can share the memory.
     package let isShared: Bool
 
+    /// The directory numbers the transfers between stores from 1. Those of clients are above this.
+    package static let firstNumberOfClients: UInt64 = 1 << 63
+    package static func isOfClient(_ number: UInt64) -> Bool { number >= firstNumberOfClients }
+
     package init(number: UInt64, object: ObjectID, receiver: SessionID, isShared: Bool) {
         self.number = number
         self.object = object

@@ -9,14 +9,14 @@ package import TaskModel
 import Wire
 package import WorkerServer
 
-/// A worker's node of the cache. Until the cluster has a cache, it has no thread, and only a named port.
+/// A worker's node of the cache. Until the cluster has a cache, it has no thread, unless its port is named.
 package final class CachePart: WorkerPart {
     private let description: Peer
     private let usesNeighbours: Bool
     private let logger: Logger
     private let portNumber: UInt16
     /// Until the thread takes it.
-    private let namedPort = Mutex<TransferPort?>(nil)
+    private let namedPort = Mutex<NodePort?>(nil)
     private let thread = Mutex<OSThread?>(nil)
     private let mailbox = Mutex<Mailbox<NodeCommand>?>(nil)
     private let hasShards = Atomic(false)
@@ -44,31 +44,31 @@ package final class CachePart: WorkerPart {
 
     package var mayStop: Bool { !hasShards.load(ordering: .acquiring) }
 
-    package func openPorts(host: String?) throws(WorkerError) {
-        guard portNumber != 0 else { return }
+    package func openPorts(host: String?) throws(WorkerError) -> Bool {
+        guard portNumber != 0 else { return false }
         guard let host else {
-            return logger.warning(
-                "the worker opens no --cache-port without --transfer-listen tcp://HOST:PORT")
+            logger.warning("the worker opens no --cache-port without --transfer-listen tcp://HOST:PORT")
+            return false
         }
         do {
             try namedPort.withLock { $0 = try listen(at: host) }
+            return true
         } catch {
             throw WorkerError(
                 "The worker cannot open --cache-port \(portNumber): \(error). Give another one.")
         }
     }
 
-    private func listen(at host: String) throws -> sending TransferPort {
-        let port = try TransferPort(requestBytesMax: Limits.pieceBytesMax + Limits.storeRequestBytesMax)
-        try port.listen(host: host, port: portNumber)
-        let address = port.endpoint?.address ?? host
+    private func listen(at host: String) throws -> sending NodePort {
+        let port = try NodePort(host: host, port: portNumber)
+        let address = port.endpoint.address
         logger.info("serving caches", metadata: ["address": "\(address)"])
         return port
     }
 
-    private func takePort(at host: String?) -> TransferPort? {
+    private func takePort(at host: String?) -> NodePort? {
         guard let host else { return nil }
-        let named = namedPort.withLock { kept -> sending TransferPort? in
+        let named = namedPort.withLock { kept -> sending NodePort? in
             let port = kept
             kept = nil
             return port

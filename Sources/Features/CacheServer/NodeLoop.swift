@@ -1,7 +1,6 @@
 import CacheCore
 import CacheWire
 import Logging
-import ObjectStore
 import Posix
 import SessionTransport
 import TaskModel
@@ -39,7 +38,7 @@ final class NodeLoop {
 
     /// - Parameter port: where other machines can reach this one.
     init(
-        _ description: Peer, port: TransferPort?, usesNeighbours: Bool, commands: Mailbox<NodeCommand>,
+        _ description: Peer, port: NodePort?, usesNeighbours: Bool, commands: Mailbox<NodeCommand>,
         logger: Logger, tell: @escaping (ServiceNote) -> Void
     ) throws {
         let pipes = Pipes(of: description.id, port: port, logger: logger, tell: tell)

@@ -8,11 +8,9 @@
 import CacheCore
 import CacheWire
 import Logging
-import ObjectStore
 import Posix
 import TaskModel
 import Wire
-import ZeroMQ
 
 extension Limits {
     /// What a pipe may have on its way. Through the scheduler it is less, because tasks wait behind it.
@@ -72,7 +70,7 @@ final class Pipes {
         var offset: UInt64 = 0
         var confirmed: UInt64 = 0
         /// The direct connection over which the stream comes.
-        var connection: [UInt8]?
+        var connection: UInt32?
         var usedAt = Instant.origin
     }
 
@@ -80,7 +78,7 @@ final class Pipes {
     private let secret = (randomUInt64(), randomUInt64())
     private let logger: Logger
     private let tell: (ServiceNote) -> Void
-    private let port: TransferPort?
+    private let port: NodePort?
     private var outgoing: [NodeID: Outgoing] = [:]
     private var incoming: [NodeID: Incoming] = [:]
     /// The pipes with something to send.
@@ -88,16 +86,16 @@ final class Pipes {
     private var checkAt = Instant.distantFuture
     var hasInput = false
 
-    init(of node: NodeID, port: TransferPort?, logger: Logger, tell: @escaping (ServiceNote) -> Void) {
+    init(of node: NodeID, port: NodePort?, logger: Logger, tell: @escaping (ServiceNote) -> Void) {
         (me, self.port, self.logger, self.tell) = (node, port, logger, tell)
     }
 
     var descriptor: Int32? { port?.descriptor }
 
     /// What other nodes need to connect. The scheduler gives it only to workers.
-    var contact: String { port?.endpoint.map { "\($0.address) \($0.key) \(secret.0) \(secret.1)" } ?? "" }
+    var contact: String { (port?.endpoint).map { "\($0.address) \($0.key) \(secret.0) \(secret.1)" } ?? "" }
 
-    var wakeUp: Instant { port?.mayHaveInput == true ? .origin : checkAt }
+    var wakeUp: Instant { min(port?.wakeUp ?? .distantFuture, checkAt) }
 
     func meet(_ peers: [Peer], now: Instant) {
         let nodes = Set(peers.map(\.id))
@@ -190,15 +188,13 @@ final class Pipes {
     // MARK: Receiving
 
     func receive(now: Instant, _ deliver: (Input, NodeID) -> Void) {
-        guard let port, hasInput || port.mayHaveInput else { return }
+        guard let port, hasInput || now >= port.wakeUp else { return }
         hasInput = false
-        for (parts, sender) in port.receiveParts() {
-            guard let piece = parts.first.flatMap({ Self.decode($0.message.bytes) }) else { continue }
-            switch sender {
-            case .holder: if piece.isConfirmation { take(piece, over: nil, now, deliver) }
-            case .receiver(let connection):
-                // No early exit, which would tell how much of a guess was right.
-                guard (piece.secret.0 ^ secret.0) | (piece.secret.1 ^ secret.1) == 0 else { continue }
+        for (bytes, connection) in port.receive(now: now) {
+            guard let piece = Self.decode(bytes) else { continue }
+            // No early exit, which would tell how much of a guess was right.
+            let hasSecret = (piece.secret.0 ^ secret.0) | (piece.secret.1 ^ secret.1) == 0
+            if connection == nil ? piece.isConfirmation : hasSecret {
                 take(piece, over: connection, now, deliver)
             }
         }
@@ -209,7 +205,7 @@ final class Pipes {
     }
 
     private func take(
-        _ piece: Piece, over connection: [UInt8]?, _ now: Instant, _ deliver: (Input, NodeID) -> Void
+        _ piece: Piece, over connection: UInt32?, _ now: Instant, _ deliver: (Input, NodeID) -> Void
     ) {
         if piece.isConfirmation { return takeConfirmation(piece, now, deliver) }
         if piece.stream == 0, let connection {

@@ -28,7 +28,7 @@ package struct Assembly {
     package func runScheduler() async throws {
         let directory = try scheduler.makeDirectory()
         var configuration = scheduler.configuration(directory: directory)
-        configuration.objects = try store.settings(cipher: parts.cipher)
+        configuration.objects = try store.settings()
         let process = try group(configuration, in: directory, Context())
         try await ServiceRunner(logger: Logger(label: "isthmus")).run(process.services) {
             try await process.readyLine(slots: nil)
@@ -52,13 +52,13 @@ package struct Assembly {
         workerConfiguration.clientAddress = ClusterPlaces.schedulerAddress(in: directory)
         let context = Context()
         var configuration = scheduler.configuration(directory: directory, inproc: hasNoWorkers ? nil : inproc)
-        configuration.objects = try store.settings(cipher: parts.cipher)
+        configuration.objects = try store.settings()
         workerConfiguration.objects = configuration.objects
-        if let chunkPort, let cipher = parts.cipher {
-            workerConfiguration.objects.sealing = Sealing(port: chunkPort, cipher: cipher)
+        if let chunkPort {
+            workerConfiguration.objects.chunkPort = chunkPort
         } else if configuration.addresses.contains(where: { $0.hasPrefix("tcp://") }) {
             // A port that was named is the scheduler's.
-            workerConfiguration.objects.sealing = configuration.objects.sealing?.onFreePort
+            workerConfiguration.objects.chunkPort = nil
         }
         try worker.addParts(to: &workerConfiguration)
         configuration.expectedBackends = worker.backendNames

@@ -1,6 +1,5 @@
 internal import Logging
 package import MetricStore
-package import ObjectStore
 package import SchedulerServer
 package import ServiceLifecycle
 package import WorkerServer
@@ -11,8 +10,6 @@ package import ZeroMQ
 /// Such parts need libcrypto, or gRPC and NIO, which take as long to compile as all the rest. They are
 /// passed to this module, so that a program without them does not depend on these libraries.
 package protocol ClusterParts {
-    /// Seals the chunks of large values between machines.
-    var cipher: (any TransferCipher.Type)? { get }
     /// The most workers that a part starts in place of the process's own worker; nil if that one runs.
     var scaledWorkersMax: Int? { get }
 
@@ -56,7 +53,6 @@ package struct NoParts: ClusterParts {
 
     package init() {}
 
-    package var cipher: (any TransferCipher.Type)? { nil }
     package var scaledWorkersMax: Int? { nil }
 
     package func apply(to configuration: inout SchedulerConfiguration) {}

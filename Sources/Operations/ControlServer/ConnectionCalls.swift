@@ -43,7 +43,8 @@ final class ConnectionCalls: ChannelInboundHandler {
         let places = 1 + bytes / Limits.tokenlessHeaderBytesPerCall
         tokenlessPlaces += places
         stream.closeFuture.assumeIsolated().whenComplete { _ in self.tokenlessPlaces -= places }
-        if tokenlessPlaces > Limits.tokenlessCallsMax { strangerGuard.drop() }
+        if tokenlessPlaces > Limits.tokenlessCallsMax { return strangerGuard.drop() }
+        strangerGuard.takePlace(for: stream)
     }
 
     private func checkIdleness(_ context: ChannelHandlerContext) {

@@ -3,10 +3,8 @@ package import TaskModel
 
 /// The limits for connections to an HTTP or gRPC port that have not shown a token.
 extension Limits {
-    /// At one port. Honest peers are among them only for a few round trips.
+    /// At one port, with their open calls. Honest peers are among them only for a few round trips.
     static let tokenlessConnectionsMax = 256
-    /// They get at most one in so many of the descriptors that the process may have.
-    static let tokenlessDescriptorShare = 16
     /// Then the peer is asked to leave.
     static let tokenlessTime = TimeAmount.seconds(4)
     /// The time for a last round trip. The sum stays below 5 s even if a timer is a little late.

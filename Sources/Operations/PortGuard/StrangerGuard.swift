@@ -45,6 +45,13 @@ package final class StrangerGuard: ChannelDuplexHandler {
         proceed()
     }
 
+    /// Counts the connection or one of its streams among the strangers, until it is closed.
+    package func takePlace(for channel: any Channel) {
+        guard let context else { return }
+        table.add(channel, of: context.channel)?.pipeline.fireUserInboundEventTriggered(Eviction())
+        channel.closeFuture.whenComplete { [table] _ in table.remove(channel) }
+    }
+
     /// Holds further input back until `resume`, so that complete requests do not pile up.
     package func pause() { unanswered += 1 }
 
@@ -80,19 +87,17 @@ package final class StrangerGuard: ChannelDuplexHandler {
     package func handlerRemoved(context: ChannelHandlerContext) {
         (self.context, input.owner) = (nil, nil)
         timer.take()?.cancel()
-        table.remove(context.channel)
     }
 
     package func channelActive(context: ChannelHandlerContext) {
         schedule(at: .now() + Limits.tokenlessTime) { self.giveNotice(context) }
         end = .now() + Limits.tokenlessTime + Limits.tokenlessGraceTime
-        table.add(context.channel)?.pipeline.fireUserInboundEventTriggered(Eviction())
+        takePlace(for: context.channel)
         context.fireChannelActive()
     }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if state == .stranger {
-            if received == 0 { table.heard(from: context.channel) }
             received += unwrapInboundIn(data).readableBytes
             if received > bytesMax { dismiss() }
             dropIfNotReading()

@@ -3,47 +3,31 @@ internal import NIOCore
 internal import Synchronization
 internal import TaskModel
 
-/// The connections of one port that have not shown a token. A newcomer always gets a place, because it may
-/// be the one that has a token.
+/// The `Strangers` of one port, for all of its event loops. A stream of HTTP/2 takes nearly as much memory as
+/// a connection, so it takes a place too.
 package final class StrangerTable: Sendable {
-    private struct Entry {
+    private struct Place: Hashable {
         let channel: any Channel
-        let host: String
-        var isSilent = true
+        let connection: any Channel
+
+        static func == (first: Self, second: Self) -> Bool { first.channel === second.channel }
+        func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(channel)) }
     }
 
-    /// The oldest comes first.
-    private let entries = Mutex<[Entry]>([])
+    private let strangers = Mutex(
+        Strangers<Place, String>(
+            atMost: Limits.tokenlessConnectionsMax, descriptorsMax: sysconf(Int32(_SC_OPEN_MAX))))
 
     package init() {}
 
     /// Returns the connection that has to make room.
-    func add(_ channel: any Channel) -> (any Channel)? {
-        let share = sysconf(Int32(_SC_OPEN_MAX)) / Limits.tokenlessDescriptorShare
-        let entry = Entry(channel: channel, host: channel.remoteAddress?.ipAddress ?? "")
-        return entries.withLock { entries in
-            defer { entries.append(entry) }
-            guard entries.count >= min(Limits.tokenlessConnectionsMax, share) else { return nil }
-            return Self.nextToGo(of: entries).map { entries.remove(at: $0).channel }
-        }
+    func add(_ channel: any Channel, of connection: any Channel) -> (any Channel)? {
+        let host = connection.remoteAddress?.ipAddress ?? ""
+        return strangers.withLock { $0.add(Place(channel: channel, connection: connection), from: host) }?
+            .connection
     }
 
-    func heard(from channel: any Channel) {
-        entries.withLock { entries in
-            if let index = entries.lastIndex(where: { $0.channel === channel }) {
-                entries[index].isSilent = false
-            }
-        }
-    }
-
-    func remove(_ channel: any Channel) { entries.withLock { $0.removeAll { $0.channel === channel } } }
-
-    private static func nextToGo(of entries: [Entry]) -> Int? {
-        let counts = entries.reduce(into: [String: Int]()) { $0[$1.host, default: 0] += 1 }
-        let most = counts.values.max()
-        let candidates = entries.indices.filter { counts[entries[$0].host] == most }
-        // Every connection is silent at first. If that counted against the newer half too, strangers that
-        // have sent one byte would outlast every newcomer.
-        return candidates.prefix(candidates.count / 2).first { entries[$0].isSilent } ?? candidates.first
+    func remove(_ channel: any Channel) {
+        strangers.withLock { $0.remove(Place(channel: channel, connection: channel)) }
     }
 }

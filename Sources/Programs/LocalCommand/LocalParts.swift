@@ -1,14 +1,12 @@
 internal import ArgumentParser
-internal import ChunkCipher
 internal import LocalCluster
 internal import Logging
 internal import Membership
 internal import NodeCommands
-internal import ObjectStore
 internal import SchedulerServer
 internal import ServiceLifecycle
 
-/// What `isthmus-local` adds to a cluster: the journal, the cipher and gossip.
+/// What `isthmus-local` adds to a cluster: the journal and gossip.
 struct LocalParts: ParsableArguments, ClusterParts {
     @OptionGroup(title: "Scheduler") var scheduler: SchedulerOptions
     @OptionGroup(title: "State") var state: StateOptions
@@ -17,7 +15,6 @@ struct LocalParts: ParsableArguments, ClusterParts {
     @OptionGroup(title: "Logs") var log: LogOptions
     @Argument(parsing: .allUnrecognized, help: .hidden) var unknown: [String] = []
 
-    var cipher: (any TransferCipher.Type)? { GCMCipher.self }
     var scaledWorkersMax: Int? { nil }
 
     func assembly(isEmbedded: Bool) throws(CommandFailure) -> Assembly {

@@ -1,5 +1,4 @@
 package import ArgumentParser
-internal import ChunkCipher
 internal import CoreMetrics
 internal import FoundationEssentials
 internal import LocalCluster
@@ -81,7 +80,7 @@ package struct Worker: AsyncParsableCommand {
         if !backends.isEmpty { return try await serve(backends, name, member) }
         var configuration = try worker.configuration(scheduler: connect, name: name)
         configuration.keys = keys.map(ClusterPlaces.absolute)
-        configuration.objects = try store.settings(cipher: GCMCipher.self)
+        configuration.objects = try store.settings()
         try worker.addParts(to: &configuration)
         (configuration.schedulerList, configuration.processToken) = (member?.schedulers, member?.processToken)
         let service = WorkerService(

@@ -67,8 +67,6 @@ final class ClientPeer {
     fileprivate(set) var isClosed = false
     /// Whether objects cross its link in chunks. Its hello asks for that.
     var takesChunks = false
-    /// Whether it can use the chunk port for them.
-    var takesSealedChunks = false
     /// Why submissions were refused, for tasks that are submitted later and depend on them. Refused
     /// submissions have no row.
     var refused = BoundedTable<UInt64, FirstCause>(capacity: Limits.refusedTasksKeptMax)
@@ -100,7 +98,7 @@ final class ClientPeer {
     var owed = OwedOutcomes()
     var uploads = ClientUploads()
     var deliveries = ClientDeliveries()
-    var sealing = ClientSealing()
+    var ports = ClientPorts()
     var jobTasks = JobTasks()
     var membership = BatchMembership()
 
@@ -159,6 +157,8 @@ final class WorkerPeer {
     /// What its object store has reported last; nil if it has none.
     var store: StoreReport?
     var storeSite = StoreSite.remote
+    /// Where clients may fetch its objects.
+    var chunkAddress: Address?
     /// Whether the log has said that its drain finds no room for its objects.
     var isLoggedAsStranded = false
     /// For a worker without a store, the tasks whose stored values it was sent to hold.

@@ -13,6 +13,7 @@
 //     Watching/  the hook for the monitor
 //     Scaling/   the hook for the autoscaler
 
+import ChunkTransport
 import Logging
 import ObjectCore
 package import ObjectStore
@@ -55,8 +56,8 @@ package struct SchedulerLoop: ~Copyable {
         outbox = Outbox(tables, backends, telemetry)
         let placements = Placements(tables, leadership, requirements, backends)
         let definitions = Definitions(tables, leadership, requirements)
-        let (causes, sealed) = (Causes(tables, objects, losses), SealedClients(tables, objects, telemetry))
-        let (chunks, actors) = (ChunkSender(tables, objects, outbox, sealed), ActorDirectory(tables, causes))
+        let (causes, tickets) = (Causes(tables, objects, losses), Tickets(tables, objects, telemetry))
+        let (chunks, actors) = (ChunkSender(tables, objects, outbox, tickets), ActorDirectory(tables, causes))
         let payloads = Payloads(tables, objects, telemetry, definitions, actors)
         let lineages = Lineages(tables, objects, outbox, definitions, causes)
         results = BatchResults(tables, state, leadership, objects, payloads)
@@ -65,7 +66,7 @@ package struct SchedulerLoop: ~Copyable {
             tables, acceptor, state, leadership, requirements, backends, objects, history, telemetry)
         hosting = ServiceHosting(tables, state, objects, causes, actors, inspector)
         outcomes = OutcomeWriter(tables, objects, outbox, causes, results, readers, chunks, hosting)
-        let values = ClientValues(tables, objects, payloads, lineages, sealed, chunks, outcomes)
+        let values = ClientValues(tables, objects, payloads, lineages, tickets, chunks, outcomes)
         let assigner = AssignWriter(tables, objects, telemetry, outbox, definitions, payloads, lineages)
         let staging = Staging(tables, objects, placements, definitions, assigner)
         let ends = AttemptEnds(
@@ -98,7 +99,7 @@ package struct SchedulerLoop: ~Copyable {
             tables, history, telemetry, outbox, ends, traffic, hosting, batches, returning, watch)
         input = PeerInput(
             tables, acceptor, telemetry, outcomes, departures, batches, returning, watch, joining,
-            clientRecords, workerRecords, values)
+            clientRecords, workerRecords)
         jobs = JobSessions(tables, state, hosting, departures, clientRecords)
         let restorer = Restorer(
             tables, state, leadership, requirements, backends, objects, placements, definitions, payloads,
@@ -144,17 +145,22 @@ package struct SchedulerLoop: ~Copyable {
             if wakeUp > now {
                 let readable = try acceptor.wait(until: wakeUp, now: now)
                 mayHaveRequests = readable & 1 << Self.mailboxBit != 0
-                if readable & 1 << Self.storeBit != 0 {
-                    if objects.isInUse { objects.store.noteInput() }
-                    if !objects.isInUse || !isLeader { objects.ownStore?.dropSealedRequests() }
-                }
+                tendPort(hasInput: readable & 1 << Self.storeBit != 0, now: now)
             } else {
                 mayHaveRequests = true
-                if objects.isInUse { objects.store.noteInput() }
+                tendPort(hasInput: true, now: now)
             }
         }
         telemetry.finishWatchers()
         for guest in hosting.guests.values { guest.finish() }
+    }
+
+    /// The store has no turns in a standby, or before the first object. Strangers at its port still need
+    /// them.
+    private func tendPort(hasInput: Bool, now: Instant) {
+        if objects.isInUse, hasInput { objects.store.noteInput() }
+        guard !objects.isInUse || !isLeader, let port = objects.ownStore?.port else { return }
+        if hasInput || now >= port.wakeUp { port.turn(now: now) }
     }
 
     /// Runs one turn, without sleeping.
@@ -208,7 +214,8 @@ package struct SchedulerLoop: ~Copyable {
     /// When the next turn is due.
     package var wakeUp: Instant {
         if recovery.hasNews || isRetired { return .origin }
-        var wakeUp = min(acceptor.wakeUp, shutdown.stop.wakeUp)
+        var wakeUp = min(
+            acceptor.wakeUp, shutdown.stop.wakeUp, objects.ownStore?.port?.wakeUp ?? .distantFuture)
         guard isLeader else { return wakeUp }
         if tables.hasNews { return .origin }
         wakeUp = min(wakeUp, tables.core.wakeUp ?? .distantFuture, telemetry.reportDue)

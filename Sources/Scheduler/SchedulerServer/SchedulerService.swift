@@ -151,12 +151,12 @@ package final class SchedulerService: Service {
         let store = try LocalStore(configuration.objects, cachesCopies: false)
         store.isOfScheduler = true
         for case .tcp(let host, _)? in configuration.addresses.map({ try? Address($0) }) {
-            try store.listenForSealedReads(host: host)
+            try store.listenAtChunkPort(host: host)
             break
         }
-        if let address = store.sealedAddress {
+        if let address = store.chunkAddress {
             logger.info("serving chunks", metadata: ["address": "\(address)"])
-        } else if store.lacksNamedSealedPort {
+        } else if store.hasNamedChunkPort {
             logger.warning("the scheduler opens no --chunk-port without --listen tcp://HOST:PORT")
         }
         return store

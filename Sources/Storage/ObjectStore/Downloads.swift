@@ -1,7 +1,8 @@
-// The receiver's side of a transfer. It requests chunks within a window, so no queue on the way grows. If the
-// direct connection stays silent, it requests the rest through the scheduler. That way cannot lose anything:
+// The receiver's side of a transfer. It shares the holder's memory if it can, and otherwise reads its chunk
+// port. If that fails, it requests the rest through the scheduler. That route cannot lose anything:
 // if the holder fails, the scheduler has another one make an offer, or frees the object.
 
+import ChunkTransport
 import ObjectCore
 import SessionTransport
 import TaskModel
@@ -9,46 +10,24 @@ import Wire
 import ZeroMQ
 
 final class Download {
-    enum Way: Equatable {
-        /// Through the scheduler.
-        case relayed
-        /// From the holder's port with CURVE.
-        case direct(StoreEndpoint)
-        /// See `SealedChunks.swift`.
-        case sealed
-    }
-
     let offer: TransferOffer
     let holder: SessionID
     let builder: ValueBuilder
     /// To a holder on this machine; see `Sharing.swift`. No chunks are requested while it exists.
     var line: NeighbourLine?
-    /// The next chunk to request, and those that are on their way.
-    var requested: ChunkCursor
-    var window = ChunkWindow()
-    private(set) var way = Way.relayed
-    /// Nil if sealed chunks cannot be had.
-    var sealed: SealedSource?
+    /// When that holder has been silent for too long.
     var silenceEnd = Instant.distantFuture
+    /// From the holder's chunk port; nil if that cannot be used.
+    var direct: IncomingChunks?
+    /// The next chunk to request through the scheduler, and how many are on their way there.
+    var requested: ChunkCursor
+    var relayedChunks = 0
 
     init(_ offer: TransferOffer, from holder: SessionID, chunkBytes: Int) {
         self.offer = offer
         self.holder = holder
         builder = ValueBuilder(offer.layout, chunkBytes: chunkBytes)
         requested = builder.next
-    }
-
-    /// The holder's port with CURVE, while the chunks come from there.
-    var endpoint: StoreEndpoint? { if case .direct(let endpoint) = way { endpoint } else { nil } }
-
-    /// Goes on behind the chunks that have arrived.
-    func route(_ way: Way) {
-        let direct = Limits.directWindowChunks...Limits.windowChunksMax
-        let relayed = Limits.relayWindowChunks...Limits.relayWindowChunks
-        self.way = way
-        line = nil
-        requested = builder.next
-        window = ChunkWindow(sizes: way == .relayed ? relayed : direct, queueDelay: Limits.chunkQueueDelay)
     }
 }
 
@@ -73,87 +52,95 @@ extension LocalStore {
     }
 
     func requestChunks(_ download: Download) {
+        (download.line, download.silenceEnd) = (nil, .distantFuture)
         unreachable = unreachable.filter { $0.value > now }
-        download.sealed = sealedSource(of: download.offer, from: download.holder)
-        download.route(
-            download.offer.endpoint.flatMap { unreachable[$0] == nil ? .direct($0) : nil } ?? .relayed)
+        if settings.usesChunkPorts, unreachable[download.holder] == nil,
+            let address = chunkAddress(for: download), let key = download.offer.sealed?.key
+        {
+            do {
+                download.direct = IncomingChunks(
+                    download.offer.transfer, key: key, at: try openPort(), connectingTo: address, now: now)
+            } catch {
+                giveUpPort(of: download, because: "\(error)")
+            }
+        }
         proceed(download)
     }
 
-    func receive(_ attachments: [MessagePart], at address: ChunkAddress, isRelayed: Bool) {
+    private func chunkAddress(for download: Download) -> Address? {
+        guard let port = download.offer.sealed?.port else { return nil }
+        if download.holder == .scheduler { return schedulerHost.map { .tcp(host: $0, port: port) } }
+        guard case .tcp(let host, _) = try? Address(download.offer.endpoint?.address ?? "") else {
+            return nil
+        }
+        return .tcp(host: host, port: port)
+    }
+
+    /// What the scheduler itself sends or receives takes no detour in the session.
+    private func isBetweenWorkers(_ download: Download) -> Bool {
+        download.holder != .scheduler && !isOfScheduler
+    }
+
+    /// Takes a chunk that came through the scheduler. A wrong size or a lack of memory fails the download.
+    func receive(_ attachments: [MessagePart], at address: ChunkAddress) {
         guard let download = downloads.first(where: { $0.offer.permit == address.permit }),
-            download.line == nil, isRelayed ? download.way == .relayed : download.endpoint != nil
+            download.relayedChunks > 0
         else { return }
         let next = download.builder.next
         guard address.part == next.part, address.offset == next.offset else { return }
-        guard let chunk = attachments.first else { return absorb(.receiveFailed(download.offer.object), now) }
-        chunk.message.withBytes { append($0, to: download) }
-    }
-
-    /// Takes the chunk that the download has waited for. A wrong size or a lack of memory fails the download.
-    func append(_ chunk: RawSpan, to download: Download) {
-        guard chunk.byteCount == download.builder.next.range.count,
-            (try? download.builder.append(chunk)) != nil
+        guard let chunk = attachments.first, chunk.message.count == next.range.count,
+            chunk.message.withBytes({ (try? download.builder.append($0)) != nil })
         else { return absorb(.receiveFailed(download.offer.object), now) }
-        totals.receivedBytes += chunk.byteCount
-        // What the scheduler itself sends or receives takes no detour.
-        if download.way == .relayed, download.holder != .scheduler, !isOfScheduler {
-            totals.relayedBytes += chunk.byteCount
-        }
-        download.window.answerOldest(now: now)
+        totals.receivedBytes += next.range.count
+        if isBetweenWorkers(download) { totals.relayedBytes += next.range.count }
+        download.relayedChunks -= 1
         proceed(download)
     }
 
-    func rerouteSilentDownloads() {
-        for download in downloads where now >= download.silenceEnd {
-            if download.line != nil {
-                requestChunks(download)
-            } else if download.way == .sealed {
-                giveUpSealed(download, because: "the next chunk does not come")
-            } else {
-                relay(download, because: "it does not answer")
-            }
-        }
-    }
-
-    /// Fills the window, or ends the download.
-    private func proceed(_ download: Download) {
+    /// Requests further chunks on the best route, or ends the download.
+    func proceed(_ download: Download) {
         if download.builder.next.isAtEnd { return finish(download.offer.object, download.builder.finish()) }
-        // The chunks that are on the slower way arrive first, so that none is sent twice.
-        let isChanging = download.way != .sealed && download.sealed.map(isConnected) == true
-        if isChanging, download.requested == download.builder.next { download.route(.sealed) }
-        download.silenceEnd = download.way == .relayed ? .distantFuture : now + Limits.directSilenceMax
-        if isChanging, download.way != .sealed { return }
-        while download.window.hasRoom, !download.requested.isAtEnd {
+        switch download.direct?.state {
+        case nil: break
+        // A firewall often blocks the ports between the scheduler and a worker, so these two do not wait.
+        case .connecting: if isBetweenWorkers(download) { return }
+        case .connected, .complete: return readPort(for: download)
+        case .lacksMemory: return absorb(.receiveFailed(download.offer.object), now)
+        case .failed(let why): giveUpPort(of: download, because: why)
+        }
+        if download.relayedChunks == 0 { download.requested = download.builder.next }
+        while download.relayedChunks < Limits.relayWindowChunks, !download.requested.isAtEnd {
             let address = ChunkAddress(
                 permit: download.offer.permit, part: download.requested.part,
                 offset: download.requested.offset)
             download.requested.advance()
-            _ = download.window.add(now: now)
-            switch download.way {
-            case .relayed: send(.relayed(download.holder, .read(address)))
-            case .sealed: requestSealed(address, of: download)
-            case .direct(let endpoint):
-                do {
-                    try openPort().send(.read(address), to: endpoint) { downloads.compactMap(\.endpoint) }
-                } catch {
-                    return relay(download, because: "\(error)")
-                }
-            }
+            download.relayedChunks += 1
+            send(.relayed(download.holder, .read(address)))
         }
     }
 
-    private func relay(_ download: Download, because why: String) {
-        guard let endpoint = download.endpoint else { return }
-        if unreachable.updateValue(now + Limits.directRetryDelay, forKey: endpoint) == nil {
-            warn(
-                "the store at \(endpoint.address) cannot be reached (\(why)); its objects are relayed "
-                    + "by the scheduler"
-            )
+    /// The chunks that were requested through the scheduler arrive first, so that none is sent twice.
+    private func readPort(for download: Download) {
+        guard let direct = download.direct, !direct.isStarted, download.relayedChunks == 0 else { return }
+        let window = ChunkWindow(
+            sizes: Limits.directWindowChunks...Limits.windowChunksMax, queueDelay: Limits.chunkQueueDelay)
+        let builder = download.builder
+        direct.start(at: builder.next, window: window, now: now) { [unowned self] chunk in
+            let before = builder.next.passedBytes
+            defer { totals.receivedBytes += builder.next.passedBytes - before }
+            return try builder.open(chunk)
         }
-        port?.disconnect(endpoint)
-        download.route(.relayed)
-        proceed(download)
+    }
+
+    private func giveUpPort(of download: Download, because why: String) {
+        let wasStarted = download.direct.take()?.isStarted == true
+        guard unreachable.updateValue(now + Limits.directRetryDelay, forKey: download.holder) == nil,
+            let address = chunkAddress(for: download)
+        else { return }
+        let seconds = Limits.directRetryDelay.nanoseconds / 1_000_000_000
+        let route = isBetweenWorkers(download) ? "are relayed by the scheduler" : "take a slower way"
+        let text = "the chunk port \(address) cannot be used (\(why)); its objects \(route) for \(seconds) s"
+        if wasStarted || isBetweenWorkers(download) { warn(text) } else { inform(text) }
     }
 
     private func finish(_ id: ObjectID, _ value: StoredValue) {

@@ -2,6 +2,7 @@
 // bytes and moves them: to the disk and back (`Disk`), to other stores (`Uploads.swift`), and from them
 // (`Downloads.swift`).
 
+package import ChunkTransport
 package import ObjectCore
 import Posix
 package import SessionTransport
@@ -18,6 +19,7 @@ package enum StoreOutput {
     case failed(ClaimID, ClaimFailure)
     /// For the operator's log.
     case warning(String)
+    case information(String)
 }
 
 /// Use it from one thread. In each turn of the loop, pass on what has arrived, call `turn` if `wakeUp` has
@@ -28,6 +30,10 @@ package final class LocalStore {
     package var isOfScheduler = false
     /// Where this worker has reached the scheduler, which does not know its own name beyond a router.
     package var schedulerAddress: Address?
+    /// The same host as a numeric address.
+    package var schedulerHost: String?
+    /// The chunk port that offers name; nil if there is none.
+    package var chunkAddress: Address?
     private var core: Store
     private var actions: [StoreAction] = []
     private var outputs: ArraySlice<StoreOutput> = []
@@ -35,11 +41,9 @@ package final class LocalStore {
     var uploads: [Upload] = []
     var downloads: [Download] = []
     /// Stores that did not answer directly, and when to try again.
-    var unreachable: [StoreEndpoint: Instant] = [:]
-    /// Made when it is first needed, because it has threads.
-    private(set) var port: TransferPort?
-    private(set) var sealedPort: TransferPort?
-    var clientBoxes: [ClientBox] = []
+    var unreachable: [SessionID: Instant] = [:]
+    /// Made when it is first needed.
+    package private(set) var port: ChunkPort?
     /// Nil if objects are always copied.
     let neighbours: Neighbours?
     private let disk: any Disk
@@ -84,32 +88,29 @@ package final class LocalStore {
         }
     }
 
-    /// Lets other stores fetch objects directly. Returns the address, with the port that was chosen.
-    package func listen(host: String, port number: UInt16) throws(TransportError) -> String {
+    /// Opens a chunk port. Offers name the first one.
+    package func listen(host: String, port number: UInt16) throws(TransportError) {
+        let address = try openPort().listen(host: host, port: number)
+        chunkAddress = chunkAddress ?? address
+    }
+
+    /// Opens the port of `--chunk-port`.
+    package func listenAtChunkPort(host: String) throws(TransportError) {
+        guard let number = settings.chunkPort else { return }
         do {
-            let port = try openPort()
-            try port.listen(host: host, port: number)
-            return port.endpoint?.address ?? ""
+            try listen(host: host, port: number)
         } catch {
-            throw TransportError("\(error)")
+            throw TransportError("cannot serve chunks on port \(number) (--chunk-port): \(error)")
         }
     }
 
-    func openPort() throws -> TransferPort {
-        if let port { return port }
-        let made = try TransferPort(requestBytesMax: Limits.storeRequestBytesMax)
-        try poller.watch(made.descriptor, token: 0)
-        port = made
-        return made
-    }
+    package var hasNamedChunkPort: Bool { settings.chunkPort ?? 0 != 0 }
 
-    func openSealedPort() throws -> TransferPort {
-        if let sealedPort { return sealedPort }
-        // Clients send their chunks to the scheduler's port.
-        let bytesMax = Limits.storeRequestBytesMax + (isOfScheduler ? Limits.pieceBytesMax : 0)
-        let made = try TransferPort(requestBytesMax: bytesMax, usesCurve: false)
-        try poller.watch(made.descriptor, token: 0)
-        sealedPort = made
+    func openPort() throws(TransportError) -> ChunkPort {
+        if let port { return port }
+        let made = try ChunkPort()
+        do { try poller.watch(made.descriptor, token: 0) } catch { throw TransportError("\(error)") }
+        port = made
         return made
     }
 
@@ -155,7 +156,7 @@ package final class LocalStore {
         switch message {
         case .command(let command): absorb(.commanded(command), now)
         case .relayed(let peer, .offer(let offer)): accept(offer, attachments, from: peer)
-        case .relayed(_, .chunk(let address)): receive(attachments, at: address, isRelayed: true)
+        case .relayed(_, .chunk(let address)): receive(attachments, at: address)
         case .relayed(let peer, .read(let address)):
             if let chunk = chunk(at: address) { send(.relayed(peer, .chunk(address)), [chunk]) }
         case .notice, .report: break
@@ -178,7 +179,7 @@ package final class LocalStore {
 
     /// Reports the figures to a scheduler that may not have them.
     package func reportAgain() {
-        reported = StoreReport()
+        (reported, unreachable[.scheduler]) = (StoreReport(), nil)
         noteChange()
     }
 
@@ -199,21 +200,25 @@ package final class LocalStore {
 
     package var wakeUp: Instant {
         if hasInput || !outputs.isEmpty { return .origin }
-        if port?.mayHaveInput == true || sealedPort?.mayHaveInput == true { return .origin }
-        return downloads.reduce(min(core.wakeUp, reportAt)) { min($0, $1.silenceEnd) }
+        return downloads.reduce(min(core.wakeUp, reportAt, port?.wakeUp ?? .distantFuture)) {
+            min($0, $1.silenceEnd)
+        }
     }
 
     package func turn(now: Instant) {
         self.now = now
         if hasInput { for result in disk.takeResults() { take(result) } }
-        if let port, hasInput || port.mayHaveInput { receive(from: port) }
-        if let sealedPort, hasInput || sealedPort.mayHaveInput { receiveSealed(from: sealedPort) }
+        if let port, hasInput || now >= port.wakeUp {
+            port.turn(now: now)
+            for download in downloads where download.direct != nil { proceed(download) }
+            if !uploads.isEmpty || !downloads.isEmpty { noteChange() }
+        }
         if hasInput {
             for upload in uploads { serveNeighbour(upload) }
             for download in downloads { hearNeighbour(download) }
         }
         hasInput = false
-        rerouteSilentDownloads()
+        for download in downloads where now >= download.silenceEnd { requestChunks(download) }
         if now >= core.wakeUp {
             core.decide(now: now, into: &actions)
             runActions()
@@ -231,20 +236,6 @@ package final class LocalStore {
         // A slice would keep what was taken from it.
         defer { if outputs.isEmpty, outputs.startIndex > 0 { outputs = [] } }
         return outputs.popFirst()
-    }
-
-    private func receive(from port: TransferPort) {
-        for (message, attachments, sender) in port.receive() {
-            switch (message, sender) {
-            case (.read(let address), .receiver(let receiver)):
-                if let chunk = chunk(at: address) {
-                    port.reply(TransferMessage.chunk(address).bytes, chunk, to: receiver)
-                }
-            case (.chunk(let address), .holder): receive(attachments, at: address, isRelayed: false)
-            case (.offer, _), (.read, .holder), (.chunk, .receiver): continue
-            }
-            noteChange()
-        }
     }
 
     private func take(_ result: DiskResult) {
@@ -282,7 +273,7 @@ package final class LocalStore {
                 outputs.append(.ready(claim))
             case .fail(let claim, let failure): outputs.append(.failed(claim, failure))
             case .offer(let transfer): offer(transfer)
-            case .withdraw(let number): uploads.removeAll { $0.transfer == number }
+            case .withdraw(let number): withdraw(number)
             case .write(let id): if let value = values[id] { disk.submit(.write(id, value)) }
             case .read(let id): disk.submit(.read(id))
             case .erase(let id): disk.submit(.erase(id))
@@ -301,10 +292,13 @@ package final class LocalStore {
 
     func warn(_ text: String) { outputs.append(.warning(text)) }
 
+    func inform(_ text: String) { outputs.append(.information(text)) }
+
     // MARK: Reports
 
     package var report: StoreReport {
         var report = totals
+        for upload in uploads { report.sentBytes += upload.direct?.sentBytes ?? 0 }
         (report.memoryBytes, report.memoryMax) = (core.memoryBytes, settings.memoryMax)
         (report.spilledBytes, report.spillMax) = (core.spilledBytes, settings.spillMax)
         (report.objects, report.waiting) = (core.objectCount, core.waitingClaims)

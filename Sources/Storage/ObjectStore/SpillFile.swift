@@ -1,3 +1,4 @@
+import ChunkTransport
 import Posix
 import TaskModel
 import Wire

@@ -12,8 +12,12 @@ package struct StoreSettings: Hashable, Sendable {
     package var chunkBytes = Limits.pieceBytesMax
     /// Whether a transfer first looks for the other store on this machine, to share the memory.
     package var sharesWithNeighbours = false
-    /// With nil, sealed chunks are neither served nor requested.
-    package var sealing: Sealing?
+    /// Whether the store connects to the chunk ports of others. A simulated one does not.
+    package var usesChunkPorts = false
+    /// From this size on, the values of clients take a chunk port. With nil, the round trip decides.
+    package var ticketBytesMin: Int?
+    /// The option `--chunk-port`: 0 for a free port, and nil for none.
+    package var chunkPort: UInt16?
 
     /// Unlike /tmp, it is on a disk in all common distributions.
     package static let defaultSpillFolder = "/var/tmp"

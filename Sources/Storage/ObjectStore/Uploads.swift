@@ -1,11 +1,12 @@
 // The holder's side of a transfer. It offers the object through the scheduler, and then answers every request
-// that has the permit.
+// that has the permit, or at the chunk port the key.
 
+import ChunkTransport
 import Posix
 import SessionTransport
 import TaskModel
 import Wire
-import ZeroMQ
+package import ZeroMQ
 
 final class Upload {
     let transfer: UInt64
@@ -15,8 +16,8 @@ final class Upload {
     var listener: NeighbourListener?
     var line: NeighbourLine?
     var isLinePermitted = false
-    /// Nil unless sealed chunks were offered.
-    var cipher: (any TransferCipher)?
+    /// Nil unless the chunk port was offered.
+    var direct: OutgoingChunks?
 
     init(transfer: UInt64, parts: [MessagePart]) {
         self.transfer = transfer
@@ -32,14 +33,34 @@ extension LocalStore {
         let upload = Upload(transfer: transfer.number, parts: value.parts)
         uploads.append(upload)
         let isShared = transfer.isShared && upload.parts.count <= Limits.attachmentsPerRecordMax
-        if !isShared { listenForNeighbour(upload) }
-        // The scheduler is at the other end of this worker's session anyway.
-        let isDirect = !transfer.isShared && transfer.receiver != .scheduler
+        if !isShared, !Transfer.isOfClient(transfer.number) { listenForNeighbour(upload) }
+        var (endpoint, sealed): (StoreEndpoint?, SealedOffer?) = (nil, nil)
+        if !transfer.isShared, let chunkAddress, case .tcp(_, let number) = chunkAddress {
+            let key = ChunkPort.newKey()
+            sealed = SealedOffer(port: number, key: key)
+            if !isOfScheduler {
+                endpoint = StoreEndpoint(address: "\(chunkAddress)", key: StoreEndpoint.noKey)
+            }
+            upload.direct = port.map {
+                OutgoingChunks(
+                    upload.parts, number: transfer.number, key: key, at: $0, connectingTo: nil, now: now)
+            }
+        }
         let offer = TransferOffer(
             transfer: transfer.number, object: transfer.object, permit: upload.permit, layout: value.layout,
-            endpoint: isDirect ? port?.endpoint : nil, sealed: isDirect ? offerSealed(upload) : nil)
+            endpoint: endpoint, sealed: sealed)
         send(.relayed(transfer.receiver, .offer(offer)), isShared ? upload.parts : [])
         if isShared { totals.sentBytes += value.byteCount }
+    }
+
+    func withdraw(_ transfer: UInt64) {
+        guard let place = uploads.firstIndex(where: { $0.transfer == transfer }) else { return }
+        totals.sentBytes += uploads.remove(at: place).direct?.sentBytes ?? 0
+    }
+
+    /// What the chunk port would serve for a transfer now. The simulator reads it in place of a connection.
+    package func offeredParts(of transfer: UInt64) -> [MessagePart]? {
+        uploads.first { $0.transfer == transfer }?.parts
     }
 
     /// Nil unless the address has the permit of a transfer, and is inside its object.

@@ -1,35 +1,9 @@
+package import ChunkTransport
 package import Posix
 import SessionTransport
 import TaskModel
 package import Wire
 import ZeroMQ
-
-/// The position of the next chunk in an object. Chunks do not cross parts, and empty parts have none.
-package struct ChunkCursor: Equatable {
-    private let sizes: [Int]
-    private let chunkBytes: Int
-    package private(set) var part = 0
-    private(set) var offset = 0
-
-    package init(_ layout: ObjectLayout, chunkBytes: Int) {
-        sizes = layout.sizes
-        self.chunkBytes = chunkBytes
-        skipEnds()
-    }
-
-    package var isAtEnd: Bool { part == sizes.count }
-    /// The bytes of the next chunk in its part.
-    package var range: Range<Int> { offset..<min(offset + chunkBytes, sizes[part]) }
-
-    package mutating func advance() {
-        offset = range.upperBound
-        skipEnds()
-    }
-
-    private mutating func skipEnds() {
-        while !isAtEnd, offset == sizes[part] { (part, offset) = (part + 1, 0) }
-    }
-}
 
 /// Assembles an object from its chunks, in their order. Large parts go directly into shared memory.
 package final class ValueBuilder {
@@ -57,6 +31,19 @@ package final class ValueBuilder {
         }
         if range.upperBound == size { try endPart() }
         next.advance()
+    }
+
+    /// Decrypts the bytes of `next` into their place. Returns false if they are not genuine.
+    package func open(_ chunk: ArrivedChunk) throws(PosixError) -> Bool {
+        let (size, range) = (layout.sizes[next.part], next.range)
+        if range.lowerBound == 0 { try beginPart(size) }
+        let inSegment = try segment?.fill(range) { chunk.open(into: &$0, at: 0) }
+        guard inSegment ?? message.withMutableBytes({ chunk.open(into: &$0, at: range.lowerBound) }) else {
+            return false
+        }
+        if range.upperBound == size { try endPart() }
+        next.advance()
+        return true
     }
 
     /// The object, once the cursor is at its end.

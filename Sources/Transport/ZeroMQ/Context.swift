@@ -44,6 +44,15 @@ package func z85(_ bytes: [UInt8]) -> String {
     return text(key)
 }
 
+/// Decodes a valid key.
+package func keyBytes(ofZ85 key: String) -> [UInt8] {
+    var bytes = [UInt8](repeating: 0, count: 32)
+    guard key.utf8.count == 40, unsafe zmq_z85_decode(&bytes, key) != nil else {
+        preconditionFailure("a CURVE key has 40 characters of Z85")
+    }
+    return bytes
+}
+
 private func text(_ key: [CChar]) -> String {
     String(decoding: key.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
 }

@@ -153,13 +153,6 @@ package import Posix
         var bytes = unsafe buffer.mutableBytes
         return try body(&bytes)
     }
-
-    /// A property of the connection over which the message arrived, such as `User-Id` (set by the
-    /// allow-list) or `Peer-Address`; nil if the transport does not provide it.
-    package func property(_ name: String) -> String? {
-        guard let value = unsafe zmq_msg_gets(pointer, name) else { return nil }
-        return unsafe String(validatingCString: value)
-    }
 }
 
 /// A message part that can have several owners on the same thread.

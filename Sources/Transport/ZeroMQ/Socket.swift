@@ -3,13 +3,12 @@ internal import CZeroMQ
 /// Owns a ZeroMQ socket. Only one thread may use it at a time. No method blocks.
 @safe package struct Socket: ~Copyable {
     package enum Kind: Sendable {
-        case dealer, router, reply, pair
+        case dealer, router, pair
 
         var code: Int32 {
             switch self {
             case .dealer: ZMQ_DEALER
             case .router: ZMQ_ROUTER
-            case .reply: ZMQ_REP
             case .pair: ZMQ_PAIR
             }
         }
@@ -41,11 +40,6 @@ internal import CZeroMQ
         guard unsafe zmq_bind(pointer, address) == 0 else { throw ZeroMQError("bind to \(address)") }
     }
 
-    /// Stops accepting connections at this address. Existing connections are kept.
-    package func unbind(_ address: String) throws(ZeroMQError) {
-        guard unsafe zmq_unbind(pointer, address) == 0 else { throw ZeroMQError("unbind \(address)") }
-    }
-
     package func connect(_ address: String) throws(ZeroMQError) {
         guard unsafe zmq_connect(pointer, address) == 0 else { throw ZeroMQError("connect to \(address)") }
     }
@@ -75,9 +69,6 @@ internal import CZeroMQ
 
     /// Whether a message part is waiting. Reading this also re-arms `descriptor`.
     package var hasInput: Bool { integer(ZMQ_EVENTS) & ZMQ_POLLIN != 0 }
-
-    /// Whether a message could be sent now.
-    package var takesOutput: Bool { integer(ZMQ_EVENTS) & ZMQ_POLLOUT != 0 }
 
     /// Becomes readable when the state of the socket has changed. Check `hasInput` then and after every
     /// send, because the descriptor does not stay readable until all input has been received.

@@ -13,8 +13,6 @@ package struct SocketMonitor: ~Copyable {
         case handshakeFailed
         /// The peer hung up or fell silent during the handshake. A listener also hangs up on a wrong key.
         case handshakeAbandoned
-        /// The system refused to open another connection, because no descriptor is left.
-        case acceptFailed
     }
 
     private let events: Socket
@@ -26,7 +24,7 @@ package struct SocketMonitor: ~Copyable {
         let wanted =
             ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_CONNECT_RETRIED
             | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL
-            | ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL | ZMQ_EVENT_ACCEPT_FAILED
+            | ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL
         guard unsafe zmq_socket_monitor(socket.pointer, address, wanted) == 0 else {
             throw ZeroMQError("monitor \(name)")
         }
@@ -61,7 +59,6 @@ package struct SocketMonitor: ~Copyable {
             case ZMQ_EVENT_HANDSHAKE_FAILED_AUTH: return .keyRefused
             case ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL: return .handshakeFailed
             case ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL: return .handshakeAbandoned
-            case ZMQ_EVENT_ACCEPT_FAILED: return .acceptFailed
             default: continue
             }
         }

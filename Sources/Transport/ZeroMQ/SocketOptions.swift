@@ -14,14 +14,8 @@ extension Socket {
         case reconnectInterval, reconnectIntervalMax
         /// The interval of libzmq's own pings, and the time after which a silent connection is dropped, in
         /// milliseconds.
-        case heartbeatInterval, heartbeatTimeout, retransmitTimeout
-        /// The maximum number of connections that wait to be accepted.
-        case backlog
+        case heartbeatInterval, heartbeatTimeout
         case ipv6
-        /// 1: messages are taken only while a connection stands, instead of being queued for it.
-        case immediate
-        /// 1: this side has the CURVE server key.
-        case curveServer
 
         var code: Int32 {
             switch self {
@@ -34,11 +28,7 @@ extension Socket {
             case .reconnectIntervalMax: ZMQ_RECONNECT_IVL_MAX
             case .heartbeatInterval: ZMQ_HEARTBEAT_IVL
             case .heartbeatTimeout: ZMQ_HEARTBEAT_TIMEOUT
-            case .retransmitTimeout: ZMQ_TCP_MAXRT
-            case .backlog: ZMQ_BACKLOG
             case .ipv6: ZMQ_IPV6
-            case .immediate: ZMQ_IMMEDIATE
-            case .curveServer: ZMQ_CURVE_SERVER
             }
         }
     }
@@ -46,15 +36,12 @@ extension Socket {
     package enum TextOption: Sendable {
         /// Keys with 40 characters of Z85.
         case curvePublicKey, curveSecretKey, curveServerKey
-        /// If a domain is set, every connection is checked against the allow-list.
-        case zapDomain
 
         var code: Int32 {
             switch self {
             case .curvePublicKey: ZMQ_CURVE_PUBLICKEY
             case .curveSecretKey: ZMQ_CURVE_SECRETKEY
             case .curveServerKey: ZMQ_CURVE_SERVERKEY
-            case .zapDomain: ZMQ_ZAP_DOMAIN
             }
         }
     }

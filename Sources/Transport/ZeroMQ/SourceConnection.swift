@@ -1,7 +1,7 @@
 internal import CZeroMQ
 internal import Glibc
 
-/// The TCP connection over which a message has arrived. libzmq owns it, and may close it at any time.
+/// The TCP connection over which a message has arrived. Its owner may close it at any time.
 package struct SourceConnection {
     package let descriptor: Int32
     /// Tells the connection from a later one with the same descriptor.
@@ -9,17 +9,13 @@ package struct SourceConnection {
 
     /// Nil for other transports.
     package init?(of message: borrowing Message) {
-        descriptor = unsafe zmq_msg_get(message.pointer, ZMQ_SRCFD)
-        guard descriptor >= 0, let inode = Self.inode(of: descriptor) else { return nil }
-        self.inode = inode
+        self.init(descriptor: unsafe zmq_msg_get(message.pointer, ZMQ_SRCFD))
     }
 
-    package var localPort: Int? {
-        // The port has the same place in the addresses of IPv4 and IPv6.
-        var (address, size) = (sockaddr(), socklen_t(MemoryLayout<sockaddr>.size))
-        guard unsafe getsockname(descriptor, &address, &size) == 0 else { return nil }
-        return Int(UInt8(truncatingIfNeeded: address.sa_data.0)) << 8
-            | Int(UInt8(truncatingIfNeeded: address.sa_data.1))
+    package init?(descriptor: Int32) {
+        self.descriptor = descriptor
+        guard descriptor >= 0, let inode = Self.inode(of: descriptor) else { return nil }
+        self.inode = inode
     }
 
     /// What the kernel has received: bytes in order, and segments with data in any order. Both wrap around.

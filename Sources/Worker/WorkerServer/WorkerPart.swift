@@ -12,7 +12,8 @@ package protocol WorkerPart: Sendable {
     var environment: [String: String] { get }
 
     /// Opens the ports that were named, so that a worker which cannot have them fails at its start.
-    func openPorts(host: String?) throws(WorkerError)
+    /// Returns whether there are any. The part then starts at once, because strangers have to be turned away.
+    func openPorts(host: String?) throws(WorkerError) -> Bool
     /// - Parameters:
     ///   - host: an address of this machine that other workers can reach; nil if there is none.
     ///   - send: passes a message to the service from any thread. Without a scheduler, it is lost.
@@ -32,13 +33,12 @@ extension WorkerPart {
 }
 
 extension WorkerPart {
-    package func openPorts(host: String?) throws(WorkerError) {}
+    package func openPorts(host: String?) throws(WorkerError) -> Bool { false }
 }
 
 /// The parts of one worker.
 final class RunningParts {
     private var host: String?
-    private(set) var objectAddress: String?
     let checks = Checks()
     private let parts: [any WorkerPart]
     private let mailbox: Mailbox<WorkerCommand>
@@ -128,38 +128,43 @@ final class RunningParts {
         throws(WorkerError)
     {
         try listen(store, transfers, scheduler: scheduler, logger)
-        if let address = store.sealedAddress {
-            logger.info("serving chunks", metadata: ["address": "\(address)"])
-        } else if store.lacksNamedSealedPort {
+        if let address = store.chunkAddress {
+            logger.info("serving objects", metadata: ["address": "\(address)"])
+        } else if store.hasNamedChunkPort {
             logger.warning("the worker opens no --chunk-port without --transfer-listen tcp://HOST:PORT")
         }
-        for part in parts { try part.openPorts(host: host) }
+        for part in parts where try part.openPorts(host: host) { start(part) }
     }
 
     private func listen(
         _ store: LocalStore, _ transfers: TransferAddress, scheduler: String, _ logger: Logger
     ) throws(WorkerError) {
+        var named: UInt16 = 0
         switch transfers {
         case .relayed: return
-        case .at(let host, let port):
-            do throws(TransportError) {
-                (self.host, objectAddress) = (host, try store.listen(host: host, port: port))
-            } catch {
-                throw WorkerError("The worker cannot serve objects at --transfer-listen: \(error)")
-            }
+        case .at(let host, let port): (self.host, named) = (host, port)
         case .automatic:
             guard case .tcp(let scheduler, _) = try? Address.list(scheduler)[0] else { return }
-            guard let own = Machine.address(towards: scheduler.filter { $0 != "[" && $0 != "]" }),
-                let address = try? store.listen(host: own.contains(":") ? "[\(own)]" : own, port: 0)
-            else {
-                return logger.warning(
-                    "no address for other workers was found, so objects are relayed; give --transfer-listen")
-            }
-            (host, objectAddress) = (own.contains(":") ? "[\(own)]" : own, address)
+            let own = Machine.address(towards: scheduler.filter { $0 != "[" && $0 != "]" })
+            host = own.map { $0.contains(":") ? "[\($0)]" : $0 }
         }
-        logger.info("serving objects", metadata: ["address": "\(objectAddress ?? "")"])
+        let advice: Logger.Message =
+            "no address for other workers was found, so objects are relayed; give --transfer-listen"
+        guard let host else { return logger.warning(advice) }
+        // One port is enough, but each that was named is opened.
         do throws(TransportError) {
-            if let host { try store.listenForSealedReads(host: host) }
+            if named != 0 || !store.hasNamedChunkPort { try store.listen(host: host, port: named) }
+        } catch {
+            if case .at = transfers {
+                throw WorkerError("The worker cannot serve objects at --transfer-listen: \(error)")
+            }
+            self.host = nil
+            return logger.warning(advice, metadata: ["why": "\(error)"])
+        }
+        do throws(TransportError) {
+            if store.hasNamedChunkPort, store.settings.chunkPort != named {
+                try store.listenAtChunkPort(host: host)
+            }
         } catch {
             throw WorkerError("The worker \(error)")
         }

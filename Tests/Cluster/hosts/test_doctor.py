@@ -53,7 +53,7 @@ def test_a_busy_cluster_that_is_well(lab):
         assert report.wait() == 0
     topics = ["scheduler", "keys", "versions", "clocks", "packages", "ports", "workers"]
     assert [line.split()[:2] for line in report.log.splitlines()] == [["ok", topic] for topic in topics]
-    assert "(8 tried)" in report.log
+    assert "(6 tried)" in report.log
     assert user.result() == 7
 
 
@@ -70,7 +70,7 @@ def test_packages_a_firewall_and_a_name_that_means_loopback(lab):
     assert "on this machine, head, w1; 0.1 on w2" in found["problem packages"]
     assert 'packages=["numpy==' in found["problem packages"]
     assert "head listens on 127." in found["problem names"]
-    for port in ("object", "chunk", "cache"):
+    for port in ("chunk", "cache"):
         assert f"from w1 to the {port} port of w2 ({lab['w2'].address}:" in found["problem ports"]
     assert "head" not in found["problem ports"]
 

@@ -49,13 +49,13 @@ def test_the_limits_of_the_pods_are_above_their_bounds():
 def test_all_ports_are_named_and_both_units_fit_on_one_machine():
     names = {
         "scheduler": ("--listen", "--chunk-port", "--dashboard-listen"),
-        "worker": ("--transfer-listen", "--chunk-port", "--cache-port"),
+        "worker": ("--transfer-listen", "--cache-port"),
     }
 
     def ports(arguments_of, role):
         return {int(option(arguments_of(role), name).rpartition(":")[2]) for name in names[role]}
 
-    assert len(ports(systemd_arguments, "scheduler") | ports(systemd_arguments, "worker")) == 6
+    assert len(ports(systemd_arguments, "scheduler") | ports(systemd_arguments, "worker")) == 5
     for role in names:
         listed = {port["containerPort"] for port in pod(role)["containers"][0]["ports"]}
         assert listed == ports(kubernetes_arguments, role)

@@ -23,7 +23,7 @@ def readelf(option, name):
 def test_an_executable_loads_no_library_of_cxx_or_swift(name):
     """Any library that the executor has loaded hides the one of a conda environment."""
     needed = set(re.findall(r"\(NEEDED\).*\[(lib[^.]*)\.", readelf("--dynamic", name)))
-    others = set() if name == "isthmus-executor" else {"libzmq", "libz", "libcrypto"}
+    others = set() if name == "isthmus-executor" else {"libzmq", "libz", "libcrypto", "libsodium"}
     assert {"libc"} <= needed <= {"libc", "libm"} | others
 
 

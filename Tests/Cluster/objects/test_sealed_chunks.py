@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import random
+import socket
 import struct
 
 import pytest
@@ -20,13 +21,18 @@ from kit.ports import free_port
 from kit.proxy import Proxy
 from kit.stores import MEBIBYTE, block, number_of, on, wait_for
 
+from isthmus._transport import zmtp
+
 CHUNK = 256 << 10
 VALUE = random.Random(1).randbytes(24 * MEBIBYTE)
 DIGEST = hashlib.sha256(VALUE).hexdigest()
 
 
 class ChunkRelay:
-    """Stands between a receiver and a chunk port. `alter` gives what to deliver for the chunks so far."""
+    """Stands between a receiver and a chunk port. `alter` gives what to deliver for the chunks so far.
+
+    It uses libzmq on both sides, as the stores of earlier releases do.
+    """
 
     def __init__(self):
         self.requests, self.chunks = [], []
@@ -41,12 +47,14 @@ class ChunkRelay:
         ):
             front.linger = back.linger = 0
             front.bind(f"tcp://{DETOUR}:{port}")
-            back.connect(f"tcp://127.0.0.1:{port}")
 
             def step():
                 readable = zmq.select([front, back], [], [], 0.05)[0]
                 if front in readable:
                     self.receiver, *request = front.recv_multipart()
+                    # A connection that proves no key would soon be closed.
+                    if not self.requests:
+                        back.connect(f"tcp://127.0.0.1:{port}")
                     self.requests.append(request)
                     back.send_multipart(request)
                 if back in readable:
@@ -98,13 +106,13 @@ def test_chunks_are_unreadable_and_each_transfer_has_its_own_key(client, port, c
     assert "slower way" not in cluster.log("user")
 
 
-#: What is delivered instead of the fifth and the sixth chunk, given the chunks up to it, and what is logged.
+#: What is delivered from the fifth chunk on, given the chunks up to it, and what is logged.
 ATTACKS = {
     "changed": (lambda chunks: [flipped(chunks[-1])], "was changed"),
     "cut": (lambda chunks: [[chunks[-1][0], chunks[-1][1][:-1]]], "was changed"),
     "repeated in the place of the next": (lambda chunks: [relabelled(chunks[-2], chunks[-1])], "was changed"),
-    "reordered": (lambda chunks: [] if len(chunks) == 5 else [chunks[-1], chunks[-2]], "does not come"),
-    "repeated": (lambda chunks: [chunks[-2], chunks[-1], chunks[-1]], None),
+    "reordered": (lambda chunks: [] if len(chunks) == 5 else [chunks[-1], chunks[-2]], "was changed"),
+    "lost": (lambda _: [], "does not come"),
 }
 
 
@@ -112,40 +120,29 @@ ATTACKS = {
 def test_a_chunk_that_is_not_the_genuine_next_one_is_refused(client, port, cluster, attack):
     replace, warning = ATTACKS[attack]
     with ChunkRelay().at(port) as proxy:
-        proxy.alter = lambda chunks: replace(chunks) if len(chunks) in (5, 6) else chunks[-1:]
-        transfer_until(client, lambda: len(proxy.chunks) >= 6)
-    if warning:
-        eventually(lambda: warning in cluster.log("user"), "the worker warns")
-    else:
-        assert "slower way" not in cluster.log("user")
+        proxy.alter = lambda chunks: replace(chunks) if len(chunks) >= 5 else chunks[-1:]
+        transfer_until(client, lambda: len(proxy.chunks) >= 5)
+    eventually(lambda: warning in cluster.log("user"), "the worker warns")
 
 
-def test_only_a_sealed_request_is_answered(client, port):
-    with ChunkRelay().at(port) as proxy, zmq.Context() as context, context.socket(zmq.DEALER) as stranger:
-        stranger.linger = 0
-        stranger.connect(f"tcp://127.0.0.1:{port}")
-        answers = []
+def test_neither_a_forged_nor_an_overheard_request_is_answered(client, port):
+    answers = []
 
-        def ask_during_the_transfer(chunks):
-            if len(chunks) == 1:
-                head, box = proxy.requests[0]
-                elsewhere = box[:4] + struct.pack("<Q", 1 << 63 | 1) + box[12:]
-                for request in (
-                    [head, elsewhere],
-                    [head, bytes(28)],
-                    [head, b""],
-                    [head],
-                    [b"", box],
-                    [head, box],
-                ):
-                    stranger.send_multipart(request)
-                answers.append(stranger.recv_multipart() if stranger.poll(60_000) else None)
-            return chunks[-1:]
+    def ask_during_the_transfer(chunks):
+        if len(chunks) == 1:
+            head, box = proxy.requests[0]
+            elsewhere = box[:4] + struct.pack("<Q", 1 << 63 | 1) + box[12:]
+            requests = b"".join(b"\1\x08" + head + b"\0\x1c" + one for one in (elsewhere, bytes(28), box))
+            with socket.create_connection(("127.0.0.1", port), 60) as stranger:
+                # It is closed for so many requests only if none of them has proved the key.
+                stranger.sendall(zmtp.GREETING + zmtp.ready(takes_segments=False) + requests * 20)
+                answers.append(len(stranger.makefile("rb").read()))
+        return chunks[-1:]
 
+    with ChunkRelay().at(port) as proxy:
         proxy.alter = ask_during_the_transfer
         transfer_until(client, lambda: answers)
-    # Requests are answered in order, so the first answer is that to the copy: what was overheard anyway.
-    assert answers == proxy.chunks[:1]
+    assert answers == [len(zmtp.GREETING + zmtp.ready(takes_segments=False))]
 
 
 def test_a_stranger_does_not_keep_a_scheduler_without_objects_busy(cluster, port):
@@ -166,7 +163,8 @@ def test_a_stranger_does_not_keep_a_scheduler_without_objects_busy(cluster, port
 
 def test_a_blocked_port_causes_neither_a_wait_nor_a_warning(client, cluster):
     assert digest_on_the_worker(client) == DIGEST
-    assert "slower way" not in cluster.log("user")
+    assert "refuses the connection" in cluster.log("user")
+    assert "warning" not in cluster.log("user")
 
 
 def test_workers_with_and_without_a_chunk_port_exchange_values_directly(cluster):
@@ -184,7 +182,7 @@ def test_workers_with_and_without_a_chunk_port_exchange_values_directly(cluster)
 def test_the_logs_name_the_chunk_ports(cluster, port):
     Network.start(cluster, own=("--chunk-port", str(port))).workers("user")
     assert f"127.0.0.1:{port}" in cluster.log("scheduler")
-    assert "serving chunks" in cluster.log("user")
+    assert "serving objects" in cluster.log("user")
 
 
 def test_a_named_port_without_a_host_causes_a_warning(cluster, port):

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 import concurrent.futures
-import contextlib
-import re
-import struct
 from pathlib import Path
 from typing import Any
 
 import pytest
-import zmq
 from kit.cluster import Cluster, eventually
 from kit.hosts import FIRST_ADDRESS, Host, run
 from kit.network import Network
@@ -94,26 +90,6 @@ def test_holders_die_during_a_broadcast(cluster: Cluster) -> None:
     wait_for(client, maker, sent_bytes=64 * MEBIBYTE)
     lose(cluster, maker)
     assert [number.result(60) for number in numbers] == [5] * 4
-
-
-def test_a_stranger_gets_nothing_from_a_store(cluster: Cluster) -> None:
-    Network.start(cluster).workers("maker", "user")
-    client = cluster.client()
-    value = on(client, "maker").submit(block, 5, 8)
-    found = re.search(r"serving objects.*(tcp://[\d.:]+)", cluster.log("maker"))
-    assert found
-    with zmq.Context() as context, context.socket(zmq.DEALER) as stranger:
-        stranger.linger = 0
-        failures = stranger.get_monitor_socket(zmq.EVENT_DISCONNECTED | zmq.EVENT_HANDSHAKE_SUCCEEDED)
-        stranger.connect(found[1])
-        # If the handshake has failed already, the socket takes no message.
-        with contextlib.suppress(zmq.Again):
-            stranger.send(struct.pack("<BQQIQ", 2, 0, 0, 1, 0), zmq.NOBLOCK)
-        assert failures.poll(60_000)
-        assert struct.unpack_from("<H", failures.recv_multipart()[0])[0] == zmq.EVENT_DISCONNECTED
-        stranger.disable_monitor()
-        failures.close(0)
-    assert on(client, "user").submit(number_of, value).result(60) == 5
 
 
 @pytest.mark.needs("nftables")

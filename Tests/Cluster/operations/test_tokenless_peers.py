@@ -3,7 +3,6 @@
 import contextlib
 import random
 import re
-import resource
 import select
 import socket
 import ssl
@@ -181,16 +180,12 @@ def test_floods_take_little_memory(ports):
 
 
 @pytest.mark.timing
-def test_a_crowd_displaces_only_itself(ports):
-    ports.process.rlimit(resource.RLIMIT_NOFILE, (160, 160))
-    for port in (ports.control, ports.dashboard.port):
-        elsewhere, speaking = ports.tcp(port, source="127.0.0.2"), ports.tcp(port, b"G")
-        ports.check_service()
-        crowd = [ports.tcp(port) for _ in range(300)]
-        ports.check_service()
-        eventually(lambda crowd=crowd: sum(map(is_closed, crowd)) >= 292, "ten strangers are left")
-        assert not is_closed(elsewhere)
-        assert not is_closed(speaking)
+def test_open_calls_count_as_strangers(ports):
+    elsewhere = ports.tcp(ports.control, source="127.0.0.2")
+    crowd = [ports.http2(b"".join(map(begin, range(1, 14, 2)))) for _ in range(40)]
+    eventually(lambda: sum(map(is_closed, crowd)) >= 8, "256 connections and calls are left")
+    assert not is_closed(elsewhere)
+    ports.check_service()
 
 
 def test_no_timeout_ends_the_scheduler(ports):

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import cluster_tasks as tasks
 import pytest
+import zmq
 from kit.cluster import BINARY, CERTIFICATES, Cluster, cpu_seconds, eventually
 from kit.needs import require
 from kit.ports import free_port
@@ -178,15 +179,16 @@ def test_a_scheduler_without_free_descriptors_still_answers(cluster: Cluster, ke
     )  # fmt: skip
     eventually(cluster.control_answers, "the scheduler answers")
     cluster.worker()
-    peers: list[socket.socket] = []
+    key = dict(line.split() for line in (keys / "client.key").read_bytes().splitlines())
+    context = zmq.Context()
+    peers = [context.socket(zmq.DEALER) for _ in range(150)]
     try:
-        for _ in range(150):
-            peer = socket.socket(socket.AF_UNIX if kind == "ipc" else socket.AF_INET)
-            peer.setblocking(False)
-            peer.connect_ex(
-                str(cluster.directory / "scheduler.ipc") if kind == "ipc" else ("127.0.0.1", port)
-            )
-            peers.append(peer)
+        for peer in peers:
+            # Over TCP, only peers with a key can take so many descriptors.
+            if kind == "tcp":
+                peer.curve_publickey, peer.curve_secretkey = key[b"public"], key[b"secret"]
+                peer.curve_serverkey = key[b"scheduler"]
+            peer.connect(cluster.address if kind == "ipc" else f"tcp://127.0.0.1:{port}")
         eventually(lambda: "no descriptor is left" in cluster.log("scheduler"), "the scheduler logs this", 20)
         used, began = cpu_seconds(process.pid), time.monotonic()
         while time.monotonic() - began < 2:
@@ -194,8 +196,7 @@ def test_a_scheduler_without_free_descriptors_still_answers(cluster: Cluster, ke
         share = (cpu_seconds(process.pid) - used) / (time.monotonic() - began)
         assert share < 0.5, f"it uses {share:.0%} of a core"
     finally:
-        for peer in peers:
-            peer.close()
+        context.destroy(linger=0)
     client = eventually(lambda: try_to_join(cluster), "a new client can connect")
     assert client.submit(tasks.double, 4).result(60) == 8
 

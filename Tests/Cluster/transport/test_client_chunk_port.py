@@ -1,53 +1,72 @@
-"""A client's large values take the scheduler's chunk port, and arrive whole whatever happens there.
+"""A client's large values take the chunk ports, and arrive whole whatever happens there.
 
-A client looks for that port on the host at which it has reached the scheduler. So one that connects through a
-second loopback address finds a relay of the test there, or nothing.
+A client looks for the scheduler's port on the host at which it has reached the scheduler. So one that
+connects through a second loopback address finds a relay of the test there, or nothing.
 """
 
 from __future__ import annotations
 
+import concurrent.futures
 import contextlib
-import hashlib
+import operator
 import random
+import signal
+import socket
+import subprocess
 import sys
+import threading
 
+import numpy as np
 import pytest
-import zmq
-from kit.chunk_relay import DETOUR, flipped, relabelled, running
-from kit.cluster import eventually
+from kit.chunk_relay import DETOUR, flipped, relabelled
+from kit.cluster import RELEASE, eventually
 from kit.monitor import metric
+from kit.network import Network
 from kit.ports import free_port
 from kit.proxy import Proxy
+from kit.stores import MEBIBYTE, block, number_of, on, stores, wait_for, wait_until_empty
 
 import isthmus
 from isthmus._link.transfers import Transfers
+from isthmus._protocol.chunk_window import ChunkWindow
+from isthmus._protocol.transfer_records import PROBE
+from isthmus._transport import zmtp
+from isthmus._transport.sealed import SealedLine
 
 CHUNK = 256 << 10
-VALUE = random.Random(1).randbytes(6 << 20)
-DIGEST = hashlib.sha256(VALUE).digest()
+#: In MiB. Such a value is worth a connection even if a busy machine makes the round trips long.
+SIZE = 32
+CHUNKS = SIZE * MEBIBYTE // CHUNK
 WARNING = "slower way"
 
 
-class Relay:
-    """Stands before the chunk port. `alter` gives what to deliver for the chunks so far."""
+class Relay(Proxy):
+    """Stands before a chunk port. `alter` gives what to deliver for the whole chunks so far."""
 
-    def __init__(self, front, back):
-        self.front, self.back = front, back
-        self.greetings, self.chunks, self.client = [], [], b""
+    def __init__(self, port):
+        self.chunks = []
         self.alter = lambda chunks: chunks[-1:]
+        super().__init__(port, at=(DETOUR, port))
 
-    def step(self):
-        readable = zmq.select([self.front, self.back], [], [], 0.02)[0]
-        if self.front in readable:
-            self.client, *message = self.front.recv_multipart()
-            is_greeting = len(message[1]) == 12 + 16
-            (self.greetings if is_greeting else self.chunks).append(message)
-            for one in [message] if is_greeting else self.alter(self.chunks):
-                self.back.send_multipart(one)
-        if self.back in readable:
-            self.chunks.append(self.back.recv_multipart())
-            for one in self.alter(self.chunks):
-                self.front.send_multipart([self.client, *one])
+    def pump(self, source, sink):
+        with contextlib.suppress(OSError, ValueError, IndexError), source.makefile("rb") as stream:
+
+            def frame():
+                size = stream.read(8 if stream.read(1)[0] & zmtp.LONG else 1)
+                return stream.read(int.from_bytes(size, "big"))
+
+            greeting, ready = stream.read(zmtp.GREETING_BYTES), frame()
+            sink.sendall(greeting + zmtp.head(zmtp.COMMAND, len(ready)) + ready)
+            while True:
+                messages = [[frame(), frame()]]
+                if len(messages[0][1]) > CHUNK:
+                    self.chunks += messages
+                    messages = self.alter(self.chunks)
+                for head, box in messages:
+                    sink.sendall(zmtp.head(zmtp.MORE, len(head)) + head + zmtp.head(0, len(box)) + box)
+        with contextlib.suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
+        source.close()
 
 
 @pytest.fixture
@@ -56,155 +75,251 @@ def port():
 
 
 @pytest.fixture
-def proxy(cluster, port):
-    """Stands before the main port of a cluster with one worker."""
-    listening, keys = free_port(), cluster.make_keys()
-    address = f"tcp://127.0.0.1:{listening}"
-    cluster.scheduler("--listen", address, "--keys", str(keys), "--chunk-port", str(port))
+def detour(cluster, port):
+    """The second address of a scheduler whose only worker has no port, and a client's key."""
+    address, keys = f"tcp://{DETOUR}:{free_port()}", cluster.make_keys()
+    listening = "--listen", "tcp://127.0.0.1:0", "--listen", address
+    cluster.scheduler(*listening, "--keys", str(keys), "--chunk-port", str(port))
     cluster.worker()
-    with contextlib.closing(Proxy(listening, at=(DETOUR, 0))) as made:
-        yield made
-        # A goodbye is not confirmed, so it may be cut off. A scheduler that stops would wait for that client.
-        for name in cluster.processes:
-            cluster.kill(name)
+    return address, keys / "client.key"
 
 
 @pytest.fixture
-def client(cluster, proxy):
-    keys = cluster.directory / "keys" / "client.key"
-    with isthmus.Client(f"tcp://{DETOUR}:{proxy.port}", keys=keys) as made:
+def client(detour):
+    with isthmus.Client(detour[0], keys=detour[1]) as made:
         yield made
 
 
 @pytest.fixture
 def relay(client, port):
-    """The client has greeted the scheduler through it, so the chunks of its next value come this way."""
-    with zmq.Context() as context, context.socket(zmq.ROUTER) as front, context.socket(zmq.DEALER) as back:
-        front.linger = back.linger = 0
-        front.bind(f"tcp://{DETOUR}:{port}")
-        back.connect(f"tcp://127.0.0.1:{port}")
-        made = Relay(front, back)
-        with running(made.step):
-            eventually(lambda: client.submit(bytes, 2 << 20).result(60) and made.chunks, "the port is used")
-            made.chunks.clear()
-            yield made
+    """The client has used it, so all chunks of its next value come this way."""
+    with contextlib.closing(Relay(port)) as made:
+        eventually(lambda: fetch(client) or made.chunks, "the port is used")
+        made.chunks.clear()
+        yield made
 
 
 def send(client):
-    assert client.submit(lambda value: hashlib.sha256(value).digest(), VALUE).result(60) == DIGEST
+    assert client.submit(number_of, block(3, SIZE)).result(60) == 3
 
 
 def fetch(client):
-    assert client.submit(lambda: random.Random(1).randbytes(6 << 20)).result(60) == VALUE
+    assert number_of(client.submit(block, 3, SIZE).result(60)) == 3
 
 
-def test_values_cross_unreadably_and_beside_the_session(client, relay, proxy, cluster):
-    before = proxy.forwarded
+def test_values_cross_unreadably_and_each_has_its_own_key(client, relay, cluster):
     send(client)
     fetch(client)
-    assert proxy.forwarded - before < CHUNK
-    boxes = [box for _, box in relay.chunks if len(box) == 12 + CHUNK + 16]
-    assert len({box[:12] for box in boxes}) == len(boxes) == 2 * len(VALUE) // CHUNK
-    assert not any(box[1000:1032] in VALUE for box in boxes[::16])
+    assert len({box[12:44] for _, box in relay.chunks}) == len(relay.chunks) == 2 * CHUNKS
+    assert relay.chunks[0][1][1000:1032] not in block(3, 1).tobytes()
     eventually(
-        lambda: (metric(cluster, "isthmus_client_sealed_bytes_total") or 0) >= 2 * len(VALUE), "it is counted"
+        lambda: (metric(cluster, "isthmus_client_sealed_bytes_total") or 0) >= 2 * SIZE * MEBIBYTE,
+        "it is counted",
     )
     assert WARNING not in cluster.log("scheduler")
 
 
-def test_many_values_cross_in_both_directions_at_once(client, relay, cluster):
-    values = [VALUE[start : start + (1 << 20) + start] for start in range(1, 20)]
-    futures = [client.submit(bytes, value) for value in values]
+def test_values_of_many_parts_cross_in_both_directions_at_once(client, relay, cluster):
+    noise = np.frombuffer(random.Random(1).randbytes(SIZE * MEBIBYTE + 9), np.uint8)
+    sizes = [(len(noise), 0, 70_001), (MEBIBYTE + 1,), (CHUNK + 7, SIZE * MEBIBYTE), (3 * MEBIBYTE,)]
+    values = [[noise[:size] for size in parts] for parts in sizes]
+    futures = [client.submit(list, value) for value in values]
     for future in futures:
         future.add_done_callback(id)
-    assert [future.result(60) for future in futures] == values
-    assert len(relay.chunks) >= 2 * 5 * len(values)
+    for future, value in zip(futures, values, strict=True):
+        assert all(np.array_equal(*pair) for pair in zip(future.result(60), value, strict=True))
+    assert len(relay.chunks) >= 4 * CHUNKS
     assert WARNING not in cluster.log("scheduler")
 
 
-def test_a_port_that_cannot_be_reached_causes_no_warning(client, proxy, cluster, caplog):
+def test_a_port_that_cannot_be_reached_is_logged_once_and_without_a_warning(client, cluster, caplog):
     send(client)
     fetch(client)
-    assert proxy.forwarded > 2 * len(VALUE)
-    assert WARNING not in cluster.log("scheduler") + caplog.text
+    (line,) = [line for line in cluster.log("scheduler").splitlines() if WARNING in line]
+    assert "refused" in line
+    assert "warning" not in line + caplog.text.lower()
 
 
-def test_a_client_without_the_library_says_so_and_goes_on(cluster, proxy, caplog, monkeypatch):
-    monkeypatch.setitem(sys.modules, "cryptography.hazmat.primitives.ciphers.aead", None)
-    keys = cluster.directory / "keys" / "client.key"
-    with isthmus.Client(f"tcp://127.0.0.1:{proxy.target_port}", keys=keys) as client:
+def test_a_client_without_the_library_says_so_and_goes_on(client, port, caplog, monkeypatch):
+    monkeypatch.delitem(sys.modules, "isthmus._transport.sealed")
+    monkeypatch.setitem(sys.modules, "cryptography.exceptions", None)
+    with contextlib.closing(Relay(port)):
         send(client)
-        fetch(client)
         eventually(lambda: "cryptography" in caplog.text, "the client warns")
 
 
 @pytest.mark.parametrize(
-    ("cross", "replace"),
+    ("cross", "replace", "reason"),
     [
-        (send, lambda chunks: flipped(chunks[-1])),
-        (send, lambda chunks: relabelled(chunks[-2], chunks[-1])),
-        (fetch, lambda chunks: relabelled(chunks[-2], chunks[-1])),
+        (send, lambda chunks: [flipped(chunks[-1])], "was changed"),
+        (fetch, lambda chunks: [relabelled(chunks[-2], chunks[-1])], "was changed"),
+        (fetch, lambda chunks: [chunks[-2]], "was changed"),
+        (send, lambda _: [], WARNING),
+        (fetch, lambda _: [], "timed out"),
     ],
-    ids=["sent and changed", "sent and moved", "fetched and moved"],
+    ids=["sent and changed", "fetched and moved", "fetched twice", "sent and lost", "fetched and lost"],
 )
-def test_a_chunk_that_is_not_genuine_is_refused(client, relay, cluster, caplog, cross, replace):
-    relay.alter = lambda chunks: [replace(chunks)] if len(chunks) == 5 else chunks[-1:]
+def test_the_session_goes_on_behind_the_last_genuine_chunk(client, relay, cluster, cross, replace, reason):
+    relay.alter = lambda chunks: replace(chunks) if len(chunks) >= 5 else chunks[-1:]
     cross(client)
-    eventually(lambda: "was changed" in cluster.log("scheduler") + caplog.text, "the receiver warns")
+    assert reason in cluster.log("scheduler")
 
 
-def test_a_repeated_chunk_is_ignored(client, relay, cluster):
-    relay.alter = lambda chunks: [*chunks[-2:], chunks[-1]]
-    send(client)
-    fetch(client)
-    assert len(relay.chunks) >= 2 * len(VALUE) // CHUNK
-    assert WARNING not in cluster.log("scheduler")
+@pytest.mark.parametrize("step", ["_start", "answer_tickets"])
+def test_an_interrupt_loses_nothing_and_uses_no_ticket_twice(client, relay, monkeypatch, step):
+    original, interrupted = getattr(Transfers, step), set()
 
-
-def test_the_session_takes_over_when_the_port_falls_silent(client, relay, cluster):
-    relay.alter = lambda chunks: chunks[-1:] if len(chunks) < 10 else []
-    sent = client.put(VALUE)
-    fetch(client)
-    assert sent.result(60) == VALUE
-    assert "does not arrive" in cluster.log("scheduler")
-
-
-@pytest.mark.parametrize("cross", [send, fetch])
-def test_a_value_survives_a_cut_and_the_next_connection_has_another_key(client, relay, proxy, cross):
-    def lose_both_connections(chunks):
-        if len(chunks) == 10:
-            proxy.cut()
-        return [] if len(chunks) >= 10 and chunks[-1][0] == chunks[0][0] else chunks[-1:]
-
-    relay.alter = lose_both_connections
-    cross(client)
-    eventually(lambda: cross(client) or relay.chunks[-1][0] != relay.chunks[0][0], "the port is used again")
-    assert len({box for _, box in relay.greetings}) == len(relay.greetings) > 1
-
-
-@pytest.mark.parametrize("step", ["_serve", "_store"])
-def test_an_interrupt_loses_nothing_and_repeats_no_nonce(client, relay, monkeypatch, step):
-    original, calls = getattr(Transfers, step), []
-
-    def interrupted(*arguments):
-        original(*arguments)
-        calls.append(None)
-        if len(calls) in (3, 15):
+    def interrupt_once_for_each_ticket(transfers, *arguments):
+        before = set(transfers.runs)
+        original(transfers, *arguments)
+        if changed := (before ^ set(transfers.runs)) - interrupted:
+            interrupted.update(changed)
             raise KeyboardInterrupt
 
-    monkeypatch.setattr(Transfers, step, interrupted)
     # Keep the background thread out, since only the main thread is ever interrupted.
-    with client._engine.ledger.link_lock:
-        future = client.submit(bytes, VALUE)
+    with client._engine.ledger.link_lock, monkeypatch.context() as patches:
+        patches.setattr(Transfers, step, interrupt_once_for_each_ticket)
+        future = client.submit(np.asarray, block(3, SIZE))
         future.add_done_callback(id)
 
         def turn():
             with contextlib.suppress(KeyboardInterrupt):
-                for _ in range(200):
+                for _ in range(20):
                     client._engine.link.turn()
             return future.done()
 
         eventually(turn, "the value is back")
-    assert future.result(60) == VALUE
-    assert len(calls) > 15
-    assert len({box[:12] for _, box in relay.chunks}) == len(relay.chunks) > 0
+    assert number_of(future.result(60)) == 3
+    assert interrupted
+    assert len({(head, box[:12]) for head, box in relay.chunks}) == len(relay.chunks) == 2 * CHUNKS
+
+
+@pytest.mark.parametrize("is_changed", [False, True], ids=["genuine", "changed"])
+def test_a_swift_client_takes_the_same_port(detour, port, cluster, is_changed):
+    def tickets():
+        return len({head for head, _ in relay.chunks})
+
+    with contextlib.closing(Relay(port)) as relay:
+        # Its third value is the one that it fetches.
+        relay.alter = lambda chunks: [flipped(chunks[-1])] if is_changed and tickets() == 3 else chunks[-1:]
+        command = [RELEASE / "TestFunctions", "flow", *detour, str(2 * SIZE * MEBIBYTE)]
+        output = subprocess.check_output(command, stdin=subprocess.DEVNULL, text=True, timeout=120)
+    assert output.replace("small", "").split() == ["argument", "put", "value"]
+    assert tickets() == 3
+    assert ("was changed" in cluster.log("scheduler")) == is_changed
+
+
+@pytest.fixture
+def network(cluster, request):
+    made = Network.start(cluster, lease=getattr(request, "param", None))
+    made.workers("holder", arguments=("--object-memory", f"{2 * SIZE}MiB"))
+    return made
+
+
+@pytest.fixture
+def direct(network, cluster, monkeypatch):
+    """A client that has fetched a value at the port of its worker."""
+    start, hosts = Transfers._start, []
+
+    def noted(transfers, ticket):
+        hosts.append(ticket.purpose != PROBE and ticket.host)
+        start(transfers, ticket)
+
+    monkeypatch.setattr(Transfers, "_start", noted)
+    with isthmus.Client(network.address, keys=cluster.directory / "keys" / "client.key") as made:
+        eventually(lambda: fetch(made) or any(hosts), "the worker's port is used")
+        wait_until_empty(made)
+        yield made
+
+
+@contextlib.contextmanager
+def stopped_in_the_middle(monkeypatch, future):
+    """Request the value, and hold its transfer after a few chunks."""
+    original, is_stopped, may_go_on = SealedLine.fetch, threading.Event(), threading.Event()
+
+    def held(*arguments):
+        for count, size in enumerate(original(*arguments)):
+            if count == 5:
+                is_stopped.set()
+                assert may_go_on.wait(60)
+            yield size
+
+    monkeypatch.setattr(SealedLine, "fetch", held)
+    future.add_done_callback(id)
+    try:
+        assert is_stopped.wait(60)
+        yield
+    finally:
+        may_go_on.set()
+
+
+def test_a_result_does_not_pass_the_scheduler(direct, cluster):
+    before = stores(direct)
+    fetch(direct)
+    wait_for(direct, "holder", sent_bytes=before["holder"].sent_bytes + SIZE * MEBIBYTE)
+    assert stores(direct)["scheduler"].received_bytes == before["scheduler"].received_bytes
+    assert WARNING not in cluster.log("scheduler")
+
+
+def test_a_result_begins_anew_if_its_holder_dies_during_the_transfer(direct, network, cluster, monkeypatch):
+    # The second run has other bytes, and a mixture of both would show.
+    value = direct.submit(lambda: block(random.SystemRandom().getrandbits(40), SIZE))
+    with stopped_in_the_middle(monkeypatch, value):
+        cluster.kill("holder")
+        network.workers("next")
+    assert number_of(value.result(60)) >= 0
+
+
+@pytest.mark.parametrize("network", ["120"], indirect=True)
+def test_a_result_does_not_wait_behind_one_whose_holder_is_silent(direct, network, cluster, monkeypatch):
+    network.workers("other")
+    held, other = on(direct, "holder").submit(block, 3, SIZE), on(direct, "other").submit(block, 4)
+    concurrent.futures.wait([held, other], 60)
+    with stopped_in_the_middle(monkeypatch, held):
+        cluster.processes["holder"].send_signal(signal.SIGSTOP)
+    try:
+        assert number_of(other.result(30)) == 4
+    finally:
+        cluster.processes["holder"].send_signal(signal.SIGCONT)
+    assert number_of(held.result(60)) == 3
+
+
+def test_even_the_first_result_need_not_fit_into_the_schedulers_store(cluster):
+    network = Network.start(cluster, own=("--object-memory", "8MiB"))
+    network.workers("holder")
+    with isthmus.Client(network.address, keys=cluster.directory / "keys" / "client.key") as client:
+        fetch(client)
+
+
+def test_large_bytes_stay_bytes_and_cross_once(client, relay):
+    value = block(3, SIZE).tobytes()
+    assert client.submit(operator.is_, value, value).result(60)
+    assert len(relay.chunks) == CHUNKS
+    answer = client.submit(lambda sent: type(sent) is bytes and sent, client.put(value)).result(60)
+    assert (type(answer), answer == value) == (bytes, True)
+
+
+def test_a_stopped_client_does_not_keep_a_workers_room(direct, cluster, monkeypatch):
+    value = direct.submit(block, 3, SIZE)
+    with stopped_in_the_middle(monkeypatch, value):
+        other = cluster.client()
+        larger = other.submit(block, 4, SIZE * 3 // 2)
+        concurrent.futures.wait([larger], 60)
+        assert other.submit(number_of, larger).result(60) == 4
+    assert number_of(value.result(60)) == 3
+    assert WARNING not in cluster.log("scheduler")
+
+
+@pytest.mark.parametrize(
+    ("round_trip", "bytes_per_second", "sizes"), [(0.0002, 12e6, (2, 2)), (0.05, 125e6, (24, 40))]
+)
+def test_the_window_fills_a_link_and_queues_little(round_trip, bytes_per_second, sizes):
+    window, now, free, arrivals = ChunkWindow(), 0.0, 0.0, []
+    for _ in range(500):
+        while window.has_room:
+            window.add(now)
+            free = max(free, now + round_trip) + CHUNK / bytes_per_second
+            arrivals.append(free)
+        now = arrivals.pop(0)
+        window.answer_oldest(now)
+    assert sizes[0] <= window.size <= sizes[1]

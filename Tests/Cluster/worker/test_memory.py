@@ -101,7 +101,8 @@ def test_a_worker_without_memory_for_a_dependency_fails_that_task_only(network: 
 
 def test_a_scheduler_without_memory_for_a_value_fails_that_task_only(network: Network) -> None:
     scheduler = network.scheduler()
-    network.worker()
+    # The client would otherwise fetch the result at the worker.
+    network.worker("--transfer-listen", "none")
     client = network.client()
     assert client.submit(len, b"1234").result(60) == 4
     leave_room(scheduler.pid)

@@ -3,6 +3,9 @@
 Limits of the protocol have the same values as in `Limits.swift`.
 """
 
+OUT_OF_BAND_BYTES_MIN = 32 << 20
+"""From this size on, `malloc` takes new pages for each copy of `bytes`, which costs more than the copying."""
+
 INLINE_BYTES_MAX = 64 << 10
 """Data of at least this size is sent outside the pickle and the record, without being copied."""
 

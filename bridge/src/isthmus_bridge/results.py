@@ -10,7 +10,7 @@ from isthmus_bridge.base_error import type_name
 from isthmus_bridge.calls import NEUTRAL, PICKLE, RAW, FromSwift
 from isthmus_bridge.chunks import FailedChunk
 from isthmus_bridge.errors import Failure, describe
-from isthmus_bridge.pickles import pickling
+from isthmus_bridge.pickles import large_bytes, pickling
 from isthmus_bridge.runtime.payload_limit import ADVICE, PAYLOAD_BYTES_MAX
 from isthmus_bridge.values import both_forms
 
@@ -76,7 +76,7 @@ def value_parts(value: Any, codec: int, function: Any, *, in_pieces: bool = Fals
         _check(len(value), function)
     try:
         if codec == PICKLE:
-            data, outside = pickling.dump(value)
+            data, outside = pickling.dump(large_bytes.out_of_band(value))
             buffers = tuple(buffer.raw() for buffer in outside)
         elif codec == NEUTRAL and isinstance(function, FromSwift) and type(value) not in _GENERATORS:
             pieces = both_forms.result_pieces(value)

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
 from isthmus_bridge.graphs import Listing
+from isthmus_bridge.pickles.large_bytes import OUT_OF_BAND_BYTES_MIN, with_out_of_band
 from isthmus_bridge.runtime.client_features import hooks
 
 from . import _command
@@ -40,7 +41,7 @@ from ._protocol import transfer_records, wire
 from ._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
 from ._task import TaskFunction
 from ._ties.values import submit_tied
-from ._transport.segments import joined, snapshot
+from ._transport import memory, segments
 from .errors import LimitExceeded, pickling_error
 from .future import Future, failed, set_limits
 from .options import SwiftFunction, TaskOptions
@@ -49,7 +50,7 @@ T = TypeVar("T")
 
 _dumps = pickle.dumps
 #: Arguments of these types contain nothing that `pack` has to look for.
-_PLAIN: Final = frozenset({type(None), bool, int, float, complex, str, bytes})
+_PLAIN: Final = frozenset({type(None), bool, int, float, complex, str})
 #: Contains "ps1" in interactive sessions; see `_interrupts.is_interactive`.
 _system: Final = vars(sys)
 #: The size of a submit record without its inline arguments.
@@ -76,7 +77,7 @@ class Submitter:
         self._outbox = engine.outbox
         self._outbox_lock = engine.ledger.outbox_lock
         self._table = engine.table
-        self._snapshot: Callable[[wire.Bytes], wire.Bytes] = snapshot if engine.is_local else bytes
+        self._snapshot = segments.snapshot if engine.is_local else memory.snapshot
         self._by_name = engine.outbox.by_name
         self._running = running_attempt()
         #: One `Listing` for each function of a graph, by the function's `id`, so that it is defined only
@@ -121,17 +122,21 @@ class Submitter:
         try:
             try:
                 is_plain = are_futures = number != 0 and not kwargs
+                sent = args
                 for argument in args:
                     if type(argument) is not Future:
                         are_futures = False
                     if type(argument) not in _PLAIN:
-                        is_plain = False
+                        if type(argument) is not bytes:
+                            is_plain = False
+                        elif len(argument) >= OUT_OF_BAND_BYTES_MIN:
+                            is_plain, sent = False, with_out_of_band(args)
                 if is_plain:
                     data, buffers, dependencies = _dumps((args, kwargs), PROTOCOL), None, None
                 elif are_futures:
                     data, buffers, dependencies = pack_futures(engine, args)
                 else:
-                    value = (args, kwargs) if number else (function, args, kwargs)
+                    value = (sent, kwargs) if number else (function, sent, kwargs)
                     data, buffers, dependencies = pack(engine, value, self._snapshot)
             except Exception as error:
                 return self._not_submitted(error, function, args, kwargs, options)
@@ -358,7 +363,7 @@ class Submitter:
         elif chunked:
             args = (tuple(map(columns.packed, args)),)
         try:
-            join = b"".join if self._snapshot is bytes else joined
+            join = segments.joined if self.engine.is_local else memory.joined
             packed = neutral_arguments(self.engine, args, kwargs, join)
         except neutral.NeutralError as error:
             message = f"{error} [in the arguments of {function!r}]"

@@ -393,9 +393,15 @@ def test_transfers_are_read_and_answered(case: Case) -> None:
     if value["kind"] == "received":
         assert transfers.received(value["number"]) == data
         return
+    if value["kind"] == "ticket ended":
+        assert transfers.ticket_ended(value["number"], value["length"], value["text"]) == data
+        return
     found = transfers.decode(data, wire.decode_record(data, 0, 0))
     if isinstance(found, transfers.Offer):
         assert (value["kind"], value["sequence"], tuple(value["sizes"])) == ("offer", *found)
+    elif isinstance(found, transfers.Ticket):
+        place = value["port"], value["text"]
+        assert found == (transfers.FETCH, value["number"], value["sequence"], bytes(range(32)), *place)
     elif isinstance(found, transfers.Ended):
         assert (value["kind"], value["sequence"]) == ("ended", found.sequence)
     else:

@@ -7,6 +7,9 @@
 
 enum { ISTHMUS_KEY_BYTES = 32, ISTHMUS_NONCE_BYTES = 12, ISTHMUS_TAG_BYTES = 16, ISTHMUS_MAC_BYTES = 32 };
 
+/// Returns false if the machine has no libcrypto. All other calls fail then.
+bool isthmus_libcrypto_load(void);
+
 /// Encrypts or decrypts `count` bytes with AES-256-GCM or ChaCha20-Poly1305. The tag follows the encrypted
 /// bytes, and is not part of `count`. After a failure, the content of `output` must not be used.
 bool isthmus_aead(

@@ -8,6 +8,7 @@
 #include "CPosixSegment.h"
 #include "CPosixSpawn.h"
 #include "CPosixStorage.h"
+#include "CPosixTCP.h"
 
 // Calls that Swift cannot make itself: variadic ones, macros, and those that glibc hides by a feature test.
 

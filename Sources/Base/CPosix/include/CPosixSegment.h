@@ -19,6 +19,14 @@ int cposix_segment_write(int descriptor, const void *bytes, size_t count, size_t
 /// Maps a new segment, so that writes reach it. It cannot be sealed before it is unmapped. NULL on failure.
 void *cposix_segment_map_shared(int descriptor, size_t count);
 
+/// The same for a value that arrives bit by bit, and gets its memory likewise. NULL on failure.
+struct cposix_arrival *cposix_arrival_begin(int descriptor, size_t count);
+
+/// Where the bytes from `start` to `end` belong. `start` never falls. NULL if there is no memory for them.
+void *cposix_arrival_room(struct cposix_arrival *arrival, size_t start, size_t end);
+
+void cposix_arrival_end(struct cposix_arrival *arrival);
+
 /// Whether the process uses at most one in `share` of its descriptors, with this new one.
 bool cposix_descriptor_is_spare(int descriptor, int share);
 

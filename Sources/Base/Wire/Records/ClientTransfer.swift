@@ -12,6 +12,10 @@ package enum ClientTransfer: Hashable, Sendable {
     case read(Chunk)
     /// The client can drop what it keeps for the transfer of this task.
     case ended(UInt64)
+    case ticket(ChunkTicket)
+    /// The client's answer to a ticket, with the bytes that it has fetched. `failure` is empty after a
+    /// success.
+    case ticketEnded(number: UInt64, bytes: Int, failure: String)
 
     /// Some bytes of one part of a task's arguments or value.
     package struct Chunk: Hashable, Sendable, BitwiseCopyable {
@@ -35,6 +39,8 @@ package enum ClientTransfer: Hashable, Sendable {
 
     private enum Kind: UInt8 {
         case offer = 1, chunk, received, read, ended
+        // 6 was the invitation of release 7e748c0a.
+        case ticket = 7, ticketEnded
     }
 
     @_lifetime(body: copy body)
@@ -48,6 +54,10 @@ package enum ClientTransfer: Hashable, Sendable {
         case .received: self = .received(number: try body.uint64("number of a chunk"))
         case .read: self = .read(try body.chunk())
         case .ended: self = .ended(try body.uint64("sequence"))
+        case .ticket: self = .ticket(try ChunkTicket(decoding: &body))
+        case .ticketEnded:
+            let (number, bytes) = (try body.uint64("ticket"), try body.objectSize())
+            self = .ticketEnded(number: number, bytes: bytes, failure: try body.shortText("failure"))
         case nil: throw WireError("unknown kind of transfer \(raw)")
         }
     }
@@ -70,7 +80,64 @@ package enum ClientTransfer: Hashable, Sendable {
         case .ended(let sequence):
             writer.uint8(Kind.ended.rawValue)
             writer.uint64(sequence)
+        case .ticket(let ticket):
+            writer.uint8(Kind.ticket.rawValue)
+            ticket.encode(into: &writer)
+        case .ticketEnded(let number, let bytes, let failure):
+            writer.uint8(Kind.ticketEnded.rawValue)
+            writer.uint64(number)
+            writer.uint64(UInt64(bytes))
+            writer.shortText(failure)
         }
+    }
+}
+
+/// Lets a client use the chunk port of a store for the rest of one value.
+package struct ChunkTicket: Hashable, Sendable {
+    package enum Purpose: UInt8, Sendable {
+        /// The client only finds out whether it reaches the port.
+        case probe = 1
+        case fetch, send
+    }
+
+    package let purpose: Purpose
+    /// The number of the transfer at the port.
+    package let number: UInt64
+    /// The task whose value or arguments travel; 0 in a probe.
+    package let sequence: UInt64
+    /// Numeric, or empty for the host at which the client has reached the scheduler.
+    package let host: String
+    package let port: UInt16
+    package let key: [UInt8]
+
+    package init(
+        _ purpose: Purpose, number: UInt64, sequence: UInt64, host: String, port: UInt16, key: [UInt8]
+    ) {
+        (self.purpose, self.number, self.sequence) = (purpose, number, sequence)
+        (self.host, self.port, self.key) = (host, port, key)
+    }
+
+    @_lifetime(body: copy body)
+    fileprivate init(decoding body: inout ByteReader) throws(WireError) {
+        let raw = try body.uint8("purpose of a ticket")
+        guard let purpose = Purpose(rawValue: raw) else {
+            throw WireError("unknown purpose of a ticket \(raw)")
+        }
+        self.purpose = purpose
+        number = try body.uint64("ticket")
+        sequence = try body.uint64("sequence")
+        key = try body.transferKey()
+        port = try body.uint16("chunk port")
+        host = try body.shortText("host")
+    }
+
+    fileprivate func encode(into writer: inout ByteWriter) {
+        writer.uint8(purpose.rawValue)
+        writer.uint64(number)
+        writer.uint64(sequence)
+        writer.raw(key)
+        writer.uint16(port)
+        writer.shortText(host)
     }
 }
 

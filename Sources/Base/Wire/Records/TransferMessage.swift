@@ -99,6 +99,10 @@ package struct StoreEndpoint: Hashable, Sendable {
     /// The public CURVE key, in 40 characters of Z85.
     package let key: String
 
+    /// The key of a chunk port, which has no CURVE. Stores up to release 7e748c0a find it invalid at once,
+    /// and turn to the `SealedOffer`. With an empty key, they would take that for unreachable too.
+    package static let noKey = "-"
+
     package init(address: String, key: String) {
         self.address = address
         self.key = key
@@ -160,9 +164,7 @@ package struct TransferOffer: Hashable, Sendable {
         endpoint = address.isEmpty ? nil : StoreEndpoint(address: address, key: key)
         if body.remaining >= 2 + SealedOffer.keyBytes {
             let port = try body.uint16("chunk port")
-            var key: [UInt8] = []
-            for _ in 0..<SealedOffer.keyBytes { key.append(try body.uint8("key of a transfer")) }
-            sealed = SealedOffer(port: port, key: key)
+            sealed = SealedOffer(port: port, key: try body.transferKey())
         } else {
             sealed = nil
         }
@@ -176,10 +178,8 @@ package struct TransferOffer: Hashable, Sendable {
         writer.uint8(layout.isMainInline ? 1 : 0)
         writer.uint32(UInt32(layout.sizes.count))
         for size in layout.sizes { writer.uint64(UInt64(size)) }
-        for text in [endpoint?.address ?? "", endpoint?.key ?? ""] {
-            writer.uint16(UInt16(text.utf8.count))
-            writer.text(text)
-        }
+        writer.shortText(endpoint?.address ?? "")
+        writer.shortText(endpoint?.key ?? "")
         guard let sealed else { return }
         writer.uint16(sealed.port)
         writer.raw(sealed.key)
@@ -188,19 +188,31 @@ package struct TransferOffer: Hashable, Sendable {
 
 extension ByteReader {
     @_lifetime(self: copy self)
+    mutating func transferKey() throws(WireError) -> [UInt8] {
+        var key: [UInt8] = []
+        for _ in 0..<SealedOffer.keyBytes { key.append(try uint8("key of a transfer")) }
+        return key
+    }
+
+    @_lifetime(self: copy self)
     fileprivate mutating func permit() throws(WireError) -> Permit {
         let high = try uint64("permit")
         return Permit(high: high, low: try uint64("permit"))
     }
 
     @_lifetime(self: copy self)
-    fileprivate mutating func shortText(_ what: StaticString) throws(WireError) -> String {
+    mutating func shortText(_ what: StaticString) throws(WireError) -> String {
         let count = Int(try uint16(what))
         return try string(count, what)
     }
 }
 
 extension ByteWriter {
+    mutating func shortText(_ short: String) {
+        uint16(UInt16(short.utf8.count))
+        text(short)
+    }
+
     fileprivate mutating func permit(_ permit: Permit) {
         uint64(permit.high)
         uint64(permit.low)

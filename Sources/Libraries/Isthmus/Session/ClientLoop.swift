@@ -12,6 +12,7 @@ final class ClientLoop {
         static let connector: UInt64 = 0
         static let wake: UInt64 = 1
         static let cluster: UInt64 = 2
+        static let chunks: UInt64 = 3
     }
 
     private let session: ClientSession
@@ -94,6 +95,7 @@ final class ClientLoop {
             if ready.contains(where: { $0.token == Token.wake }) { session.wake.drain() }
             while let event = connector.next(now: now) { handle(event, now) }
             if now >= returnAt { reopen(now) }
+            transfers.turn(connector, poller, token: Token.chunks, now: now)
             let mustClose = session.takeRequests(into: &requests)
             if isWelcomed, !isReturning, !isRenewing, !isOver { writeRequests() }
             if mustClose, closesBy == nil, mayClose(now) { close(now) }
@@ -105,7 +107,7 @@ final class ClientLoop {
 
     private func wait() -> [Poller.Ready] {
         let now = MonotonicClock.now
-        let deadline = min(connector.wakeUp, closesBy ?? patienceEnds, returnAt, confirmsBy)
+        let deadline = min(connector.wakeUp, closesBy ?? patienceEnds, returnAt, confirmsBy, transfers.wakeUp)
         do {
             let ready = try poller.wait(until: deadline, now: now)
             // A late wake-up means that this process was stopped. The scheduler may have been reachable all
@@ -144,7 +146,7 @@ final class ClientLoop {
             } else if refusal.code == RefusalCode.session.rawValue, log != nil {
                 // A new link is refused too while the scheduler still has the old one.
                 returnAt = isReturning ? now + Limits.searchDelayMax : now
-                isReturning = true
+                (isReturning, transfers) = (true, ClientTransfers())
             } else if refusal.code == RefusalCode.session.rawValue, isWelcomed {
                 loseForgottenSession()
             } else if refusal.field == "role", TaskPass(configuration.fields) != nil {
@@ -262,7 +264,7 @@ final class ClientLoop {
         session.end(.closed)
         requests = []
         nextRequest = 0
-        repeated = []
+        (repeated, transfers) = ([], ClientTransfers())
         returnAt = .distantFuture
         connector.close(now: now)
         closesBy = now + Limits.closeTimeout

@@ -85,7 +85,7 @@ struct ClientSettings: Sendable {
                 "\(address) needs a key: pass keys: with the path of the client.key that `isthmus keys` wrote"
             )
         }
-        configuration.fields.append(Field("transfers", .flag(true)))
+        configuration.fields += [Field("transfers", .flag(true)), Field("tickets", .flag(true))]
         return configuration
     }
 

@@ -85,10 +85,7 @@ extension Submitted {
         let parentFlag = parent == nil ? 0 : Submission.hasParent
         var flags = parentFlag | (isValue ? Submission.isValue : 0)
         if case .original = arguments { flags |= Submission.isAttached }
-        var upload: [UInt8]?
-        if case .bytes(let bytes) = arguments, bytes.count > transfers.uploadBytesMin {
-            upload = bytes
-        }
+        let upload = arguments.part(above: transfers.uploadBytesMin)
         link.beginRecord(.submit, flags: upload == nil ? flags : flags | Submission.isUploaded)
         link.writer.submissionHead(
             sequence: sequence, function: function, options: options, kind: kind,

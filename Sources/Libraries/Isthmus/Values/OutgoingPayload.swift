@@ -11,14 +11,24 @@ enum OutgoingPayload: Sendable {
     /// The task of a batch to which a task is attached.
     case original(TaskID)
 
-    /// A large value is written to a segment if its receiver is on this machine, unless the system refuses.
+    /// A large value is written to a segment, unless the system refuses. For a receiver on another machine,
+    /// that gains only huge pages.
     init(_ encoding: NeutralEncoding, after envelope: [UInt8] = [], isLocal: Bool) {
-        if isLocal, encoding.count >= Limits.sharedResultBytesMin,
+        if encoding.count >= (isLocal ? Limits.sharedResultBytesMin : LargeMemory.bytesMin),
             let segment = try? encoding.segment(after: envelope)
         {
             self = .segment(segment)
         } else {
             self = .bytes(encoding.joined(after: envelope))
+        }
+    }
+
+    /// Its bytes, if it has more than `count`.
+    func part(above count: Int) -> MessagePart? {
+        switch self {
+        case .bytes(let bytes): bytes.count > count ? MessagePart(Message(sharing: bytes)) : nil
+        case .segment(let segment): segment.mapping.count > count ? MessagePart(segment) : nil
+        case .original: nil
         }
     }
 

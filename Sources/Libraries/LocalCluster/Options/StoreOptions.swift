@@ -32,7 +32,8 @@ package struct StoreOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The tcp port on which workers fetch large values fastest, or none. Default: a free one.",
+            "The tcp port for large values, or none. Default: a free one; for a worker, that of "
+                + "--transfer-listen.",
             valueName: "port"),
         transform: Self.port)
     var chunkPort = ChunkPort(number: 0)
@@ -88,8 +89,7 @@ package struct StoreOptions: ParsableArguments {
     }
 
     /// Also lets the process have the descriptors that its objects need.
-    /// - Parameter cipher: seals the chunks that go over tcp; without one, there is no chunk port.
-    package func settings(cipher: (any TransferCipher.Type)?) throws -> StoreSettings {
+    package func settings() throws -> StoreSettings {
         let objectMemory = try objectMemory ?? Self.variable("ISTHMUS_OBJECT_MEMORY", Self.memorySize)
         let spillMax = try spillMax ?? Self.variable("ISTHMUS_SPILL_MAX", Self.diskSize)
         let spill = try spill ?? Self.variable("ISTHMUS_SPILL") { $0 }
@@ -100,7 +100,7 @@ package struct StoreOptions: ParsableArguments {
             memoryMax: objectMemory.map { Int($0.bytes) }, spillFolder: folder,
             spillMax: spillMax.map { Int($0.bytes) })
         settings.sharesWithNeighbours = !noTransferSharing
-        if let cipher, let port = chunkPort.number { settings.sealing = Sealing(port: port, cipher: cipher) }
+        (settings.usesChunkPorts, settings.chunkPort) = (true, chunkPort.number)
         return settings
     }
 }

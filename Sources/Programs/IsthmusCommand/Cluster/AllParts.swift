@@ -1,18 +1,15 @@
-internal import ChunkCipher
 internal import ControlServer
 internal import LocalCluster
 internal import NodeCommands
-internal import ObjectStore
 internal import SchedulerServer
 
-/// What `isthmus` adds to a cluster: durable state, the cipher, the control API, the monitor, the dashboard,
+/// What `isthmus` adds to a cluster: durable state, the control API, the monitor, the dashboard,
 /// the autoscaler and gossip.
 struct AllParts: ClusterParts {
     let scheduler: SchedulerOptions
     let state: StateOptions
     let options: PartOptions
 
-    var cipher: (any TransferCipher.Type)? { GCMCipher.self }
     var scaledWorkersMax: Int? { options.scaling.size?.upperBound }
 
     func apply(to configuration: inout SchedulerConfiguration) { state.apply(to: &configuration) }

@@ -1,4 +1,5 @@
 import ObjectStore
+import SessionTransport
 import TaskModel
 import Wire
 
@@ -27,6 +28,8 @@ final class AuditedStore {
         } catch {
             preconditionFailure("a simulated store cannot be made: \(error)")
         }
+        // Only the scheduler's store caches nothing.
+        if !cachesCopies, world.setting.hasTickets { local.chunkAddress = .tcp(host: "scheduler", port: 0) }
     }
 
     func noteTrouble() { wasStuck = wasStuck || local.isInTrouble }
@@ -63,7 +66,8 @@ final class AuditedStore {
         }
         guard case .command(.serve(let transfer)) = message else { return }
         uploads[transfer.number] = transfer.object
-        world.expect(uploads.count <= Limits.uploadsPerStoreMax, "a store serves \(uploads.count) transfers")
+        let count = uploads.keys.count { !Transfer.isOfClient($0) }
+        world.expect(count <= Limits.uploadsPerStoreMax, "a store serves \(count) other stores")
     }
 
     func sends(_ message: StoreMessage) {

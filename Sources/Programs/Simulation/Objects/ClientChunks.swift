@@ -1,3 +1,4 @@
+import ChunkTransport
 import ObjectStore
 import SessionTransport
 import TaskModel
@@ -13,6 +14,8 @@ final class ClientChunks {
     private let line: Line
     private var uploads: [UInt64: StoredValue] = [:]
     private var downloads: [UInt64: (sizes: [Int], parts: [[UInt8]])] = [:]
+    /// The number of the ticket with which each value is being fetched.
+    private var tickets: [UInt64: UInt64] = [:]
     private var (lastRead, lastChunk) = (UInt64(0), UInt64(0))
     /// The chunks whose answers are held back; nil unless the client stalls.
     private var unanswered: [UInt64]?
@@ -43,8 +46,9 @@ final class ClientChunks {
         case .read(let chunk): try answer(read: chunk)
         case .ended(let sequence):
             if downloads.removeValue(forKey: sequence) != nil { world.count(.deliveryAbandoned) }
-            uploads[sequence] = nil
-        case .received: throw WireError("the scheduler answers a chunk")
+            (uploads[sequence], tickets[sequence]) = (nil, nil)
+        case .ticket(let ticket): use(ticket, fetched: 0)
+        case .received, .ticketEnded: throw WireError("the scheduler answers a chunk")
         }
     }
 
@@ -75,6 +79,53 @@ final class ClientChunks {
         world.count(.chunkUploaded)
         onProgress(chunk.sequence)
         write(.chunk(chunk), payload.copy(chunk.range, ofPart: chunk.part))
+    }
+
+    /// Reads one chunk after the other from the store, as long as it serves them and the connection holds.
+    private func use(_ ticket: ChunkTicket, fetched: Int) {
+        if ticket.purpose == .probe {
+            return end(ticket, 0, failure: world.random.happens(100) ? "blocked" : "")
+        }
+        tickets[ticket.sequence] = ticket.number
+        let stalls = stalledInWave < world.wave && world.random.happens(100)
+        if stalls { stalledInWave = world.wave }
+        world.plan(after: stalls ? Limits.deliveryPatience * 2 : world.linkDelay()) { [self] in
+            guard tickets[ticket.sequence] == ticket.number, line.receiver != nil else { return }
+            world.attempt { try fetchChunk(with: ticket, fetched: fetched) }
+            if line.receiver != nil { line.flush() }
+        }
+    }
+
+    private func fetchChunk(with ticket: ChunkTicket, fetched: Int) throws {
+        guard let (sizes, parts) = downloads[ticket.sequence] else {
+            throw WireError("a ticket without an offer")
+        }
+        var next = ChunkCursor(sizes: sizes, chunkBytes: world.setting.chunkBytes)
+        try next.advance(bytes: parts.reduce(0) { $0 + $1.count })
+        if next.isAtEnd {
+            world.count(ticket.host.isEmpty ? .fetchedAtScheduler : .fetchedAtWorker)
+            return end(ticket, fetched, failure: "")
+        }
+        let worker = world.workers.first { $0.life == ticket.port && !$0.isGone }
+        let store = ticket.host.isEmpty ? world.scheduler.store : worker?.store
+        // A new leader uses the same numbers again, but with other keys.
+        guard line.epoch == world.scheduler.epoch, let served = store?.local.offeredParts(of: ticket.number)
+        else {
+            world.count(.ticketWithdrawn)
+            return end(ticket, fetched, failure: "closed")
+        }
+        if world.random.happens(50) {
+            world.count(.ticketFailed)
+            return end(ticket, fetched, failure: "cut")
+        }
+        downloads[ticket.sequence]?.parts[next.part] += served[next.part].message.bytes[next.range]
+        onProgress(ticket.sequence)
+        use(ticket, fetched: fetched + next.range.count)
+    }
+
+    private func end(_ ticket: ChunkTicket, _ bytes: Int, failure: String) {
+        tickets[ticket.sequence] = nil
+        write(.ticketEnded(number: ticket.number, bytes: bytes, failure: failure))
     }
 
     /// Answers no chunks for so long that the scheduler may need the room of their values.

@@ -29,6 +29,7 @@ final class ObjectClient {
         isDurable = world.setting.isDurable && world.random.happens(800)
         if world.setting.isDurable, !isDurable { fields.append(Field("durability", .string("none"))) }
         if world.setting.hasTransfers { fields.append(Field("transfers", .flag(true))) }
+        if world.setting.hasTickets { fields.append(Field("tickets", .flag(true))) }
         hello = fields
         line = Line(.client, fields: fields, world: world)
         chunks = ClientChunks(over: line, world: world)

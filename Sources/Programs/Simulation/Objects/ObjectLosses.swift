@@ -70,6 +70,7 @@ extension ObjectAuditor {
         let since = turn == waitForWorkers.until ? waitForWorkers.from : turn
         let isNeeded =
             task.isWanted || !task.isAnswered && !task.isOutcomeSent || task.hasSwiftConsumer
+            || (since..<turn).contains(task.sentIn)
             || consumers.contains { $0.endedIn ?? .max >= since || $0.recomputedUntil >= turn }
         world.expect(isNeeded, "a value is computed again that nobody needs", task.id)
         let above = consumers.filter { $0.recomputedUntil == .max }.map(\.recomputationDepth).max() ?? 0
@@ -85,7 +86,7 @@ extension ObjectAuditor {
     // MARK: Outcomes
 
     func judge(_ head: OutcomeHead, _ detail: String, of task: ObjectTask) {
-        defer { task.isOutcomeSent = true }
+        defer { (task.isOutcomeSent, task.sentIn) = (true, turn) }
         if head.status == .value {
             if !task.isOutcomeSent { checkCopies(of: task) }
             return

@@ -25,6 +25,8 @@ struct ObjectSetting {
     let isDurable: Bool
     /// Clients send and get objects in chunks, as they do over TCP.
     let hasTransfers: Bool
+    /// They also fetch them at the chunk ports of stores.
+    let hasTickets: Bool
     let workers: Int
     let objectBytesMin: Int
     let chunkBytes: Int
@@ -83,6 +85,7 @@ struct ObjectSetting {
         longChain = hasLongChain ? Limits.lineageDepthMax + apart.number(-8...16) : 0
         lineageDepthMax = apart.happens(200) && !hasLongChain ? apart.number(1...3) : Limits.lineageDepthMax
         replicas = apart.element(of: [2, 2, 3, 4, Limits.replicasMax])
+        hasTickets = hasTransfers && apart.happens(700)
     }
 
     /// The time in which the clients and faults of a wave act.
@@ -98,6 +101,7 @@ struct ObjectSetting {
             memoryMax: random.element(of: memorySizes), spillFolder: "disk",
             spillMax: isTight && !hasLargeDisk ? random.element(of: [0, 30_000, 100_000]) : 1 << 30)
         (settings.objectBytesMin, settings.chunkBytes) = (objectBytesMin, chunkBytes)
+        settings.ticketBytesMin = objectBytesMin / 2
         return settings
     }
 

@@ -4,6 +4,7 @@ enum ObjectSituation: UInt8, CaseIterable, BitwiseCopyable {
     case shared, relayed, broadcast, fetchedAgain, replicated, secondCopyAwaited, drained, handedOver
     case spilled, readBack, boundExceeded, noRoom, tooLarge, refused, stalled, discarded
     case wholeValue, chunkUploaded, deliveredInChunks, deliveryAbandoned, clientStalled, thirdCopyAwaited
+    case fetchedAtWorker, fetchedAtScheduler, ticketFailed, ticketWithdrawn
     // From here on, they need faults.
     case killed, expelled, writeFailed, readPostponed, damaged, unavailable, lost, valueLost
     case recomputed, recomputedAtDepth3, recomputedSmall, recomputationFailed

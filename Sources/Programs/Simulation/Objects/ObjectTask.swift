@@ -48,6 +48,8 @@ final class ObjectTask {
     var hasFailed = false
     var foundDiskFull = false
     var isOutcomeSent = false
+    /// The turn in which its outcome was last sent.
+    var sentIn = -1
     /// Its value, while that is an object.
     var object: ObjectID?
     /// The object that its outcome refers to. Only this one can be brought back.

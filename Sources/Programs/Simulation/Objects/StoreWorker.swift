@@ -69,6 +69,11 @@ final class StoreWorker: SlotWorker<StoreAttempt> {
         ]
         let memory = store?.local.settings.memoryMax
         if let memory { fields.append(Field("object_memory", .unsigned(UInt64(memory)))) }
+        if let store, transport == "tcp", world.setting.hasTickets {
+            let address = Address.tcp(host: "worker", port: UInt16(life))
+            store.local.chunkAddress = address
+            fields.append(Field("chunks", .string("\(address)")))
+        }
         if world.setting.isDurable { fields.append(Field("life", .unsigned(UInt64(life)))) }
         let line = Line(.worker, fields: fields + more, world: world)
         world.workerLives[line.session] = life
@@ -132,7 +137,7 @@ final class StoreWorker: SlotWorker<StoreAttempt> {
                 for attempt in attempts where attempt.id == ready.order.id { admit(attempt, ready.payload) }
             case .failed(let failed, let failure):
                 for attempt in attempts where attempt.id == failed.order.id { fail(attempt, failure) }
-            case .warning: break
+            case .warning, .information: break
             }
         }
     }

@@ -227,7 +227,7 @@ final class ServiceHosting: Part {
             nodes.workers = Array(zip(peers.allWorkers(), inspector.workerNodes()))
         } else if call.service == checks.name {
             checks.workers = peers.allWorkers()
-            checks.chunkAddress = objects.ownStore?.sealedAddress
+            checks.chunkAddress = objects.ownStore?.chunkAddress?.description
         }
         guard call.service == actors.service.name else {
             return try services.take(call, from: session, caller: caller)

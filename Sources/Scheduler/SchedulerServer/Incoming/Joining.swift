@@ -89,13 +89,13 @@ final class Joining: Part {
             hello,
             known: [
                 "python", "cloudpickle", "host", "pid", "name", "parent", "value_bytes", "lease_ms",
-                "transfers", "sealed", "durability", "batch", "detached", "discard", "user",
+                "transfers", "tickets", "durability", "batch", "detached", "discard", "user",
             ])
         let takesChunks = objects.hasStore && hello.fields["transfers"]?.flag == true
-        let takesSealedChunks = hello.fields["sealed"]?.flag == true
+        let ports = ClientPorts(takesTickets: hello.fields["tickets"]?.flag == true)
         if let client = client(hello.session), client.transport == nil, client.hello.keyName == hello.keyName
         {
-            (client.takesChunks, client.takesSealedChunks) = (takesChunks, takesSealedChunks)
+            (client.takesChunks, client.ports) = (takesChunks, ports)
             return takeBack(client, transport)
         }
         try checkUnknown(hello)
@@ -107,7 +107,7 @@ final class Joining: Part {
         let handle = tables.openSession(hello.session)
         observer?.accepted(hello.session, link)
         let client = ClientPeer(hello.withExpiry, handle, transport, link, isDurable: isDurable, now: now)
-        (client.takesChunks, client.takesSealedChunks) = (takesChunks, takesSealedChunks)
+        (client.takesChunks, client.ports) = (takesChunks, ports)
         peers.insert(client)
         if isDurable { unwelcomed.append((client, nil)) } else { welcome(client, transport) }
         logger.info("client connected", metadata: about.metadata)

@@ -19,7 +19,6 @@ final class PeerInput: Part {
     private let joining: Joining
     private let clientRecords: ClientRecords
     private let workerRecords: WorkerRecords
-    private let values: ClientValues
 
     /// Returning workers whose `holding` has not arrived, with their frames so far.
     private var unjoined: [TransportHandle: (hello: Hello, frames: [ReceivedFrame])] = [:]
@@ -29,12 +28,11 @@ final class PeerInput: Part {
         _ tables: Tables, _ acceptor: Acceptor, _ telemetry: Telemetry, _ outcomes: OutcomeWriter,
         _ departures: Departures, _ batches: LeftSessions, _ returning: ReturningWorkers,
         _ watch: WorkerWatch, _ joining: Joining, _ clientRecords: ClientRecords,
-        _ workerRecords: WorkerRecords, _ values: ClientValues
+        _ workerRecords: WorkerRecords
     ) {
         (self.tables, self.acceptor, self.telemetry, self.outcomes) = (tables, acceptor, telemetry, outcomes)
         (self.departures, self.batches, self.returning, self.watch) = (departures, batches, returning, watch)
         (self.joining, self.clientRecords, self.workerRecords) = (joining, clientRecords, workerRecords)
-        self.values = values
     }
 
     /// Call it when no actions are pending.
@@ -54,7 +52,6 @@ final class PeerInput: Part {
             receive(frame, from: transport)
         case .resumed(let transport):
             heard(transport)
-            if case .client(let client) = peers[transport] { values.noteReconnect(of: client) }
         case .unblocked(let transport):
             if case .client(let client) = peers[transport] { outcomes.noteUnblocked(client) }
         case .lost(let transport):

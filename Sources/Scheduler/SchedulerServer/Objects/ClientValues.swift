@@ -3,6 +3,7 @@
 //
 // The uploads of a client are read one after the other, so only one is in memory outside of the store.
 
+import ChunkTransport
 import ObjectCore
 import ObjectStore
 import SchedulerCore
@@ -33,6 +34,8 @@ final class ClientUpload {
 struct ClientUploads {
     var queue: [ClientUpload] = []
     var window = ChunkWindow()
+    /// The upload that is read at the chunk port. The others wait for it.
+    var direct: (upload: ClientUpload, chunks: IncomingChunks)?
 }
 
 final class ClientValues: Part {
@@ -40,16 +43,18 @@ final class ClientValues: Part {
     private let objects: ObjectTables
     private let payloads: Payloads
     private let lineages: Lineages
-    private let sealed: SealedClients
+    private let tickets: Tickets
     private let chunks: ChunkSender
     private let outcomes: OutcomeWriter
+    /// The clients that send at the chunk port.
+    private var senders: [ClientPeer] = []
 
     init(
         _ tables: Tables, _ objects: ObjectTables, _ payloads: Payloads, _ lineages: Lineages,
-        _ sealed: SealedClients, _ chunks: ChunkSender, _ outcomes: OutcomeWriter
+        _ tickets: Tickets, _ chunks: ChunkSender, _ outcomes: OutcomeWriter
     ) {
         (self.tables, self.objects, self.payloads, self.lineages) = (tables, objects, payloads, lineages)
-        (self.sealed, self.chunks, self.outcomes) = (sealed, chunks, outcomes)
+        (self.tickets, self.chunks, self.outcomes) = (tickets, chunks, outcomes)
     }
 
     /// Reads the payload of a submission with the flag `isUploaded`.
@@ -88,51 +93,78 @@ final class ClientValues: Part {
             let bytes = frame.share(part: 1 + record.firstAttachment)
             // Other records of the frame may be kept for long.
             frame.dropAttachments(of: record)
-            if let first = client.sealing.requested.first, chunk.number >= first.number {
-                throw WireError("chunk \(chunk.number) was requested at the chunk port")
-            }
             guard try client.uploads.window.answer(chunk.number, now: now) else { return }
             try take(chunk, bytes, from: client)
             requestChunks(from: client)
         case .received(let number):
             try record.expectEnd(body)
             guard try client.deliveries.window.answer(number, now: now) else { return }
-            sealed.noteReceived(number, by: client)
             chunks.reviewDeliveries()
-        case .offer, .read, .ended: throw WireError("a client only answers in transfers")
+        case .ticketEnded(let number, let bytes, let failure):
+            try record.expectEnd(body)
+            tickets.takeProbe(number, failure: failure, of: client)
+            if client.uploads.direct?.chunks.number == number { endTicket(of: client, failure: failure) }
+            try chunks.endTicket(number, bytes: bytes, failure: failure, of: client)
+            requestChunks(from: client)
+        case .offer, .read, .ended, .ticket: throw WireError("a client only answers in transfers")
         }
     }
 
-    /// When `tendSealed` has something to do, unless the store gets input before.
-    var sealedDue: Instant { sealed.due }
+    /// When `tendTickets` has something to do, unless the store gets input before.
+    var due: Instant { senders.allSatisfy(awaitsTicket) ? .distantFuture : .origin }
 
-    /// Takes what clients have sent to the chunk port, and notices what they have not.
-    func tendSealed() {
-        for box in objects.store.takeClientBoxes() {
-            let sender = sealed.take(box) { client, chunk, bytes in
-                if let upload = awaitedUpload(chunk.sequence, from: client) { append(bytes, to: upload) }
-            }
-            if let sender { requestChunks(from: sender) }
+    /// Ends the uploads at the chunk port that are complete, have failed, or are not needed any more.
+    func tendTickets() {
+        for client in senders where !awaitsTicket(of: client) {
+            var failure: String?
+            if case .failed(let why) = client.uploads.direct?.chunks.state { failure = why }
+            endTicket(of: client, failure: failure)
+            if !client.isClosed { requestChunks(from: client) }
         }
-        for client in sealed.giveUpSilent() { requestChunks(from: client) }
     }
 
-    /// A client closes its connection to the chunk port together with that of its session.
-    func noteReconnect(of client: ClientPeer) {
-        sealed.returnToSession(client)
-        requestChunks(from: client)
-        if !client.deliveries.sequences.isEmpty { chunks.reviewDeliveries() }
+    private func awaitsTicket(of client: ClientPeer) -> Bool {
+        guard let (upload, chunks) = client.uploads.direct, !client.isClosed else { return false }
+        return [.connecting, .connected].contains(chunks.state)
+            && awaitedUpload(upload.sequence, from: client) != nil
+    }
+
+    private func giveTicket(for upload: ClientUpload, at port: ChunkPort, to client: ClientPeer) {
+        let (number, key) = (tickets.nextNumber(), ChunkPort.newKey())
+        let chunks = IncomingChunks(number, key: key, at: port, connectingTo: nil, now: now)
+        chunks.start(at: upload.builder.next, window: ChunkWindow(), now: now, upload.builder.open)
+        client.uploads.direct = (upload, chunks)
+        senders.append(client)
+        tickets.give(.send, number, key: key, sequence: upload.sequence, at: .scheduler, to: client)
+    }
+
+    private func endTicket(of client: ClientPeer, failure: String?) {
+        senders.removeAll { $0 === client }
+        guard let (upload, chunks) = client.uploads.direct.take() else { return }
+        tickets.count(bytes: chunks.receivedBytes)
+        upload.requested = upload.builder.next
+        guard !client.isClosed, awaitedUpload(upload.sequence, from: client) != nil else { return }
+        if chunks.state == .complete { return finish(upload) }
+        if chunks.state == .lacksMemory { return failForMemory(upload) }
+        if let failure { tickets.close(.scheduler, for: client, because: failure) }
     }
 
     private func requestChunks(from client: ClientPeer) {
-        while client.uploads.window.hasRoom, sealed.mayRequest(from: client),
+        while client.uploads.window.hasRoom, client.uploads.direct == nil,
             let upload = client.uploads.queue.first(where: { !$0.requested.isAtEnd })
         {
+            if let port = objects.store.port, core.awaitsUpload(upload.task),
+                tickets.usesPort(of: .scheduler, bytes: upload.requested.remainingBytes, for: client)
+            {
+                // The chunks that were requested in the session have to arrive first.
+                if client.uploads.window.unanswered == 0 { giveTicket(for: upload, at: port, to: client) }
+                return
+            }
             let chunk = ClientTransfer.Chunk(
                 number: client.uploads.window.add(now: now), sequence: upload.sequence,
                 part: upload.requested.part, range: upload.requested.range)
             upload.requested.advance()
-            sealed.request(chunk, from: client)
+            client.link.write(.read(chunk))
         }
     }
 

@@ -8,7 +8,7 @@
 //     Lineages.swift      what is kept to compute a value again
 //     Staging.swift       attempts that need objects
 //     ChunkSender.swift   values for clients over TCP
-//     SealedClients.swift the chunk port, for the chunks of clients
+//     Tickets.swift       the chunk ports, for the values of clients
 //     ClientValues.swift  what clients upload or put, also in sessions that outlive them
 
 import Logging
@@ -161,6 +161,7 @@ final class ObjectTables: Part {
         var report = StoreReport()
         report.memoryMax = memoryMax
         (worker.store, worker.storeSite) = (report, site)
+        worker.chunkAddress = hello.fields["chunks"]?.string.flatMap { try? Address($0) }
         tell(.joined(worker.about.session, site, memoryMax: memoryMax))
     }
 

@@ -50,6 +50,8 @@ final class StoreTraffic: Part {
     private func route(_ message: StoreMessage, _ attachments: [MessagePart], from store: SessionID) {
         switch message {
         case .notice(let notice): objects.tell(.noticed(notice, by: store))
+        case .relayed(_, .offer(let offer)) where Transfer.isOfClient(offer.transfer):
+            chunks.take(offer, from: store)
         case .relayed(let receiver, let content):
             // A late offer would replace the one that the receiver needs.
             if case .offer(let offer) = content,
@@ -79,6 +81,7 @@ final class StoreTraffic: Part {
         switch output {
         case .message(let message, let attachments): route(message, attachments, from: .scheduler)
         case .warning(let text): logger.warning("\(text)")
+        case .information(let text): logger.info("\(text)")
         case .ready(let claim):
             switch objects.takeUse(claim) {
             case .dispatch(let dispatch): staging.send(staged: dispatch)
@@ -97,6 +100,7 @@ final class StoreTraffic: Part {
             case .delivery(let task): outcomes.failDelivery(of: task, failure)
             case .copies(let task): readers.failCopies(of: task, failure)
             case .chunks(let delivery, let client):
+                if chunks.triesWorkers(for: delivery, to: client, after: failure) { return }
                 chunks.end(delivery, to: client)
                 if !client.isClosed { outcomes.failDelivery(of: delivery.task, failure) }
             case nil: break
@@ -120,13 +124,13 @@ final class StoreTraffic: Part {
     }
 
     /// When `tend` has something to do. Only while objects are in use.
-    var objectsDue: Instant { min(objects.due, chunks.due, values.sealedDue) }
+    var objectsDue: Instant { min(objects.due, chunks.due, values.due) }
 
     /// Lets directory and store work once.
     func tend() {
         for action in objects.decide() { run(action) }
         if now >= objects.store.wakeUp { objects.store.turn(now: now) }
-        values.tendSealed()
+        values.tendTickets()
         let lacksRoom = objects.store.lacksRoom
         while let output = objects.store.nextOutput() { take(output) }
         chunks.tendDeliveries(lacksRoom: lacksRoom)

@@ -22,7 +22,6 @@ package final class Acceptor {
     var tally = AcceptorCounters()
     package internal(set) var reception = Reception()
 
-    private var authenticator: Authenticator?
     private var poller: Poller
     private let reserve = DescriptorReserve()
     var turn = TurnBudget()
@@ -37,13 +36,9 @@ package final class Acceptor {
     /// Tokens below this one are those of the caller.
     private static let firstToken = UInt64(UInt64.bitWidth)
 
-    /// Binds all addresses, after the allow-list has been installed.
+    /// Binds all addresses.
     package init(_ configuration: AcceptorConfiguration, context: Context) throws(TransportError) {
         self.configuration = configuration
-        var authenticator: Authenticator?
-        if let keys = configuration.keys {
-            authenticator = try Authenticator(keys.authorized, context: context)
-        }
         var listeners: [Listener] = []
         for address in configuration.addresses {
             listeners.append(try Listener(at: address, configuration, context: context))
@@ -51,15 +46,13 @@ package final class Acceptor {
         do {
             let poller = try Poller()
             for (token, listener) in zip(Self.firstToken..., listeners) {
-                for descriptor in listener.descriptors { try poller.watch(descriptor, token: token) }
+                try poller.watch(listener.channel.descriptor, token: token)
             }
-            if let descriptor = authenticator?.descriptor { try poller.watch(descriptor, token: .max) }
             self.poller = poller
         } catch {
             throw TransportError("the scheduler cannot wait for its sockets: \(error)")
         }
         self.listeners = listeners
-        self.authenticator = authenticator
     }
 
     /// Serves the sessions of one channel of the caller, for example a simulated network. There is nothing to
@@ -101,7 +94,7 @@ package final class Acceptor {
         for ready in try poller.wait(until: deadline, now: now) {
             if ready.token < Self.firstToken {
                 readable |= 1 << ready.token
-            } else if ready.token != .max {
+            } else {
                 listeners[Int(ready.token - Self.firstToken)].isQuiet = false
             }
         }
@@ -110,11 +103,11 @@ package final class Acceptor {
 
     /// When the loop must run again even if nothing arrives. It is in the past if input is already waiting.
     package var wakeUp: Instant {
-        if !events.isEmpty || authenticator?.hasInput == true { return .origin }
+        if !events.isEmpty { return .origin }
         var due = min(scanDue, heldDue)
         for listener in listeners {
             if listener.channel.hasInput { return .origin }
-            due = min(due, listener.wakeUp)
+            due = min(due, listener.channel.wakeUp)
         }
         return due
     }
@@ -154,10 +147,6 @@ package final class Acceptor {
     /// Sends what was written to all links, sends acknowledgements and checks leases. Call it at the end of
     /// each turn.
     package func flush(now: Instant) {
-        authenticator?.answer()
-        for origin in authenticator?.takeRejectedOrigins() ?? [] {
-            events.append(.troubled(.unknownKey(from: origin)))
-        }
         // The indices stay valid if a session ends during this loop. No records are written meanwhile.
         var held = 0
         heldDue = .distantFuture
@@ -175,7 +164,10 @@ package final class Acceptor {
         if now >= scanDue && turn.hasRoom { scan(now) }
         for listener in listeners {
             listener.endTurn(now: now, reserve) { trouble in
-                if case .handshakeFailed = trouble { tally.unauthorised += 1 }
+                switch trouble {
+                case .handshakeFailed, .unknownKey: tally.unauthorised += 1
+                case .noDescriptors: break
+                }
                 events.append(.troubled(trouble))
             }
         }
@@ -215,7 +207,6 @@ package final class Acceptor {
     package var counters: AcceptorCounters {
         var counters = tally
         counters.framesSent = sender.sent
-        counters.unauthorised += authenticator?.refused ?? 0
         return counters
     }
 

@@ -18,8 +18,8 @@ package struct AcceptorConfiguration: Sendable {
     package var outageMax: Interval?
     package var heartbeat = Limits.heartbeatInterval
     package var sessionsMax = Limits.sessionsMax
-    /// How long a connection may take to send the hello of its session.
-    package var handshakeTimeout = Limits.handshakeTimeout
+    /// How long a connection may take for the handshake of ZMTP.
+    package var handshakeTimeout = Limits.strangerTimeMax
     /// How long a peer on `ipc` may leave pending data unread before its connection is closed.
     package var stallTimeout = Limits.connectionStallMax
 

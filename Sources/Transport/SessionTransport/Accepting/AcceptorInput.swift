@@ -29,11 +29,12 @@ extension Acceptor {
         tally.framesReceived += 1
         do {
             if raw.isHandshake {
-                let address = listeners[route.listener].isKeyed ? raw.frame.property("Peer-Address") : nil
-                greeted(try raw.handshake(), user: raw.frame.property("User-Id"), at: address, route, now)
-                let listener = listeners[route.listener]
-                let arriving = listener.connections.watch(raw.frame, of: route.peer, at: listener.address)
-                if let entry = table[route] { entry.arriving = arriving }
+                let stream = listeners[route.listener].keyedStream(of: route.peer)
+                greeted(try raw.handshake(), key: stream?.reader.curve?.peerKey, at: stream?.host, route, now)
+                if let entry = table[route] {
+                    let source = stream.flatMap { SourceConnection(descriptor: $0.descriptor.rawValue) }
+                    entry.arriving = source.map(ArrivingBytes.init)
+                }
                 return nil
             }
             let header = try raw.header()
@@ -90,13 +91,13 @@ extension Acceptor {
     // MARK: Hello
 
     private func greeted(
-        _ hello: Handshake, user: String?, at address: String?, _ route: Route, _ now: Instant
+        _ hello: Handshake, key publicKey: String?, at address: String?, _ route: Route, _ now: Instant
     ) {
         guard hello.kind == .hello, hello.role != .scheduler else {
             return malformed("a scheduler does not take a \(hello.kind) of a \(hello.role)", route, now)
         }
         let isKeyed = listeners[route.listener].isKeyed
-        let key = isKeyed ? keyOwner(user, of: hello) : nil
+        let key = isKeyed ? keyOwner(publicKey, of: hello) : nil
         if isKeyed && key?.role.mayActAs(hello.role) != true {
             let role = key.map { "\($0.role)" } ?? "nobody"
             return sendRefusal(
@@ -187,11 +188,9 @@ extension Acceptor {
 
     /// The role and the name that the allow-list gives to the key of a connection. A worker's key counts as
     /// a client's if the hello has a pass, which the server has to check; see `Hello.hasBorrowedKey`.
-    private func keyOwner(_ user: String?, of hello: Handshake) -> (role: Role, name: String)? {
-        guard let user, let space = user.firstIndex(of: " "), let role = Role(name: user[..<space]) else {
-            return nil
-        }
-        let name = String(user[user.index(after: space)...])
+    private func keyOwner(_ publicKey: String?, of hello: Handshake) -> (role: Role, name: String)? {
+        guard let publicKey, let owner = configuration.keys?.authorized[publicKey] else { return nil }
+        let (role, name) = (owner.role, owner.name)
         guard role == .worker, hello.role == .client, let pass = TaskPass(hello.fields) else {
             return (role, name)
         }

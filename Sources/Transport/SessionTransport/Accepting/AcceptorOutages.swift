@@ -54,7 +54,9 @@ extension Acceptor {
         // The address is numeric, so nothing is looked up. Only those of this machine can be bound.
         let isOwn =
             (name == nil || name == hostName())
-            && InternetHost.resolve(address).allSatisfy { (try? DatagramSocket(boundTo: ($0, 0))) != nil }
+            && InternetHost.resolve(address.filter { $0 != "[" && $0 != "]" }).allSatisfy {
+                (try? DatagramSocket(boundTo: ($0, 0))) != nil
+            }
         return isOwn ? nil : [name, address].hashValue
     }
 

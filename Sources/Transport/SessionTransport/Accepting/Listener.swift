@@ -22,17 +22,14 @@ final class Listener {
     let isLocal: Bool
     /// Whether the channel is known to have had no input when this turn began.
     var isQuiet = false
-    var connections = AcceptedConnections()
     private let path: ListeningPath?
-    private let unix: UnixAcceptingChannel?
-    private let keyed: KeyedListener?
+    private let streams: StreamChannel?
+    private var failures: [AdmissionFailure] = []
 
-    /// The allow-list must be installed before, because peers may connect immediately.
     init(
         at address: Address, _ configuration: AcceptorConfiguration, context: Context
     ) throws(TransportError) {
         var claimed: ListeningPath?
-        var keyed: KeyedListener?
         do {
             switch address {
             case .inproc(let name):
@@ -46,19 +43,25 @@ final class Listener {
                 }
                 try makePrivateDirectory(String(file[..<slash]))
                 claimed = try ListeningPath(claiming: file)
-                channel = try UnixAcceptingChannel(listeningAt: file, configuration)
+                let access = PortRules.Access.sameUser(
+                    connectionsMax: configuration.sessionsMax * Limits.connectionsPerSessionMax,
+                    stallTimeout: configuration.stallTimeout)
+                let made = try Self.channel(access, pieces: 0, configuration)
+                try made.listen(path: file)
+                channel = made
                 isKeyed = false
                 isLocal = true
                 self.address = address
-            case .tcp:
-                let made = try SocketChannel(.router, in: context)
-                try Self.configure(made.socket, for: address, configuration)
-                try made.socket.bind(address.forBinding)
+            case .tcp(let host, let port):
+                guard let keys = configuration.keys else {
+                    throw TransportError("\(address) needs keys: make a folder of them with `isthmus keys`")
+                }
+                let pieces = (Limits.unacknowledgedBytesMax + Limits.messageBytesMax) / Limits.pieceBytesMax
+                let made = try Self.channel(.curve(keys.curve), pieces: pieces, configuration)
                 channel = made
-                keyed = try KeyedListener(made, context: context)
                 isKeyed = true
                 isLocal = false
-                self.address = try Address(made.socket.lastEndpoint)
+                self.address = try made.listen(host: host, port: port)
             }
         } catch let error as TransportError {
             throw error
@@ -66,8 +69,12 @@ final class Listener {
             throw TransportError("cannot listen at \(address): \(error)")
         }
         path = claimed
-        unix = channel as? UnixAcceptingChannel
-        self.keyed = keyed
+        streams = channel as? StreamChannel
+        guard let streams else { return }
+        streams.whenRefused = { [unowned self] fault, host in
+            failures.append(
+                fault == .unknownKey ? .unknownKey(from: host) : .handshakeFailed(at: "\(self.address)"))
+        }
     }
 
     /// Wraps a channel of the caller, for example a simulated network.
@@ -77,49 +84,32 @@ final class Listener {
         isKeyed = false
         address = .inproc(name: "")
         path = nil
-        unix = nil
-        keyed = nil
+        streams = nil
     }
 
     /// Ends the turn, and reports who could not connect since the last one.
     func endTurn(now: Instant, _ reserve: DescriptorReserve, _ tell: (AdmissionFailure) -> Void) {
         isQuiet = false
-        keyed?.endTurn(now: now, reserve, tell)
+        while let failure = failures.popLast() { tell(failure) }
         channel.endTurn(now: now)
-        if let unix, unix.releaseReserveIfNeeded(reserve) {
+        if let streams, streams.releaseReserveIfNeeded(reserve) {
             tell(.noDescriptors(at: address.description))
         }
     }
 
-    var wakeUp: Instant { min(channel.wakeUp, keyed?.wakeUp ?? .distantFuture) }
+    /// The connection of a peer that has shown a key; nil for other transports.
+    func keyedStream(of peer: UInt32) -> ZmtpStream? { isKeyed ? streams?.stream(of: peer) : nil }
 
-    var descriptors: [Int32] { [channel.descriptor] + (keyed.map { [$0.descriptor] } ?? []) }
-
-    private static func configure(
-        _ socket: borrowing Socket, for address: Address, _ configuration: AcceptorConfiguration
-    ) throws {
-        guard let keys = configuration.keys else {
-            throw TransportError("\(address) needs keys: make a folder of them with `isthmus keys`")
-        }
-        try socket.set(.linger, Int32(Limits.goodbyeLinger.nanoseconds / 1_000_000))
-        try socket.set(.routerMandatory, 1)
+    private static func channel(
+        _ access: PortRules.Access, pieces: Int, _ configuration: AcceptorConfiguration
+    ) throws(PosixError) -> StreamChannel {
         // Twice the number of frames that a session may have unacknowledged, and the pieces of their
         // attachments. Only a peer that never reads can reach it, and its session ends before that. Nothing
         // is lost, because sessions keep what they send.
-        let pieces = (Limits.unacknowledgedBytesMax + Limits.messageBytesMax) / Limits.pieceBytesMax
-        try socket.set(.sendHighWaterMark, Int32(Limits.unacknowledgedFramesMax * 2 + pieces))
-        // Beyond this, the connection itself slows down its peer.
-        try socket.set(.receiveHighWaterMark, Int32(Limits.receivedMessagesMax))
-        try socket.set(.handshakeInterval, Int32(configuration.handshakeTimeout.nanoseconds / 1_000_000))
-        try socket.set(.heartbeatInterval, Int32(Limits.connectionHeartbeat.nanoseconds / 1_000_000))
-        // The answer to a ping may wait behind a large frame, but the peer's kernel acknowledges it at once.
-        try socket.set(.retransmitTimeout, Int32(Limits.connectionStallMax.nanoseconds / 1_000_000))
-        try socket.set(.heartbeatTimeout, Int32(Limits.messageTimeMax.nanoseconds / 1_000_000))
-        try socket.set(.backlog, Int32(Limits.connectionBacklog))
-        try socket.setMessageBytesMax(Limits.messagePartBytesMax)
-        if case .tcp(let host, _) = address { try socket.set(.ipv6, host.contains(":") ? 1 : 0) }
-        try socket.set(.zapDomain, "isthmus")
-        try socket.set(.curveServer, 1)
-        try socket.set(.curveSecretKey, keys.pair.secretKey)
+        var rules = PortRules(
+            access, messageBytesMax: Limits.messageBytesMax,
+            unsentMessagesMax: Limits.unacknowledgedFramesMax * 2 + pieces)
+        rules.handshakeTimeout = configuration.handshakeTimeout
+        return try StreamChannel(rules)
     }
 }

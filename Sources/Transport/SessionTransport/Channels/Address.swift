@@ -1,4 +1,3 @@
-import Posix
 import TaskModel
 
 /// The address at which a scheduler listens and to which its peers connect.
@@ -49,14 +48,6 @@ package enum Address: Hashable, Sendable {
             throw TransportError("\"\(text)\" mixes transports: give only tcp or only ipc addresses")
         }
         return addresses
-    }
-
-    /// The text for binding a socket. libzmq looks up host names only when it connects.
-    package var forBinding: String {
-        guard case .tcp(let host, let port) = self, host != "*", !host.contains(":"),
-            let resolved = Machine.address(of: host)
-        else { return description }
-        return Address.tcp(host: resolved, port: port).description
     }
 
     private static func rest(of text: String, after prefix: String) -> String? {

@@ -38,7 +38,7 @@ final class Connection {
                 kind = .unix(made)
                 monitor = nil
             case .tcp:
-                let made = try SocketChannel(.dealer, in: context)
+                let made = try SocketChannel(in: context)
                 try Self.configure(made.socket, for: address, keys)
                 let name = "\(randomUInt64())"
                 monitor = try SocketMonitor(of: made.socket, name: name, context: context)
@@ -117,7 +117,6 @@ final class Connection {
             case .retried: return .unanswered(nil)
             case .keyRefused: return .keyRefused
             case .handshakeFailed, .handshakeAbandoned: return .handshakeFailed
-            case .acceptFailed: return nil
             }
         }
         isMonitorDrained = true

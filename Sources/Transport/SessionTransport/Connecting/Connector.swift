@@ -70,6 +70,8 @@ package final class Connector {
     /// The attachments that are arriving over this connection.
     private var pieces = PieceAssembly()
     private var arriving: ArrivingBytes?
+    /// The numeric address at which the scheduler has last answered; nil unless that was over tcp.
+    package private(set) var schedulerHost: String?
 
     /// Starts to connect. Nothing is sent before the first `flush`. `session` must be 64 random bits.
     package init(
@@ -182,7 +184,11 @@ package final class Connector {
     private func take(_ raw: consuming RawFrame, _ now: Instant) -> ReceivedFrame? {
         do {
             if raw.isHandshake {
-                if case .tcp = address { arriving = SourceConnection(of: raw.frame).map(ArrivingBytes.init) }
+                if case .tcp = address, let source = SourceConnection(of: raw.frame) {
+                    arriving = ArrivingBytes(over: source)
+                    // This fails if the connection is already lost, and then another handshake follows.
+                    schedulerHost = try? tcpAddress(of: source.descriptor, peer: true).host
+                }
                 greeted(try raw.handshake(), now)
                 return nil
             }

@@ -4,10 +4,10 @@ package import ZeroMQ
 
 /// A received message that has not been decoded yet.
 package struct RawFrame: ~Copyable {
-    var frame: Message
-    var attachments: [MessagePart]
+    package var frame: Message
+    package var attachments: [MessagePart]
     /// The sender, on the listening side; nil if it cannot be identified.
-    let peer: UInt32?
+    package let peer: UInt32?
     /// Whether the bytes may be part of libzmq's receive buffer, which they share with other messages.
     private let isInBuffer: Bool
 
@@ -21,7 +21,7 @@ package struct RawFrame: ~Copyable {
 
     /// Receives all parts of the next message; nil if none is waiting. If there are too many parts, the last
     /// ones are dropped, and decoding the records then fails.
-    init?(from socket: borrowing Socket, peer: UInt32?) {
+    init?(from socket: borrowing Socket) {
         var frame = Message()
         guard socket.receive(into: &frame) else { return nil }
         var attachments: [MessagePart] = []
@@ -34,7 +34,7 @@ package struct RawFrame: ~Copyable {
         }
         self.frame = frame
         self.attachments = attachments
-        self.peer = peer
+        peer = nil
         isInBuffer = true
     }
 

@@ -201,7 +201,7 @@ package final class OutgoingLink {
     }
 
     /// Closes the current frame, if it contains any records.
-    func closeFrame() {
+    package func closeFrame() {
         precondition(open.recordStart == nil, "a record is still open at the end of the turn")
         guard open.records > 0 else { return }
         let message = Message(copying: writer.bytes)

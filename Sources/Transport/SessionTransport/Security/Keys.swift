@@ -26,12 +26,17 @@ package struct PeerKeys: Sendable {
 /// The keys that the scheduler needs to listen on tcp: its own pair and the allow-list.
 package struct SchedulerKeys: Sendable {
     let pair: KeyPair
-    let authorized: [AuthorizedKey]
+    /// By their public keys.
+    let authorized: [String: AuthorizedKey]
+
+    var curve: CurveKeys {
+        CurveKeys(publicKey: pair.publicKey, secretKey: pair.secretKey, allowed: Set(authorized.keys))
+    }
 
     /// Reads `scheduler.key` and `authorized` from a folder. Throws if other users can read the files.
     package init(readingFolder folder: String) throws(TransportError) {
         pair = try KeyFile(reading: folder + "/scheduler.key").pair()
-        authorized = try readAuthorized(folder + "/authorized")
+        authorized = Dictionary(try readAuthorized(folder + "/authorized").map { ($0.publicKey, $0) }) { $1 }
     }
 }
 

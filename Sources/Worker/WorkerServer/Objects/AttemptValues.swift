@@ -13,6 +13,7 @@ package final class AttemptValues {
         /// The scheduler has been told.
         case failed(AssignedAttempt, ClaimFailure)
         case warning(String)
+        case information(String)
     }
 
     private enum Held {
@@ -147,6 +148,7 @@ package final class AttemptValues {
             case .message(let message, let attachments):
                 if link.takesObjects { link.outgoing.write(message, attachments) }
             case .warning(let text): return .warning(text)
+            case .information(let text): return .information(text)
             case .ready(let claim):
                 if !guests.noteReady(claim), let attempt = takeReady(claim) { return .ready(attempt) }
             case .failed(let claim, let failure):

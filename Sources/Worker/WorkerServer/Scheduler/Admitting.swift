@@ -95,6 +95,7 @@ extension WorkerLoop {
             case .ready(let attempt): admit(waiting: attempt)
             case .failed(let attempt, _): definitions.release(attempt.order.function)
             case .warning(let text): logger.warning("\(text)")
+            case .information(let text): logger.info("\(text)")
             }
         }
     }

@@ -62,6 +62,7 @@ extension WorkerLoop {
             fields.append(Field("gpus", .string(configuration.devices.joined(separator: "\n"))))
         }
         if let memory = configuration.executorMemoryMax { fields.append(Field("memory", .unsigned(memory))) }
+        if let address = store.chunkAddress { fields.append(Field("chunks", .string("\(address)"))) }
         return fields + parts.helloFields + executors.helloFields
     }
 
@@ -72,7 +73,7 @@ extension WorkerLoop {
             case .welcomed(let welcome, let resumed):
                 logger.info("joined", metadata: ["session": "\(connector.session)", "resumed": "\(resumed)"])
                 link.welcomed(welcome, now: now)
-                store.schedulerAddress = connector.address
+                (store.schedulerAddress, store.schedulerHost) = (connector.address, connector.schedulerHost)
                 store.reportAgain()
                 selfWatch.output.startOver()
                 // After a reconnect, the scheduler has to know what it still has here.

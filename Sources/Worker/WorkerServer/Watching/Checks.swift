@@ -41,7 +41,7 @@ final class Checks: Sendable {
             return run(survey, configuration, answer)
         }
         var ports = parts.openPorts()
-        (ports["objects"], ports["chunks"]) = (parts.objectAddress, store.sealedAddress)
+        ports["objects"] = store.chunkAddress?.description
         ports["scheduler"] = store.schedulerAddress?.description
         answer([
             "version": .string(ProductVersion.text), "ports": Self.map(ports.mapValues { .string($0) }),

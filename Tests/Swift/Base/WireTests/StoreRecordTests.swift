@@ -119,6 +119,8 @@ extension RecordTests {
         let number, sequence: UInt64?
         let part, length, offset: Int?
         let sizes: [Int]?
+        let port: UInt16?
+        let text: String?
 
         var transfer: ClientTransfer {
             switch kind {
@@ -126,6 +128,12 @@ extension RecordTests {
             case "chunk": .chunk(chunk)
             case "received": .received(number: number!)
             case "read": .read(chunk)
+            case "ticket":
+                .ticket(
+                    ChunkTicket(
+                        .fetch, number: number!, sequence: sequence!, host: text!, port: port!,
+                        key: Array(0..<32)))
+            case "ticket ended": .ticketEnded(number: number!, bytes: length!, failure: text!)
             default: .ended(sequence!)
             }
         }

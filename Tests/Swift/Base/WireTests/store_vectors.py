@@ -166,6 +166,14 @@ def client_transfers() -> list[Json]:
         ({"kind": "received", "number": 2**40}, struct.pack("<BQ", 3, 2**40)),
         ({"kind": "read", **chunk}, struct.pack("<BQQIIQ", 4, *chunk.values())),
         ({"kind": "ended", "sequence": 80}, struct.pack("<BQ", 5, 80)),
+        (
+            {"kind": "ticket", "number": 2**63 + 1, "sequence": 80, "port": 7075, "text": "[::1]"},
+            struct.pack("<BBQQ32sHH5s", 7, 2, 2**63 + 1, 80, bytes(range(32)), 7075, 5, b"[::1]"),
+        ),
+        (
+            {"kind": "ticket ended", "number": 2**63 + 1, "length": 5 << 30, "text": "timed out"},
+            struct.pack("<BQQH9s", 8, 2**63 + 1, 5 << 30, 9, b"timed out"),
+        ),
     ]
     cases = []
     for value, body in values:

@@ -18,7 +18,8 @@ import Testing
 
     /// Seeds that have found a bug. After a change to the simulator, a seed gives another run.
     @Test(arguments: [
-        UInt64(38), 97, 124, 153, 293, 423, 1_089, 2_828, 20_507, 507_888, 601_599, 657_698, 16_003_224,
+        UInt64(38), 97, 124, 153, 293, 423, 1_068, 1_089, 2_828, 20_507, 507_888, 601_599, 657_698,
+        16_003_224,
         16_004_682, 16_008_605,
     ])
     func guaranteesHoldForSeedsThatFailed(_ seed: UInt64) {

@@ -1,4 +1,4 @@
-import ObjectStore
+import ChunkTransport
 import TaskModel
 import Testing
 import Wire

@@ -29,14 +29,15 @@ FRAME_BYTES_ACCEPTED_MAX: Final = 16 << 20
 RECORDS_PER_FRAME_MAX: Final = 65_536
 #: Over TCP, larger attachments are sent in pieces of this size.
 PIECE_BYTES_MAX: Final = 256 << 10
-#: The largest message from the chunk port: a chunk with its nonce and tag, or the handshake.
+#: The largest message at a chunk port: a chunk with its heads, nonce and tag.
 BOX_BYTES_MAX: Final = PIECE_BYTES_MAX + 1_024
-#: The most chunks that a scheduler leaves unanswered.
+#: The fewest and the most chunks that a receiver leaves unanswered, as in the scheduler.
+WINDOW_CHUNKS_MIN: Final = 2
 WINDOW_CHUNKS_MAX: Final = 64
-#: Sealed chunks that one turn opens. Outcomes wait for them, but a turn for each lowers the rate.
-OPENED_CHUNKS_PER_TURN_MAX: Final = 2
-#: The cipher allocates several blocks for each chunk. `malloc` should reuse those up to this size.
-TRANSFER_HEAP_BYTES: Final = 4 << 20
+#: How long chunks may queue up on the link, where small tasks wait behind them.
+CHUNK_QUEUE_SECONDS: Final = 0.001
+#: The session takes over if a chunk port brings nothing for this long.
+CHUNK_SILENCE_SECONDS: Final = 2.0
 ATTACHMENTS_PER_RECORD_MAX: Final = 16_384
 #: A call with more buffers has them joined, which leaves the other attachments to the values of its futures.
 CALL_BUFFERS_MAX: Final = 1_000

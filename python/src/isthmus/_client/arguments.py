@@ -137,7 +137,7 @@ def introduction(
     optional = {
         "lease_ms": lease and int(lease * 1_000),
         "transfers": is_remote,
-        "sealed": is_remote,
+        "tickets": is_remote,
         "durability": durability,
         "batch": name,
         "detached": is_detached,

@@ -15,7 +15,7 @@ from .findings import Finding, grouped, host_and_port, is_loopback
 _PEERS_MAX: Final = 32
 #: What the ports are called, and the options that fix their numbers.
 _PORTS: Final = {
-    "objects": ("object port", "--transfer-listen tcp://HOST:PORT"),
+    "objects": ("chunk port", "--transfer-listen tcp://HOST:PORT"),
     "chunks": ("chunk port", "--chunk-port"),
     "caches": ("cache port", "--cache-port"),
 }

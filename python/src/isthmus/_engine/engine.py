@@ -66,6 +66,7 @@ class Engine:
         self.table = self.ledger.table
         self.hosts = Hosts(self.link)
         self.cancelling = Cancelling(self.link, self.hosts, self.push, self._wake_all, self.later)
+        self.link.receiver.transfers.wake = self._wake_all
         #: Maps whose iterables have not been read completely.
         self.feeds: set[Feed] = set()
         #: After the shutdown, only operations that had already begun may still submit tasks.
@@ -197,7 +198,7 @@ class Engine:
                 except RuntimeError:
                     # Another thread holds the lock.
                     is_free = False
-            if channel.has_unsent or link.owes_answers():
+            if channel.has_unsent or link.answers:
                 # The sleeping thread must now wait for the descriptor to become writable, or send answers.
                 (lead.waker if lead.is_taken else self._waker).wake()
             if is_free and not link.can_push():
@@ -467,6 +468,7 @@ class Engine:
             self.lead.end()
             # Close the descriptor even if the client object is kept, and break reference cycles.
             self._waker = CLOSED
+            self.link.receiver.transfers.wake = CLOSED.wake
             self.ledger.call_back = _call_back_here
 
     def forked(self) -> None:

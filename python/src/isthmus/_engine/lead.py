@@ -33,8 +33,8 @@ from .waker import CLOSED, Waker
 
 _monotonic = time.monotonic
 
-#: The channel's descriptor, whether data was waiting to be written, the poller, and the second descriptor.
-Poller = tuple[int, bool, select.poll, int]
+#: The channel's descriptor, whether data was waiting to be written, and the poller.
+Poller = tuple[int, bool, select.poll]
 
 
 class Lead:
@@ -178,24 +178,21 @@ class Lead:
     def fitting_poller(self, cached: Poller | None, waker: Waker) -> Poller:
         """`cached` if it still fits the state of the channel, or else a new one."""
         channel = self._link.channel
-        if (
-            cached is None or cached[0] != channel.descriptor or cached[1] != channel.has_unsent
-            or cached[3] != channel.sealed_descriptor
-        ):  # fmt: skip
+        if cached is None or cached[0] != channel.descriptor or cached[1] != channel.has_unsent:
             return self.make_poller(waker)
         return cached
 
     def make_poller(self, waker: Waker) -> Poller:
         """Create a poller for a thread that sleeps until the link has data or `waker` wakes it."""
         channel = self._link.channel
-        descriptor, writes, sealed = channel.descriptor, channel.has_unsent, channel.sealed_descriptor
+        descriptor, writes = channel.descriptor, channel.has_unsent
         poller = select.poll()
-        for source in (waker.descriptor, descriptor, sealed, self.process_end):
+        for source in (waker.descriptor, descriptor, self.process_end):
             if source >= 0:
                 poller.register(source, select.POLLIN)
         if writes and descriptor >= 0:
             poller.register(descriptor, select.POLLIN | select.POLLOUT)
-        return descriptor, writes, poller, sealed
+        return descriptor, writes, poller
 
     def sleep(self, poller: select.poll, waker: Waker, seconds: float) -> None:
         """Sleep until data arrives, the thread is woken, or the time is up."""

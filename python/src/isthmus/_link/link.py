@@ -63,7 +63,7 @@ class Link:
         #: Values that stay in the cluster until they are requested.
         self.unfetched = UnfetchedValues(ledger, outbox)
         fallbacks = Fallbacks(ledger, outage.later, lambda: self.quote_log())
-        self.receiver = Receiver(ledger, self.unfetched, fallbacks, Transfers(ledger, search, outage.later))
+        self.receiver = Receiver(ledger, self.unfetched, fallbacks, Transfers(ledger, search))
         self.ending = Ending(search, ledger, outbox, self.unfetched, self.receiver.transfers)
         self.joining = Joining(hello, search, ledger, outbox, outage, self.ending)
         self.receiver.when_refused = self.joining.task_refused
@@ -135,10 +135,6 @@ class Link:
             self.outbox.add(wire.cancel(future.sequence, running))
         return self.ledger.give_up(future)
 
-    def owes_answers(self) -> bool:
-        """Whether a transfer waits for the next turn."""
-        return bool(self.answers) or (self.channel.sealed_descriptor >= 0 and self.receiver.transfers.is_busy)
-
     def can_push(self) -> bool:
         """Whether a queued frame may be sent now."""
         if not self.outbox or self.session.phase != "established" or self.session.is_blocked:
@@ -178,8 +174,7 @@ class Link:
             self._release()
         if self.outbox:
             self._push()
-        has_more = self.channel.sealed_descriptor >= 0 and self.receiver.transfers.move_chunks()
-        if self.answers:
+        if self.answers or self.receiver.transfers.runs:
             self._answer()
         if session.phase != "established" and self._has_given_up(now):
             return 1.0
@@ -193,7 +188,7 @@ class Link:
             session.connection_lost(_monotonic_ns())
             self._act()
             channel.close()
-        if has_more or (self._sent_something and channel.has_received()):
+        if self._sent_something and channel.has_received():
             return 0.0
         return self._sleep_limit()
 
@@ -276,6 +271,7 @@ class Link:
     def _answer(self) -> None:
         """Send the answers of transfers. They need no credit, and the scheduler's window limits them."""
         session, answers = self.session, self.answers
+        self.receiver.transfers.answer_tickets()
         while answers and session.phase == "established":
             frame = answers[0]
             # No calls in these lines; see `interrupts`.

@@ -4,19 +4,15 @@ The scheduler sets the pace in both directions, and the client only answers. Aft
 processed again. It then finds the state that its own later records left, so a chunk or a request that does
 not fit is ignored. The scheduler ignores repeated answers.
 
-The bytes of a chunk may take the chunk port instead. If that connection is gone, the record is ignored too,
-because the scheduler then repeats it for the session.
+With a ticket, the rest of a value takes the chunk port of a store instead; see `tickets`.
 """
 
 from __future__ import annotations
 
-import logging
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
-from functools import partial
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING
 
-from .._base import limits
 from .._ledger import Ledger
 from .._protocol import transfer_records as records
 from .._protocol import wire
@@ -25,9 +21,8 @@ from .._transport.search import Search
 from .outbox import Frame
 
 if TYPE_CHECKING:
-    from .._transport.tcp import ZeroMQChannel
-
-_logger: Final = logging.getLogger("isthmus")
+    from .._transport.sealed import SealedLine
+    from .tickets import TicketRun
 
 
 class _Download:
@@ -60,12 +55,14 @@ class _Download:
 class Transfers:
     """The transfers of one session. The caller holds the lock of the link."""
 
-    def __init__(
-        self, ledger: Ledger, search: Search, later: Callable[[Callable[[], object]], object]
-    ) -> None:
-        self._uploads, self._search, self._later = ledger.uploads, search, later
-        #: No chunk up to this number is sealed again: that is its nonce, and its bytes may have changed.
-        self._last_sealed = 0
+    def __init__(self, ledger: Ledger, search: Search) -> None:
+        self._uploads, self._search = ledger.uploads, search
+        #: The tickets that are not answered yet, by their numbers.
+        self.runs: dict[int, TicketRun] = {}
+        #: The number of the last ticket of each purpose, since none may be used twice.
+        self._last_tickets: dict[int, int] = {}
+        #: Lets the link have a turn. It is called from the threads of tickets.
+        self.wake: Callable[[], None] = lambda: None
         self._downloads: dict[int, _Download] = {}
         #: They bypass the outbox, where a frame may wait for the credit that only these uploads can free.
         self.answers: deque[Frame] = deque()
@@ -76,62 +73,65 @@ class Transfers:
         if isinstance(message, records.Offer):
             self._downloads.pop(message.sequence, None)
             self._downloads[message.sequence] = _Download(message.sizes)
-        elif isinstance(message, records.Chunk) and record.flags & records.IS_SEALED:
-            if line := self._channel.sealed:
-                line.awaited.append(message)
         elif isinstance(message, records.Chunk):
             if len(attachments) != 1:
                 raise wire.WireError("a chunk without its bytes")
-            if (line := self._channel.sealed) and line.awaited:
-                # The scheduler has given up on the chunk port, and repeats these.
-                self._channel.close_sealed()
             self._store(message, attachments[0])
         elif isinstance(message, records.Read):
-            self._serve(message.chunk, bool(record.flags & records.IS_SEALED))
-        elif isinstance(message, records.Invitation):
-            if trouble := self._channel.open_sealed(message):
-                self._give_up(trouble)
+            self._serve(message.chunk)
+        elif isinstance(message, records.Ticket):
+            self._start(message)
         else:
+            self._drop([run for run in self.runs.values() if run.ticket.sequence == message.sequence])
             self._uploads.pop(message.sequence, None)
             self._downloads.pop(message.sequence, None)
 
-    @property
-    def _channel(self) -> ZeroMQChannel:
-        # Only a client whose addresses all use TCP asks for transfers.
-        return cast("ZeroMQChannel", self._search.channel)
+    def _start(self, ticket: records.Ticket) -> None:
+        from .tickets import TicketRun
 
-    @property
-    def is_busy(self) -> bool:
-        """Whether chunks are on their way at the chunk port. For any thread."""
-        line = self._channel.sealed
-        return line is not None and bool(line.awaited or line.requested)
+        if ticket.number > self._last_tickets.get(ticket.purpose, 0):
+            host = ticket.host or self._search.channel.address.removeprefix("tcp://").rpartition(":")[0]
+            run = TicketRun(ticket._replace(host=host), self._work_for(ticket), self.wake)
+            # No calls in this line; see `interrupts`.
+            self.runs[ticket.number], self._last_tickets[ticket.purpose] = run, ticket.number
+        if ticket.number in self.runs:
+            self.runs[ticket.number].start()
 
-    def move_chunks(self) -> bool:
-        """Send and receive at the chunk port. Returns true if that may be possible again at once."""
-        if (line := self._channel.sealed) is None:
-            return False
-        # Only one, because small tasks also wait while the scheduler stores what arrives together.
-        if line.requested:
-            line.send(*line.requested.popleft())
-        for _ in range(limits.OPENED_CHUNKS_PER_TURN_MAX):
-            if (arrived := line.receive()) is None:
-                break
-            self._store(*arrived)
-        if line.trouble:
-            self._give_up(line.trouble)
-        return bool(arrived or line.requested)
+    def _work_for(self, ticket: records.Ticket) -> Callable[[SealedLine], Iterable[int]]:
+        if ticket.purpose == records.FETCH and (download := self._downloads.get(ticket.sequence)):
+            sizes, memory, start = download.sizes, download.memory, sum(download.sizes) - download.lacking
+            return lambda line: line.fetch(sizes, memory, start)
+        if ticket.purpose == records.SEND and (parts := self._uploads.get(ticket.sequence)):
+            return lambda line: line.serve(parts)
+        return lambda _: ()
 
-    def _give_up(self, why: str) -> None:
-        self._channel.close_sealed()
-        words = "the chunk port of the scheduler at %s cannot be used (%s); large values take a slower way"
-        self._later(partial(_logger.warning, words, self._channel.address, why))
+    def answer_tickets(self) -> None:
+        """Tell the scheduler how far the tickets that have ended have got."""
+        for number, run in list(self.runs.items()):
+            if run.failure is None:
+                continue
+            download = (
+                self._downloads.get(run.ticket.sequence) if run.ticket.purpose == records.FETCH else None
+            )
+            fetched = 0 if download is None else run.moved_bytes
+            answer = (Frame(1, 0, 0, records.ticket_ended(number, fetched, run.failure), ()),)
+            # No calls in these lines; see `interrupts`.
+            if download is not None:
+                download.lacking -= fetched
+            self.answers += answer
+            del self.runs[number]
+
+    def _drop(self, runs: list[TicketRun]) -> None:
+        for run in runs:
+            run.is_dropped = True
+            del self.runs[run.ticket.number]
 
     def _store(self, chunk: records.Chunk, data: wire.Bytes) -> None:
         if chunk.sequence in self._downloads:
             self._downloads[chunk.sequence].store(chunk, data)
         self.answers.append(Frame(1, 0, 0, records.received(chunk.number), ()))
 
-    def _serve(self, chunk: records.Chunk, is_sealed: bool) -> None:
+    def _serve(self, chunk: records.Chunk) -> None:
         parts = self._uploads.get(chunk.sequence)
         if parts is None:
             return
@@ -139,12 +139,7 @@ class Transfers:
         if chunk.part >= len(parts) or end > len(parts[chunk.part]):
             raise wire.WireError("a request for bytes that were not announced")
         data = memoryview(parts[chunk.part])[chunk.offset : end]
-        if not is_sealed:
-            self.answers.append(Frame(1, 0, 0, records.chunk(chunk), (data,)))
-        elif (line := self._channel.sealed) and chunk.number > self._last_sealed:
-            # Do this first; see `interrupts`.
-            self._last_sealed = chunk.number
-            line.requested.append((chunk.number, data))
+        self.answers.append(Frame(1, 0, 0, records.chunk(chunk), (data,)))
 
     def parts(self, sequence: int) -> Sequence[wire.Bytes]:
         """The parts of a value whose outcome has arrived; none if its future has them already."""
@@ -162,6 +157,8 @@ class Transfers:
 
     def clear(self) -> None:
         """Drop everything, because the link has ended."""
+        self._drop(list(self.runs.values()))
+        self._last_tickets.clear()
         self.answers.clear()
         self._uploads.clear()
         self._downloads.clear()

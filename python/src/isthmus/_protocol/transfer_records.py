@@ -12,15 +12,19 @@ from typing import Final, NamedTuple
 from .._base import limits
 from . import wire
 
-#: The flag of a `Chunk` or a `Read` whose bytes take the chunk port.
-IS_SEALED: Final = 1
+#: The purposes of a `Ticket`.
+PROBE, FETCH, SEND = range(1, 4)
 
-_OFFER, _CHUNK, _RECEIVED, _READ, _ENDED, _INVITATION = range(1, 7)
+_OFFER, _CHUNK, _RECEIVED, _READ, _ENDED = range(1, 6)
+_TICKET, _TICKET_ENDED = 7, 8
 _KIND: Final = Struct("<B")
 _NUMBER: Final = Struct("<BQ")
 _OFFER_HEAD: Final = Struct("<BQI")
 _RANGE: Final = Struct("<BQQIIQ")
-_PORT_AND_KEY: Final = Struct("<B8sH32s")
+_TICKET_HEAD: Final = Struct("<BBQQ32sHH")
+_TICKET_END: Final = Struct("<BQQH")
+#: The reason of a failure is only for a line of the log.
+_FAILURE_CHARACTERS_MAX: Final = 500
 
 
 class Offer(NamedTuple):
@@ -52,16 +56,19 @@ class Ended(NamedTuple):
     sequence: int
 
 
-class Invitation(NamedTuple):
-    """The client may connect to the scheduler's chunk port."""
+class Ticket(NamedTuple):
+    """The client may use the chunk port of a store for the rest of one value."""
 
-    #: The first part of each message there.
-    head: bytes
-    port: int
+    purpose: int
+    number: int
+    sequence: int
     key: bytes
+    port: int
+    #: Empty for the host at which the client has reached the scheduler.
+    host: str
 
 
-def decode(data: wire.Bytes, record: wire.Record) -> Offer | Chunk | Read | Ended | Invitation:
+def decode(data: wire.Bytes, record: wire.Record) -> Offer | Chunk | Read | Ended | Ticket:
     """Decode what a scheduler sends."""
     body = data[record.start : record.end]
     (kind,) = wire.unpack(_KIND, body, 0, "transfer")
@@ -70,8 +77,12 @@ def decode(data: wire.Bytes, record: wire.Record) -> Offer | Chunk | Read | Ende
         return found if kind == _CHUNK else Read(found)
     if kind == _ENDED:
         return Ended(wire.unpack(_NUMBER, body, 0, "end of a transfer")[1])
-    if kind == _INVITATION:
-        return Invitation(*wire.unpack(_PORT_AND_KEY, body, 0, "invitation")[1:])
+    if kind == _TICKET:
+        _, purpose, number, sequence, key, port, length = wire.unpack(_TICKET_HEAD, body, 0, "ticket")
+        if purpose not in (PROBE, FETCH, SEND):
+            raise wire.WireError(f"unknown purpose of a ticket {purpose}")
+        (host,) = wire.unpack(Struct(f"{length}s"), body, _TICKET_HEAD.size, "host of a ticket")
+        return Ticket(purpose, number, sequence, key, port, host.decode(errors="replace"))
     if kind != _OFFER:
         raise wire.WireError(f"unknown kind of transfer {kind}")
     _, sequence, parts = wire.unpack(_OFFER_HEAD, body, 0, "offer")
@@ -91,6 +102,12 @@ def chunk(asked: Chunk) -> bytes:
 def received(number: int) -> bytes:
     """Answer a `Chunk`."""
     return wire.record(wire.TRANSFER, _NUMBER.pack(_RECEIVED, number))
+
+
+def ticket_ended(number: int, moved_bytes: int, failure: str) -> bytes:
+    """Answer a `Ticket`."""
+    text = failure[:_FAILURE_CHARACTERS_MAX].encode(errors="replace")
+    return wire.record(wire.TRANSFER, _TICKET_END.pack(_TICKET_ENDED, number, moved_bytes, len(text)) + text)
 
 
 def announcement(codec: int, parts: Sequence[wire.Bytes]) -> bytes:

@@ -9,6 +9,7 @@ from operator import getitem
 from typing import Any, Final, TypeVar
 
 from isthmus_bridge import calls
+from isthmus_bridge.pickles.large_bytes import out_of_band
 
 from .._base import limits
 from .._base.interrupts import raise_if_from_handler
@@ -31,7 +32,7 @@ def put(submitter: Submitter, value: T, options: OptionSet) -> Future[T]:
     """See `View.put`."""
     engine = submitter.engine
     try:
-        packed = pack(engine, value, submitter.keep, is_call=False)
+        packed = pack(engine, out_of_band(value), submitter.keep, is_call=False)
     except LimitExceeded as error:
         raise _too_large(error.size) from None
     except HandleError:
@@ -57,7 +58,7 @@ def put(submitter: Submitter, value: T, options: OptionSet) -> Future[T]:
 def put_argument(engine: Engine, send: Callable[[Any], Future[Any]], value: Any) -> Any:
     """See `View.put_argument`. `send` puts a value."""
     try:
-        packed = pack(engine, value, memoryview)
+        packed = pack(engine, out_of_band(value), memoryview)
     except Exception as error:
         # `put` reports this, with its place.
         raise_if_from_handler(error)

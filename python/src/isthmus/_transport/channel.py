@@ -15,8 +15,6 @@ class Channel(Protocol):
     address: str
     #: Becomes readable when a message may have arrived; -1 while the channel is closed.
     descriptor: int
-    #: The same for the connection to the chunk port; -1 without one.
-    sealed_descriptor: int
     #: Whether the descriptor signals each change only once, so that any use of the channel may clear the
     #: signal.
     signals_once: bool

@@ -1,123 +1,145 @@
-"""A client's connection to the scheduler's chunk port. AES-GCM is several times faster than CURVE's cipher.
+"""A client's connection to the chunk port of a worker or the scheduler, for one transfer.
 
-It carries only the bytes of chunks. Their records stay in the session, and the scheduler returns to that
-after any failure, so nothing here is repeated or reported to it.
+The protocol is that between stores; see "Transfers" in docs/internals/wire-protocol.md. All calls block, and
+raise `OSError` or `WireError`. Nothing is repeated here: after a failure, the session takes over.
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections import deque
+import socket
+import time
+from collections.abc import Iterator, Sequence
 from struct import Struct
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-import zmq
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from isthmus_bridge import oldest
 
 from .._base import limits
-from .._protocol.transfer_records import Chunk, Invitation
-from .._protocol.wire import Bytes
+from .._protocol.chunk_window import ChunkWindow
+from .._protocol.transfer_records import Ticket
+from .._protocol.wire import Bytes, WireError
+from . import zmtp
+from .pages import Pages
 
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+oldest.require("cryptography")
 
-#: The direction, and the number of the chunk.
+#: The part, and the offset in it.
 _NONCE: Final = Struct("<IQ")
-_TO_CLIENT, _FROM_CLIENT = 1, 2
-_GREETING: Final = _NONCE.pack(0, 1 << 63)
-_EVENTS: Final = int(zmq.EVENTS)
-_POLLIN: Final = int(zmq.POLLIN)
-_NOBLOCK: Final = int(zmq.NOBLOCK)
-_MORE: Final = int(zmq.SNDMORE | zmq.NOBLOCK)
+_REQUEST: Final = 1 << 63
+_GREETING_PART: Final = 0xFFFF_FFFF
+_TAG_BYTES: Final = 16
+#: Before version 43, `update_into` asks for room for one more block.
+_SLACK_BYTES: Final = 15
+_CHANGED: Final = "a chunk was changed on the way"
 
 
 class SealedLine:
-    """One connection with one key. Not thread-safe: the caller holds a lock."""
+    """One connection with one key, for one thread."""
 
-    def __init__(self, socket: zmq.Socket[bytes], host: str, invitation: Invitation) -> None:
-        self._address = f"{host}:{invitation.port}"
-        #: The chunks whose records have arrived, but not their bytes.
-        self.awaited: deque[Chunk] = deque()
-        #: The chunks that the scheduler waits for, with their numbers.
-        self.requested: deque[tuple[int, Bytes]] = deque()
-        #: Why it has to be closed, or empty.
-        self.trouble = ""
-        self._head, self._key = invitation.head, invitation.key
-        self._cipher: AESGCM | None = None
-        self._socket = socket
+    def __init__(self, connection: socket.socket, ticket: Ticket) -> None:
+        self._socket = connection
+        self._number = zmtp.head(zmtp.MORE, 8) + ticket.number.to_bytes(8, "little")
+        self._key, self._requests = algorithms.AES(ticket.key), AESGCM(ticket.key)
+        self._buffer = memoryview(bytearray(limits.BOX_BYTES_MAX))
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        # Thousands of closed connections would otherwise keep their ports for a minute.
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, Struct("ii").pack(1, 0))
+        connection.sendall(zmtp.GREETING + zmtp.ready(takes_segments=False))
+        zmtp.is_greeting(bytes(self._read(zmtp.GREETING_BYTES)))
+        flags, size = self._read(2)
+        if flags != zmtp.COMMAND or zmtp.ROUTER not in bytes(self._read(size)):
+            raise WireError("another program listens there")
 
-    def connect(self) -> int:
-        """Start to connect. Returns a descriptor that signals each change only once."""
-        socket = self._socket
-        socket.set(zmq.LINGER, 0)
-        socket.set(zmq.IMMEDIATE, 1)
-        socket.set(zmq.IPV6, 1)
-        socket.set(zmq.MAXMSGSIZE, limits.BOX_BYTES_MAX)
-        socket.set(zmq.RCVHWM, limits.WINDOW_CHUNKS_MAX)
-        # One try is enough: a firewall blocks for good, and a lost connection needs a new invitation.
-        socket.set(zmq.RECONNECT_IVL, -1)
-        socket.connect(self._address)
-        return int(socket.get(zmq.FD))
+    def fetch(self, sizes: Sequence[int], memory: Sequence[memoryview] | None, start: int) -> Iterator[int]:
+        """Read a value from its byte `start` on, and yield the size of each chunk that is in its place."""
+        window, unrequested = ChunkWindow(), _chunks(sizes, start)
+        with contextlib.closing(Pages()) as pages:
+            for part, offset, size in _chunks(sizes, start):
+                requests = b""
+                while window.has_room and (chunk := next(unrequested, None)):
+                    window.add(time.monotonic())
+                    requests += self._request(*chunk[:2])
+                if requests:
+                    self._socket.sendall(requests)
+                head = self._head(size) + _NONCE.pack(part, offset)
+                message = self._read(len(head) + size + _TAG_BYTES)
+                window.answer_oldest(time.monotonic())
+                if message[: len(head)] != head:
+                    raise WireError(_CHANGED)
+                if memory is not None:
+                    pages.reach(memory[part], offset)
+                    self._open(head[-_NONCE.size :], message[len(head) :], memory[part][offset:])
+                yield size
 
-    def close(self) -> None:
-        """Drop what has not been sent or read."""
-        self._socket.close()
+    def serve(self, parts: Sequence[Bytes]) -> Iterator[int]:
+        """Answer requests, and yield the size of each chunk, until the receiver closes the connection."""
+        greeting, last = self._request(_GREETING_PART, 0), (-1, 0)
+        self._socket.sendall(greeting)
+        while True:
+            box = bytes(self._read(len(greeting))[-_NONCE.size - _TAG_BYTES :])
+            part, offset = _NONCE.unpack_from(box)
+            offset ^= _REQUEST
+            try:
+                self._requests.decrypt(box[: _NONCE.size], box[_NONCE.size :], None)
+            except InvalidTag:
+                raise WireError("a request was changed on the way") from None
+            # The position is the nonce, so it is never sealed twice.
+            if (part, offset) <= last or part >= len(parts) or offset >= len(parts[part]):
+                raise WireError("a request is out of order")
+            last = part, offset
+            data = memoryview(parts[part])[offset : offset + limits.PIECE_BYTES_MAX]
+            self._socket.sendall(self._seal(_NONCE.pack(part, offset), data))
+            yield len(data)
 
-    def send(self, number: int, data: Bytes) -> None:
-        """Seal and send the bytes of a chunk. The caller never gives the same number twice."""
-        self._send(_NONCE.pack(_FROM_CLIENT, number), data)
+    def _head(self, size: int) -> bytes:
+        """What precedes the box of so many bytes in its message."""
+        return self._number + zmtp.head(0, _NONCE.size + size + _TAG_BYTES)
 
-    def receive(self) -> tuple[Chunk, bytes] | None:
-        """The first awaited chunk, if it is there. Otherwise the descriptor signals the next change."""
-        socket = self._socket
-        while not self.trouble:
-            events = int(socket.get(_EVENTS))
-            if self._cipher is None:
-                if not events & zmq.POLLOUT:
-                    return None
-                self._greet()
-            elif not (self.awaited and events & _POLLIN):
-                return None
-            elif (data := self._open(self._cipher, self.awaited[0])) is not None:
-                return self.awaited.popleft(), data
-        return None
+    def _request(self, part: int, offset: int) -> bytes:
+        nonce = _NONCE.pack(part, offset | _REQUEST)
+        return self._head(0) + nonce + self._requests.encrypt(nonce, b"", None)
 
-    def _greet(self) -> None:
-        """The connection stands. A client that never gets this far does not pay for the import."""
+    def _seal(self, nonce: bytes, data: memoryview) -> memoryview:
+        head, buffer = self._head(len(data)) + nonce, self._buffer
+        cipher = Cipher(self._key, modes.GCM(nonce)).encryptor()
+        buffer[: len(head)] = head
+        end = len(head) + cipher.update_into(data, buffer[len(head) :])
+        cipher.finalize()
+        buffer[end : end + _TAG_BYTES] = cipher.tag
+        return buffer[: end + _TAG_BYTES]
+
+    def _open(self, nonce: bytes, sealed: memoryview, target: memoryview) -> None:
+        """Decrypt into the place where the bytes stay. The session overwrites those of a forged chunk."""
+        data = sealed[:-_TAG_BYTES]
+        cipher = Cipher(self._key, modes.GCM(nonce, bytes(sealed[-_TAG_BYTES:]))).decryptor()
+        if len(target) >= len(data) + _SLACK_BYTES:
+            cipher.update_into(data, target)
+        else:
+            target[: len(data)] = cipher.update(data)
         try:
-            from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
-            oldest.require("cryptography")
-        except ImportError as error:
-            self.trouble = str(error)
-            return
-        self._cipher = AESGCM(self._key)
-        # Once glibc has freed a block of this size, it keeps smaller ones. Otherwise each chunk gets new
-        # pages, which takes four times as long as the cipher.
-        bytes(limits.TRANSFER_HEAP_BYTES)
-        self._send(_GREETING, b"")
-
-    def _send(self, nonce: bytes, data: Bytes) -> None:
-        if self._cipher is None:
-            return
-        box = nonce + self._cipher.encrypt(nonce, data, None)
-        # Without a connection, the scheduler notices the silence.
-        with contextlib.suppress(zmq.Again):
-            self._socket.send(self._head, _MORE)
-            # A copy costs less than the thread with which pyzmq would release the box.
-            self._socket.send(box, _NOBLOCK)
-
-    def _open(self, cipher: AESGCM, chunk: Chunk) -> bytes | None:
-        """Read a message. Returns None unless it is this chunk, and genuine."""
-        from cryptography.exceptions import InvalidTag
-
-        box = self._socket.recv_multipart(_NOBLOCK, copy=False)[-1].buffer
-        nonce = _NONCE.pack(_TO_CLIENT, chunk.number)
-        if box[: _NONCE.size] != nonce:
-            return None
-        try:
-            return cipher.decrypt(nonce, box[_NONCE.size :], None)
+            cipher.finalize()
         except InvalidTag:
-            self.trouble = "a chunk was changed on the way"
-            return None
+            raise WireError(_CHANGED) from None
+
+    def _read(self, size: int) -> memoryview:
+        """The next bytes, which are valid until the next call."""
+        filled = 0
+        while filled < size:
+            count = self._socket.recv_into(self._buffer[filled:size])
+            if not count:
+                raise ConnectionError("the connection ended")
+            filled += count
+        return self._buffer[:size]
+
+
+def _chunks(sizes: Sequence[int], start: int) -> Iterator[tuple[int, int, int]]:
+    """Part, offset and size of each chunk of a value, from its byte `start` on."""
+    for part, size in enumerate(sizes):
+        for offset in range(max(start, 0), size, limits.PIECE_BYTES_MAX):
+            yield part, offset, min(limits.PIECE_BYTES_MAX, size - offset)
+        start -= size

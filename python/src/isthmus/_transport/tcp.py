@@ -13,13 +13,11 @@ from isthmus_bridge import oldest
 
 from .._base import limits
 from .._protocol.session import Session
-from .._protocol.transfer_records import Invitation
 from .._protocol.wire import Bytes
 from ..errors import ClusterError
 from .arriving import ArrivingBytes
 from .keys import Keys
 from .pieces import Assembly, split
-from .sealed import SealedLine
 
 oldest.require("pyzmq")
 
@@ -71,9 +69,6 @@ class ZeroMQChannel:
         self._send: Callable[[bytes, int], object] = _closed
         #: Becomes readable when a message may have arrived; -1 while the channel is closed.
         self.descriptor = -1
-        #: The connection to the chunk port. It ends with that of the session.
-        self.sealed: SealedLine | None = None
-        self.sealed_descriptor = -1
 
     def open(self) -> None:
         """Start to connect, replacing an existing connection.
@@ -114,27 +109,8 @@ class ZeroMQChannel:
         self._get, self._send = below.get, below.send
         self.descriptor = int(socket.get(zmq.FD))
 
-    def open_sealed(self, invitation: Invitation) -> str:
-        """Start to connect to the chunk port, on the host of this channel. Returns why not, or nothing."""
-        self.close_sealed()
-        assert self._context is not None
-        host = self.address.rpartition(":")[0]
-        try:
-            self.sealed = SealedLine(self._context.socket(zmq.DEALER), host, invitation)
-            self.sealed_descriptor = self.sealed.connect()
-        except zmq.ZMQError as error:
-            return str(error)
-        return ""
-
-    def close_sealed(self) -> None:
-        """Close the connection to the chunk port, if there is one."""
-        if self.sealed is not None:
-            self.sealed.close()
-        self.sealed, self.sealed_descriptor = None, -1
-
     def close(self) -> None:
         """Close the connection. Messages sent just before are still delivered."""
-        self.close_sealed()
         if not self.is_patient:
             self._ask_monitor()
         # A hello that is still waiting must not arrive after that of the next connection.
@@ -196,7 +172,6 @@ class ZeroMQChannel:
     def forsake(self) -> None:
         """Release the channel in a forked child, without affecting the parent's connection."""
         self._socket, self._context, self._monitor, self.descriptor = None, None, None, -1
-        self.sealed, self.sealed_descriptor = None, -1
 
     def send(self, frame: bytes, attachments: Sequence[Bytes] = ()) -> None:
         """Queue one message. Attachments are not copied, so they must not change afterwards."""

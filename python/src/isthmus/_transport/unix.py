@@ -52,7 +52,6 @@ class UnixChannel:
     """
 
     signals_once = False
-    sealed_descriptor = -1
     is_patient = False
 
     def __init__(self, address: str) -> None:

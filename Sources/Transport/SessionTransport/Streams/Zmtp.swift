@@ -4,7 +4,8 @@ internal import Wire
 /// greeting and a READY command without waiting for the other; after that, frames follow. A frame is
 /// `u8 flags, u8 or u64 length (big-endian), bytes`. It contains a command or a part of a message.
 ///
-/// An `ipc` address is protected by the mode of its folder, so nothing is encrypted.
+/// An `ipc` address is protected by the mode of its folder, and a chunk port carries only sealed bytes. Other
+/// ports use the mechanism CURVE, whose commands are in `CurveServer`.
 enum Zmtp {
     static let more: UInt8 = 1
     static let long: UInt8 = 2
@@ -25,25 +26,37 @@ enum Zmtp {
             case .dealer: .router
             }
         }
+
+        func requirePartner(in properties: [UInt8]) throws(ZmtpFault) {
+            let type = try Zmtp.property("Socket-Type", in: properties)
+            guard type == partner.rawValue else {
+                throw ZmtpFault("a ZMTP peer that is a \(type ?? "nobody"), not a \(partner.rawValue)")
+            }
+        }
     }
 
     // MARK: The greeting
 
     static let greetingBytes = 64
-    private static let mechanism = Array("NULL".utf8) + [UInt8](repeating: 0, count: 16)
+    static let plainGreeting = greeting("NULL", isServer: false)
+    static let curveGreeting = greeting("CURVE", isServer: true)
 
-    /// Signature, version, mechanism, the server flag (0 for NULL), and zeros to the end.
-    static let greeting: [UInt8] =
-        [0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0x7f, 3, 0] + mechanism + [UInt8](repeating: 0, count: 32)
+    /// Signature, version, mechanism, the server flag, and zeros to the end.
+    private static func greeting(_ mechanism: String, isServer: Bool) -> [UInt8] {
+        var bytes: [UInt8] = [0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0x7f, 3, 0] + Array(mechanism.utf8)
+        bytes += repeatElement(0, count: greetingBytes - bytes.count)
+        bytes[32] = isServer ? 1 : 0
+        return bytes
+    }
 
     /// Whether this byte is valid at this position of a greeting. Each byte is checked when it arrives,
     /// because a program that does not speak ZMTP may never send all 64.
-    static func isGreeting(_ byte: UInt8, at place: Int) -> Bool {
+    static func isGreeting(_ byte: UInt8, at place: Int, like own: [UInt8]) -> Bool {
         switch place {
         case 0: byte == 0xff
         case 9: byte & 1 == 1
         case 10: byte >= 3
-        case 12..<32: byte == mechanism[place - 12]
+        case 12..<32: byte == own[place]
         default: true
         }
     }
@@ -62,15 +75,21 @@ enum Zmtp {
 
     // MARK: Commands
 
-    static func ready(_ kind: Kind) -> [UInt8] {
-        let type = property("Socket-Type", Array(kind.rawValue.utf8))
-        return command("READY", type + property("Identity", []) + property(segmentsProperty, []))
+    static func ready(_ kind: Kind, takesSegments: Bool) -> [UInt8] {
+        command("READY", properties(kind) + (takesSegments ? property(segmentsProperty, []) : []))
     }
 
-    /// The answer to a PING. It repeats the context of the PING, which follows the time to live.
-    static func pong(to ping: [UInt8]) -> [UInt8] { command("PONG", Array(ping.dropFirst(2).prefix(16))) }
+    static func properties(_ kind: Kind) -> [UInt8] {
+        property("Socket-Type", Array(kind.rawValue.utf8)) + property("Identity", [])
+    }
 
-    private static func command(_ name: String, _ body: [UInt8]) -> [UInt8] {
+    /// What libzmq understands as the refusal of its key (https://rfc.zeromq.org/spec/27).
+    static let keyRefusal = command("ERROR", [3] + Array("400".utf8))
+
+    /// The content of the frame that answers a PING. It repeats the context, which follows the time to live.
+    static func pong(to ping: [UInt8]) -> [UInt8] { [4] + Array("PONG".utf8) + ping.dropFirst(2).prefix(16) }
+
+    static func command(_ name: String, _ body: [UInt8]) -> [UInt8] {
         var writer = ByteWriter()
         writeHead(flags: command, count: 1 + name.utf8.count + body.count, to: &writer)
         writer.uint8(UInt8(name.utf8.count))
@@ -99,12 +118,14 @@ struct ZmtpCommand {
         guard let count = bytes.first, bytes.count > count else {
             throw ZmtpFault("a ZMTP command whose name is cut off")
         }
-        name = String(decoding: bytes[1...Int(count)], as: UTF8.self)
+        name = String(decoding: bytes[1..<1 + Int(count)], as: UTF8.self)
         body = Array(bytes[(1 + Int(count))...])
     }
+}
 
-    /// A property in a READY command; nil if it is not there.
-    func property(_ wanted: String) throws(ZmtpFault) -> String? {
+extension Zmtp {
+    /// One of the properties that end a handshake; nil if it is not there.
+    static func property(_ wanted: String, in body: [UInt8]) throws(ZmtpFault) -> String? {
         do {
             var reader = unsafe ByteReader(body.span.bytes)
             var found: String?

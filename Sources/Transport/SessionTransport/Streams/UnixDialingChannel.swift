@@ -7,7 +7,7 @@ internal import ZeroMQ
 final class UnixDialingChannel: Channel {
     private var poller: Poller
     /// Nil if the connection failed or has ended.
-    private var stream: UnixStream?
+    private var stream: ZmtpStream?
     private var input = StreamInput()
     /// Whether bytes of the last read may be left.
     private var isReading = false
@@ -26,7 +26,7 @@ final class UnixDialingChannel: Channel {
             }
             try poller.watch(descriptor.rawValue, token: 0)
             // The size of what a scheduler sends for one task is not limited.
-            stream = UnixStream(descriptor, as: .dealer, messageBytesMax: .max)
+            stream = ZmtpStream(descriptor, as: .dealer, messageBytesMax: .max)
         } catch {
             report = .unanswered("\(error)")
         }
@@ -61,14 +61,14 @@ final class UnixDialingChannel: Channel {
     }
 
     /// The next message in the bytes that were read; nil if they are used up.
-    private func take(from stream: UnixStream) -> RawFrame? {
+    private func take(from stream: ZmtpStream) -> RawFrame? {
         do {
             while true {
                 switch try input.next(of: stream) {
                 case .hungry: return nil
                 case .message: return stream.reader.takeMessage(from: nil)
-                case .ready:
-                    stream.becomeReady()
+                case .handshake(let answer):
+                    stream.sendHandshake(answer)
                     watch(stream)
                     report = .connected
                 case .ping(let body):
@@ -99,7 +99,7 @@ final class UnixDialingChannel: Channel {
         SessionTransport.linger([stream])
     }
 
-    private func flush(_ stream: UnixStream) {
+    private func flush(_ stream: ZmtpStream) {
         stream.flush()
         watch(stream)
     }
@@ -111,7 +111,7 @@ final class UnixDialingChannel: Channel {
     }
 
     /// Tells the poller to wait for writability only while data is pending.
-    private func watch(_ stream: UnixStream) {
+    private func watch(_ stream: ZmtpStream) {
         guard stream.isBlocked != stream.isWatchedForWriting else { return }
         stream.isWatchedForWriting = stream.isBlocked
         let interest: Poller.Readiness = stream.isBlocked ? [.readable, .writable] : .readable

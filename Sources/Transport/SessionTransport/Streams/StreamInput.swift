@@ -19,7 +19,7 @@ struct StreamInput: ~Copyable {
     private var wasFull = false
 
     /// Reads once. All bytes of the previous read must have been consumed.
-    mutating func read(from stream: UnixStream) -> Read {
+    mutating func read(from stream: ZmtpStream) -> Read {
         precondition(offset == end, "what was read is not used yet")
         offset = 0
         end = 0
@@ -40,7 +40,7 @@ struct StreamInput: ~Copyable {
     }
 
     /// Reads the missing bytes of a large part directly into its memory.
-    private func fill(_ stream: UnixStream) throws(PosixError) -> Read {
+    private func fill(_ stream: ZmtpStream) throws(PosixError) -> Read {
         var total = 0
         while stream.reader.missing > 0 && total < Limits.socketDirectBytesMax {
             switch try stream.reader.fill(from: stream.descriptor) {
@@ -53,7 +53,7 @@ struct StreamInput: ~Copyable {
     }
 
     /// The next complete item; `.hungry` if all bytes have been consumed.
-    mutating func next(of stream: UnixStream) throws(ZmtpFault) -> ZmtpReader.Step {
+    mutating func next(of stream: ZmtpStream) throws(ZmtpFault) -> ZmtpReader.Step {
         let step = try stream.reader.step(buffer, at: &offset, end: end)
         // The rest of a large part has probably arrived already.
         guard case .hungry = step, wasFull, stream.reader.missing >= Limits.socketDirectBytesMin,

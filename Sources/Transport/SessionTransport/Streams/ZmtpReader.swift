@@ -5,7 +5,7 @@ internal import ZeroMQ
 
 /// Assembles messages from the bytes of one peer, however they are split:
 ///
-///     greeting ─► READY ─► parts and commands …
+///     greeting ─► handshake ─► parts and commands …
 ///
 /// Memory for a part is allocated when its length is known and within the limits. The system provides the
 /// pages only when they are filled.
@@ -16,8 +16,8 @@ struct ZmtpReader: ~Copyable {
         case hungry
         /// A message is complete. Get it with `takeMessage`.
         case message
-        /// The peer has completed its handshake.
-        case ready
+        /// The handshake has advanced, and these bytes have to be sent. `isReady` says if it is complete.
+        case handshake(answer: [UInt8])
         case ping([UInt8])
     }
 
@@ -37,7 +37,12 @@ struct ZmtpReader: ~Copyable {
     private let kind: Zmtp.Kind
     private let messageBytesMax: Int
     private var phase = Phase.greeting(0)
-    private var isReady = false
+    let curve: CurveServer?
+    private(set) var isReady = false
+    /// What a stranger may still send; nil once the peer is trusted. CURVE's handshake makes it so.
+    var allowance: Int?
+    /// What a frame counts beyond its length: the memory that an empty part takes.
+    private static let frameCost = 128
     private(set) var peerTakesSegments = false
     var segments = ReceivedSegments()
 
@@ -52,10 +57,14 @@ struct ZmtpReader: ~Copyable {
     private var messageBytes = 0
 
     /// - Parameter kind: the socket type of this side.
-    init(as kind: Zmtp.Kind, messageBytesMax: Int) {
+    init(as kind: Zmtp.Kind, messageBytesMax: Int, curve: CurveServer? = nil) {
+        self.curve = curve
         self.kind = kind
         self.messageBytesMax = messageBytesMax
     }
+
+    /// The greeting of this side. The peer's must name the same mechanism.
+    var greeting: [UInt8] { curve == nil ? Zmtp.plainGreeting : Zmtp.curveGreeting }
 
     /// How many bytes of the current part are missing.
     var missing: Int { phase == .body ? body.count - filled : 0 }
@@ -76,8 +85,10 @@ struct ZmtpReader: ~Copyable {
             switch phase {
             case .greeting(let count):
                 guard offset < end else { return .hungry }
-                guard Zmtp.isGreeting(bytes[offset], at: count) else {
-                    throw ZmtpFault("no greeting of ZMTP 3 with the mechanism NULL (its byte \(count))")
+                guard Zmtp.isGreeting(bytes[offset], at: count, like: greeting) else {
+                    let mechanism = curve == nil ? "NULL" : "CURVE"
+                    throw ZmtpFault(
+                        "no greeting of ZMTP 3 with the mechanism \(mechanism) (its byte \(count))")
                 }
                 offset += 1
                 phase = count + 1 == Zmtp.greetingBytes ? .flags : .greeting(count + 1)
@@ -133,7 +144,7 @@ struct ZmtpReader: ~Copyable {
 
     private mutating func begin(_ flags: UInt8) throws(ZmtpFault) {
         let isStandard = flags <= Zmtp.command | Zmtp.long && flags != Zmtp.command | Zmtp.more
-        let isSegment = flags & ~Zmtp.more == Zmtp.segment | Zmtp.long && messageBytes > 0
+        let isSegment = flags & ~Zmtp.more == Zmtp.segment | Zmtp.long && first != nil && curve == nil
         guard isStandard || isSegment else {
             throw ZmtpFault("a ZMTP frame with the flags \(flags)")
         }
@@ -147,7 +158,8 @@ struct ZmtpReader: ~Copyable {
 
     private mutating func makeRoom() throws(ZmtpFault) {
         let isCommand = flags & Zmtp.command != 0
-        let isFrame = first == nil
+        // A part that is skipped could not be checked, so CURVE has no exception for attachments.
+        let isFrame = first == nil || curve != nil
         let most =
             isCommand ? Limits.commandBytesMax : isFrame ? Limits.messagePartBytesMax : Limits.payloadBytesMax
         guard length <= UInt64(most) else {
@@ -155,6 +167,10 @@ struct ZmtpReader: ~Copyable {
                 "a ZMTP \(isCommand ? "command" : "message part") of \(length) bytes, at most \(most)")
         }
         let count = Int(length)
+        if let left = allowance {
+            guard count + Self.frameCost <= left else { throw ZmtpFault("too many bytes without a key") }
+            allowance = left - count - Self.frameCost
+        }
         if !isCommand {
             messageBytes += count
             guard messageBytes <= messageBytesMax else {
@@ -168,7 +184,7 @@ struct ZmtpReader: ~Copyable {
         guard let room = Message(largeCount: count) else {
             // An attachment belongs to one task, and only that task fails. The connection, and with it all
             // other tasks, continues.
-            if !isCommand && first != nil {
+            if !isCommand && !isFrame {
                 phase = .excess(count)
                 return
             }
@@ -183,6 +199,13 @@ struct ZmtpReader: ~Copyable {
     private mutating func finish() throws(ZmtpFault) -> Step? {
         var part = Message()
         swap(&part, &body)
+        if isReady, let curve {
+            var opened = Message()
+            flags = try curve.open(consume part, into: &opened)
+            part = opened
+            // Only now is a command known as such, and it belongs to no message.
+            if flags == Zmtp.command, first == nil { messageBytes = 0 }
+        }
         if flags & Zmtp.command != 0 { return try handle(try ZmtpCommand(part.bytes)) }
         if first == nil {
             first = consume part
@@ -203,15 +226,17 @@ struct ZmtpReader: ~Copyable {
             throw ZmtpFault("a ZMTP error: \(String(decoding: command.body.dropFirst(), as: UTF8.self))")
         }
         if isReady { return command.name == "PING" ? .ping(command.body) : nil }
+        if let curve {
+            let answer = try curve.answer(command)
+            if curve.peerKey != nil { (isReady, allowance) = (true, nil) }
+            return .handshake(answer: answer)
+        }
         guard command.name == "READY" else {
             throw ZmtpFault("the ZMTP command \(command.name) where READY belongs")
         }
-        let type = try command.property("Socket-Type")
-        guard type == kind.partner.rawValue else {
-            throw ZmtpFault("a ZMTP peer that is a \(type ?? "nobody"), not a \(kind.partner.rawValue)")
-        }
-        peerTakesSegments = try command.property(Zmtp.segmentsProperty) != nil
+        try kind.requirePartner(in: command.body)
+        peerTakesSegments = try Zmtp.property(Zmtp.segmentsProperty, in: command.body) != nil
         isReady = true
-        return .ready
+        return .handshake(answer: [])
     }
 }

@@ -34,7 +34,11 @@ package struct ChunkWindow {
     }
 
     package var hasRoom: Bool { open.count < size }
+    /// A packet costs as much as a tenth of a chunk, so requests go in fours where the window can afford it.
+    var hasRoomForBatch: Bool { open.count + (size < Limits.directWindowChunks ? 1 : 4) <= size }
     package var unanswered: Int { open.count }
+    /// The shortest time in which a chunk was answered; nil before the first.
+    package var roundTrip: Interval? { answered == 0 ? nil : Interval(nanoseconds: shortestNanoseconds) }
 
     /// Returns the number of the next chunk.
     package mutating func add(now: Instant) -> UInt64 {
@@ -51,12 +55,6 @@ package struct ChunkWindow {
         }
         answerOldest(now: now)
         return true
-    }
-
-    /// These chunks will never be answered. Their numbers are not used again.
-    package mutating func forgetUnanswered() {
-        answered += UInt64(open.count)
-        open = []
     }
 
     package mutating func answerOldest(now: Instant) {

@@ -3,7 +3,7 @@ import TaskModel
 
 /// Blocks until the peers of these streams have taken all pending data, for at most `Limits.goodbyeLinger`.
 /// Used before the streams are closed.
-func linger(_ streams: [UnixStream]) {
+func linger(_ streams: [ZmtpStream]) {
     let waiting = streams.filter(\.isBlocked)
     guard !waiting.isEmpty else { return }
     let end = MonotonicClock.now + Limits.goodbyeLinger

@@ -54,7 +54,7 @@ package final class NeighbourLine {
         case ended
     }
 
-    private let stream: UnixStream
+    private let stream: ZmtpStream
     private let neighbours: Neighbours
 
     /// Throws at once if no process of this user listens at the name.
@@ -72,7 +72,7 @@ package final class NeighbourLine {
     ) throws(PosixError) {
         try descriptor.requireOwnUser()
         try neighbours.poller.watch(descriptor.rawValue, token: 0)
-        stream = UnixStream(descriptor, as: kind, messageBytesMax: messageBytesMax)
+        stream = ZmtpStream(descriptor, as: kind, messageBytesMax: messageBytesMax)
         self.neighbours = neighbours
     }
 
@@ -98,7 +98,7 @@ package final class NeighbourLine {
         while let step = try? neighbours.input.next(of: stream) {
             switch step {
             case .hungry: return .partial
-            case .ready: stream.becomeReady()
+            case .handshake(let answer): stream.sendHandshake(answer)
             case .ping(let body): stream.answer(body)
             case .message:
                 let message = stream.reader.takeMessage(from: nil)
