@@ -26,7 +26,7 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-[ "${#decoders[@]}" -gt 0 ] || decoders=(handshake frame record neutral column store journal resp gossip)
+[ "${#decoders[@]}" -gt 0 ] || decoders=(handshake frame record neutral column store journal resp gossip zmtp)
 
 out=.build/fuzz
 python=${PYTHON:-.venv/bin/python}
@@ -50,6 +50,26 @@ resp=(Sources/Storage/RedisStore/RESP.swift Tests/Fuzz/RESPHarness.swift)
 gossip=(Sources/Operations/Membership/PacketFormat.swift Tests/Fuzz/GossipHarness.swift)
 packets=(Sources/Operations/GossipCore/{Member,Packet}.swift)
 sources+=("${journal[@]}" "${resp[@]}" "${gossip[@]}" "${packets[@]}")
+zmtp=(Sources/Transport/SessionTransport/{Streams/Zmtp,Streams/ZmtpReader,Security/CurveServer}.swift
+    Sources/Transport/SessionTransport/Frames/{FrameReceiver,ReceivedFrame,PieceAssembly,Handshakes}.swift
+    Sources/Transport/ChunkTransport/Chunk{Cipher,Cursor}.swift Tests/Fuzz/ZmtpHarness.swift)
+sources+=("${zmtp[@]}" Sources/Base/{Posix,Ciphers}/*.swift Sources/Transport/ZeroMQ/*.swift)
+
+build_zmtp() {
+    for module in CPosix CLibcrypto; do
+        echo "module $module { header \"$PWD/Sources/Base/$module/include/$module.h\" export * }"
+    done >"$out/module.modulemap"
+    clang -O1 -fPIC -r -o "$out/c.o" -I Sources/Base/CPosix/include -I Sources/Base/CLibcrypto/include \
+        Sources/Base/{CPosix,CLibcrypto}/*.c
+    rules+=(-I Sources/Base/CSodium -I Sources/Transport/CZeroMQ)
+    compile Posix Sources/Base/Posix/*.swift
+    compile Ciphers Sources/Base/Ciphers/*.swift
+    compile ZeroMQ Sources/Transport/ZeroMQ/*.swift
+    compile SessionCore Sources/Transport/SessionCore/*.swift
+    swiftc "${rules[@]}" -module-name Fuzz -Xclang-linker -fuse-ld=lld -o "$out/zmtp" "${zmtp[@]}" \
+        "$out"/{TaskModel,Wire,Posix,Ciphers,ZeroMQ,SessionCore,c}.o -lzmq -lsodium
+}
+
 stamp=$(swiftc --version 2>/dev/null | cat - "${sources[@]}" "$0" | sha256sum)
 if [ "$stamp" != "$(cat "$out/stamp" 2>/dev/null)" ]; then
     compile TaskModel Sources/Base/TaskModel/*.swift
@@ -64,6 +84,7 @@ if [ "$stamp" != "$(cat "$out/stamp" 2>/dev/null)" ]; then
     compile GossipCore "${packets[@]}"
     swiftc "${rules[@]}" -module-name Fuzz -Xclang-linker -fuse-ld=lld -o "$out/gossip" "${gossip[@]}" \
         "$out"/{TaskModel,Wire,GossipCore}.o
+    build_zmtp
     echo "$stamp" >"$out/stamp"
 fi
 
@@ -98,7 +119,7 @@ for decoder in "${decoders[@]}"; do
     seed=$(sed -nE 's/^INFO: Seed: //p' "$log")
     executions=$(sed -nE 's/^stat::number_of_executed_units: *//p' "$log")
     edges=$(sed -nE 's/.*cov: ([0-9]+) ft:.*/\1/p' "$log" | tail -1)
-    if [ "$decoder" = journal ] || [ "$decoder" = resp ] || [ "$decoder" = gossip ]; then
+    if [[ $decoder =~ ^(journal|resp|gossip|zmtp)$ ]]; then
         # These have no corpus of verdicts, and no decoder in Python.
         echo "$decoder: $executions executions, $edges edges, seed $seed"
         continue

@@ -16,7 +16,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 VECTORS = HERE.parent / "Swift/Base/WireTests" / "Vectors"
-DECODERS = ("handshake", "frame", "record", "neutral", "column", "store", "journal", "resp", "gossip")
+DECODERS = ("handshake", "frame", "record", "neutral", "column", "store", "journal", "resp", "gossip", "zmtp")
 RECORD_HEADER_BYTES = 8
 DECODER_OF_FILE = {
     "hello": "handshake",
@@ -51,6 +51,20 @@ def inputs() -> Iterator[tuple[str, bytes]]:
     yield "resp", b"+OK\r\n-ERR no\r\n*3\r\n:-7\r\n$2\r\nab\r\n*1\r\n$-1\r\n"
     body = json.loads((HERE.parent / "Cluster" / "stored" / "gossip-1.json").read_text())["pull_body"]
     yield "gossip", struct.pack("<2sBI3Q", b"IG", 1, 0, 1, 2, 3) + bytes.fromhex(body)
+    # Each `Start` of ZmtpHarness.swift.
+    plain, curve = (struct.pack("B8x3B52s", 0xFF, 0x7F, 3, 0, name) for name in (b"NULL", b"CURVE"))
+    dealer, ping = b"\x0bSocket-Type\0\0\0\6DEALER", b"\4PING\0\0"
+    request = struct.pack("2B8x2B11xB16x", 1, 8, 0, 28, 0x80)
+    beginnings = (
+        plain + b"\4\x1c\5READY" + dealer + b"\4\7" + ping + request * 40,
+        curve + b"\4\xc8\5HELLO\1" + bytes(193),
+        struct.pack("!BQ9s300x", 6, 309, b"\x08INITIATE"),
+        bytes(range(128)) + dealer,
+        dealer,
+        b"\2" + ping,
+    )
+    for start, data in enumerate(beginnings):
+        yield "zmtp", bytes((start, 255)) + data
     for decoder in DECODERS:
         corpus = HERE / "Corpus" / f"{decoder}.txt"
         if corpus.exists():
