@@ -5,15 +5,18 @@ import Foundation
 import Isthmus
 
 struct Plan: Decodable {
-    enum Measurement: String, Decodable { case single, many, array, handle, memory }
+    enum Measurement: String, Decodable { case single, many, array, handle, memory, echo }
 
     let measurement: Measurement
     let python: String
     /// Of the servers. The cluster has as many slots.
     let ports: [UInt16]
-    /// Calls in a round, numbers in the array, or handles.
+    /// Calls in a round, numbers in the array, handles, or bytes of the echo.
     let size: Int
     let rounds: Int
+    /// `benchmarks.echo` names a running cluster and its key file. Otherwise this program starts one.
+    let address: String?
+    let keys: String?
 }
 
 struct Benchmark {
@@ -40,6 +43,7 @@ struct Benchmark {
         case .array: try await compare(array(), rounds: plan.rounds)
         case .handle: try await compare(handle(), rounds: plan.rounds)
         case .memory: try await memory()
+        case .echo: try await echo()
         }
     }
 
@@ -90,6 +94,21 @@ struct Benchmark {
         return try [ours] + peers("/double", numbers, doubled, count: 1)
     }
 
+    /// The median seconds, after a round that warms up. The answer is checked outside of that time.
+    private func echo() async throws -> [String: Double] {
+        let numbers = (0..<plan.size / 8).map(Double.init)
+        let array = try NDArray(numbers)
+        var seconds: [Double] = []
+        for _ in 0...plan.rounds {
+            let start = ContinuousClock.now
+            let answer = try await client.submit(.python("benchmarks.echo:same"), array, as: NDArray.self)
+                .value
+            seconds.append(start.duration(to: .now) / .seconds(1))
+            try check(try answer.elements(as: Double.self) == numbers)
+        }
+        return ["isthmus": seconds.dropFirst().sorted()[plan.rounds / 2]]
+    }
+
     private func handle() async throws -> [Contender] {
         let actor = try await client.actor(.python("\(Self.work):Adder"))
         let object = try await client.python.import(Self.work).Adder()
@@ -130,7 +149,12 @@ struct Benchmark {
 }
 
 let plan = try JSONDecoder().decode(Plan.self, from: Data(CommandLine.arguments[1].utf8))
-let client = try await Client.makeEmbedded(slots: plan.ports.count, python: plan.python)
+let client =
+    if let address = plan.address {
+        try await Client(connecting: address, keys: plan.keys)
+    } else {
+        try await Client.makeEmbedded(slots: plan.ports.count, python: plan.python)
+    }
 let figures = try await Benchmark(plan: plan, client: client).run()
 for status in try await client.actors() { try await status.actor.kill() }
 await client.close()

@@ -46,6 +46,7 @@ PARTS = [
     ),
     Part("swift_calls", "Swift calls Python", 150, ["benchmarks.swift_calls"]),
     Part("transfers", "Large values", 330, ["benchmarks.transfers"]),
+    Part("echo", "A large value to a worker and back", 50, ["benchmarks.echo"]),
     Part(
         "behind",
         "Small tasks behind a large value",

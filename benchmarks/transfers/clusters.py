@@ -73,7 +73,11 @@ def isthmus(layout: Layout) -> Iterator[Cluster]:
     from isthmus import Client
 
     with contextlib.ExitStack() as stack:
-        client = Client(slots=layout.workers) if layout.kind == LOCAL else _start_servers(layout, stack)
+        if layout.kind == LOCAL:
+            client = Client(slots=layout.workers)
+        else:
+            address, keys = start_servers(layout, stack)
+            client = Client(address, keys=keys)
         stack.enter_context(client)
 
         def on(function: Callable[..., Any], worker: int | None) -> Callable[..., Any]:
@@ -91,9 +95,8 @@ def prepare_tcp(folder: str) -> tuple[str, str]:
         return f"tcp://127.0.0.1:{probe.getsockname()[1]}", f"{folder}/keys"
 
 
-def _start_servers(layout: Layout, stack: contextlib.ExitStack) -> Any:
-    from isthmus import Client
-
+def start_servers(layout: Layout, stack: contextlib.ExitStack) -> tuple[str, str | None]:
+    """Start a scheduler and its workers. Returns the address, and the key file of a client."""
     folder = stack.enter_context(tempfile.TemporaryDirectory())
     scheduler, worker = ["--directory", folder], ["--slots", "1", "--python", sys.executable]
     address, keys = f"ipc://{folder}/scheduler.ipc", None
@@ -109,7 +112,7 @@ def _start_servers(layout: Layout, stack: contextlib.ExitStack) -> Any:
     for number in range(layout.workers):
         own = ["--name", f"worker-{number}", "--label", f"worker={number}"]
         stack.enter_context(serving("worker", "--connect", address, *worker, *own))
-    return Client(address, keys=keys)
+    return address, keys
 
 
 @contextlib.contextmanager
