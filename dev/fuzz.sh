@@ -66,8 +66,9 @@ build_zmtp() {
     compile Ciphers Sources/Base/Ciphers/*.swift
     compile ZeroMQ Sources/Transport/ZeroMQ/*.swift
     compile SessionCore Sources/Transport/SessionCore/*.swift
-    swiftc "${rules[@]}" -module-name Fuzz -Xclang-linker -fuse-ld=lld -o "$out/zmtp" "${zmtp[@]}" \
-        "$out"/{TaskModel,Wire,Posix,Ciphers,ZeroMQ,SessionCore,c}.o -lzmq -lsodium
+    compile ZmtpFuzz "${zmtp[@]}"
+    swiftc -sanitize=fuzzer,address -Xclang-linker -fuse-ld=lld -o "$out/zmtp" \
+        "$out"/{ZmtpFuzz,TaskModel,Wire,Posix,Ciphers,ZeroMQ,SessionCore,c}.o -lzmq -lsodium
 }
 
 stamp=$(swiftc --version 2>/dev/null | cat - "${sources[@]}" "$0" | sha256sum)
