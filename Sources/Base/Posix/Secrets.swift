@@ -25,6 +25,7 @@ extension String {
 extension FileDescriptor {
     /// The end of what a program has printed into this file, without secrets.
     package func lastWords(bytesMax: Int) -> String {
+        // The text only adds to a report of the program's end, which an unreadable file must not replace.
         guard let length = try? size(), length > 0 else { return "" }
         let start = max(0, length - bytesMax)
         var bytes = [UInt8](repeating: 0, count: length - start)

@@ -18,6 +18,7 @@ final class ArrivingValue {
         size = sizes[0]
         next = ChunkCursor(sizes: sizes, chunkBytes: Limits.pieceBytesMax)
         if size >= LargeMemory.bytesMin, LargeMemory.isAvailable(size) {
+            // After a refusal, the message below holds the same bytes.
             segment = try? SegmentWriter(count: size)
         }
         if segment == nil { message = Message(largeCount: size) }
@@ -54,6 +55,7 @@ final class ArrivingValue {
     /// The main part, once all chunks have arrived. It is missing if there was no memory.
     func finish() -> MessagePart {
         if let whole = message.take() { return MessagePart(whole) }
+        // Sealing fails for a lack of memory or descriptors. A missing part makes the task throw.
         return (try? segment?.seal()).map { MessagePart($0) } ?? MessagePart(missing: size)
     }
 }
