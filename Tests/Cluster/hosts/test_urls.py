@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from kit.needs import VENV
 
 from isthmus_bridge.files.names import scrubbed, shown
 
@@ -21,17 +22,27 @@ SETTINGS = {
 }
 
 
-@pytest.mark.needs("namespaces", "iproute2")
-def test_graphs_pictures_results_and_pipelines_in_a_bucket(tmp_path):
+def run_alone(program, folder, settings):
     alone = ["unshare", "-rn", "sh", "-ec", 'ip link set lo up; exec "$@"', "sh"]
     own = {
         name: one for name, one in os.environ.items() if "AWS_" not in name and "proxy" not in name.lower()
     }
-    command = [*alone, sys.executable, Path(__file__).with_name("url_program.py")]
+    command = [*alone, sys.executable, Path(__file__).with_name(program)]
     done = subprocess.run(
-        command, cwd=tmp_path, env=own | SETTINGS, capture_output=True, text=True, check=False
+        command, cwd=folder, env=own | settings, capture_output=True, text=True, check=False
     )
     assert done.returncode == 0, done.stderr[-5000:]
+
+
+@pytest.mark.needs("namespaces", "iproute2")
+def test_graphs_pictures_results_and_pipelines_in_a_bucket(tmp_path):
+    run_alone("url_program.py", tmp_path, SETTINGS)
+
+
+@pytest.mark.needs("namespaces", "iproute2", "jupyter")
+def test_web_servers_and_proxies(tmp_path):
+    # Only this folder has aiohttp.
+    run_alone("web_program.py", tmp_path, {"PYTHONPATH": str(VENV / "jupyter")})
 
 
 @pytest.mark.parametrize(

@@ -105,6 +105,18 @@ def errors():
             assert "hush" not in "".join(traceback.format_exception(raised.value))
 
 
+def proxies():
+    # The S3 server also answers what is asked of a proxy, and nothing listens on the other port.
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("HTTP_PROXY", "127.0.0.1:9000")
+        assert stores.read(keyed("data/e/_SUCCESS").replace(":9000", ":9001")) == b"done"
+        patch.setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:9001")
+        assert stores.read("s3://data/e/_SUCCESS") == b"done"
+        patch.setenv("HTTP_PROXY", "127.0.0.1:9001")
+        patch.setenv("no_proxy", "127.0.0.1")
+        assert stores.read(keyed("data/e/_SUCCESS")) == b"done"
+
+
 if __name__ == "__main__":
     ThreadedMotoServer("127.0.0.1", 9000, verbose=False).start()
     pyarrow.fs.FileSystem.from_uri("s3://data?region=us-east-1&allow_bucket_creation=1")[0].create_dir("data")
@@ -113,6 +125,7 @@ if __name__ == "__main__":
         pictures()
         results(embedded)
         errors()
+        proxies()
         # For a client that lacks the libraries, the workers read and write.
         with isthmus.Client(embedded.address), pytest.MonkeyPatch.context() as patch:
             patch.setattr(stores, "_opened", lambda _: __import__("not_installed"))

@@ -7,7 +7,7 @@ import re
 from typing import Any, Final
 from urllib.parse import unquote, unquote_plus
 
-__all__ = ["is_url", "joined", "scrubbed", "shown", "text_of", "without_secrets"]
+__all__ = ["is_url", "joined", "links", "scrubbed", "shown", "text_of", "without_secrets"]
 
 #: fsspec chains schemes with `::`.
 _URL: Final = re.compile(r"(\w+::)*[A-Za-z][\w+.-]+://")
@@ -40,7 +40,8 @@ def joined(url: str, tail: str) -> str:
     return f"{base.rstrip('/')}/{tail}{mark}{query}" if tail else url
 
 
-def _links(url: str) -> list[str]:
+def links(url: str) -> list[str]:
+    """The URLs that fsspec has chained."""
     return re.split(r"::(?=\w+://)", url)
 
 
@@ -48,7 +49,7 @@ def shown(name: str) -> str:
     """A URL without its user, password and query. A path stays as it is."""
     if not is_url(name):
         return name
-    return "::".join(_USER.sub("", link) for link in _links(name)).partition("?")[0]
+    return "::".join(_USER.sub("", link) for link in links(name)).partition("?")[0]
 
 
 def without_secrets(text: str) -> str:
@@ -61,7 +62,7 @@ def scrubbed(text: str, url: str) -> str:
     pairs = (one.partition("=") for one in url.partition("?")[2].split("&"))
     secrets = [value or key for key, _, value in pairs if key not in _PUBLIC]
     secrets += [
-        part for link in _links(url) for user in _USER.findall(link) for part in re.split("[:/@]", user)
+        part for link in links(url) for user in _USER.findall(link) for part in re.split("[:/@]", user)
     ]
     text = without_secrets(text.replace(url, shown(url)))
     forms = {form for one in secrets for form in (one, unquote(one), unquote_plus(one))}

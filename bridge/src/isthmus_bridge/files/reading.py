@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import io
 import os
+import tempfile
 from collections.abc import Sequence
 from typing import IO, Any, Final
 
-from isthmus_bridge.files import stores
+from isthmus_bridge.files import stores, web
 from isthmus_bridge.files.names import is_url, shown
 from isthmus_bridge.files.stores import Stamp
 
-__all__ = ["Copy", "FileNotShared", "digest", "opened", "stamp_of"]
+__all__ = ["Copy", "FileNotShared", "digest", "is_fetched_whole", "opened", "stamp_of"]
 
 Copy = tuple[str, Stamp]
 """A real path or a URL, and the stamp that the file had there."""
@@ -71,18 +73,40 @@ class _Object(io.RawIOBase):
         ahead = 4 * len(self._window) if start == self._start + len(self._window) else 0
         end = min(start + max(wanted, least, min(ahead, most)), self._size)
         try:
-            found = stores.read(self._url, start, end)
-            # Unlike an open file, an object can be replaced between two requests.
-            is_same = stores.stamp(self._url) in self._stamps
+            found = stores.part(self._url, range(start, end), self._stamps)
         except OSError as error:
             raise _refusal(self._url, error.strerror) from None
-        if not is_same or len(found) not in {end - start, self._size}:
+        if not found:
             raise _refusal(self._url, _CHANGED)
-        self._window, self._start = found, 0 if len(found) == self._size else start
+        self._window, self._start = found, start
+
+
+def is_fetched_whole(copies: Sequence[Copy]) -> bool:
+    """Whether opening the file downloads all of it."""
+    return any(stores.is_web(path) and web.is_digest(stamp[1]) for path, stamp in copies)
+
+
+def _fetched(copies: Sequence[Copy]) -> IO[bytes]:
+    url, (size, *_) = copies[0]
+    with contextlib.ExitStack() as stack:
+        file: IO[bytes] = io.BytesIO()
+        if size > web.SMALL_BYTES:
+            file = stack.enter_context(tempfile.TemporaryFile())
+        try:
+            found = stores.download(url, file)
+        except OSError as error:
+            raise _refusal(url, error.strerror) from None
+        if all(found != stamp for _, stamp in copies):
+            raise _refusal(url, _CHANGED)
+        file.seek(0)
+        stack.pop_all()
+        return file
 
 
 def opened(copies: Sequence[Copy]) -> IO[bytes]:
     """The bytes of the copy that this process has. Opening and reading raise `FileNotShared`."""
+    if is_fetched_whole(copies):
+        return _fetched(copies)
     if is_url(copies[0][0]):
         return io.BufferedReader(_Object(copies[0][0], [stamp for _, stamp in copies]))
     cause = ""

@@ -8,15 +8,17 @@ import functools
 import hashlib
 import os
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from importlib import import_module
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import IO, Any, Final, ParamSpec, TypeVar
 from urllib.parse import quote
 
 from isthmus_bridge import oldest
-from isthmus_bridge.files.names import joined, scrubbed, shown
+from isthmus_bridge.files import web
+from isthmus_bridge.files.names import joined, links, scrubbed, shown
+from isthmus_bridge.files.proxies import behind_proxy
 
-__all__ = ["Stamp", "below", "is_web", "read", "remove", "stamp", "write"]
+__all__ = ["Stamp", "below", "download", "is_web", "part", "read", "remove", "stamp", "write"]
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -27,10 +29,6 @@ Stamp = tuple[Any, ...]
 _OF_ARROW: Final = frozenset({"s3", "gs", "gcs", "hdfs", "viewfs", "abfs", "abfss"})
 #: What the file systems of fsspec call a version, the most exact first.
 _VERSIONS: Final = ("ETag", "etag", "sha", "blob_id", "mtime", "Last-Modified", "last_modified", "modify")
-#: A firewall that drops packets must not keep a client from asking its workers for long.
-_CONNECT_SECONDS: Final = 5
-#: A web server that sends nothing for so long has failed.
-_SILENT_SECONDS: Final = 120
 #: The buckets for which a process keeps its connections.
 _STORES_KEPT: Final = 32
 
@@ -51,7 +49,7 @@ def _guarded(function: Callable[P, T]) -> Callable[P, T]:
         except Exception as error:
             if not isinstance(error, FileNotFoundError):
                 cause = scrubbed(str(error) or type(error).__name__, url)
-            elif is_web(url) and error.__cause__ and getattr(error.__cause__, "status", 0) != 404:
+            elif is_web(links(url)[-1]) and error.__cause__ and getattr(error.__cause__, "status", 0) != 404:
                 # To fsspec, each failure of a web server is a missing file.
                 cause = scrubbed(str(error.__cause__) or type(error.__cause__).__name__, url)
         # Outside the handler, so that no traceback leads to the library's own exception.
@@ -67,18 +65,15 @@ def _of_arrow(root: str, _environment: object) -> tuple[Any, str]:
         # Arrow would ask Amazon for it.
         root += f"{'&' if '?' in root else '?'}region={quote(region)}"
     system, path = import_module("pyarrow.fs").FileSystem.from_uri(root)
-    return system, path.rstrip("/")
+    return behind_proxy(system) if system.type_name == "s3" else system, path.rstrip("/")
 
 
 def _of_fsspec(url: str) -> tuple[Any, str]:
     oldest.require("fsspec")
-    options: dict[str, Any] = {}
-    if is_web(url):
-        timeout = import_module("aiohttp").ClientTimeout
-        own = import_module("fsspec.config").conf.get(url.partition(":")[0], {}).get("client_kwargs", {})
-        limit = timeout(sock_connect=_CONNECT_SECONDS, sock_read=_SILENT_SECONDS)
-        # A signature holds only for the URL as it is spelled.
-        options = {"client_kwargs": {"timeout": limit, **own}, "encoded": "?" in url and " " not in url}
+    last = links(url)[-1]
+    options = web.options_for(last) if is_web(last) else {}
+    if options and last != url:
+        options = {last.partition(":")[0]: options}
     system, path = import_module("fsspec.core").url_to_fs(url, **options)
     system.invalidate_cache()
     return system, path
@@ -98,7 +93,9 @@ def _opened(url: str) -> tuple[Any, str, bool]:
     key = shown(url).partition("://")[2].partition("/")[2]
     root = re.sub(r"(?<=://).*(?=@)", lambda user: user[0].replace("/", "%2F"), base.removesuffix(key))
     environment = sorted(
-        one for one in os.environ.items() if one[0].startswith(("AWS_", "AZURE_", "GOOGLE_"))
+        one
+        for one in os.environ.items()
+        if one[0].startswith(("AWS_", "AZURE_", "GOOGLE_")) or one[0].upper().endswith("_PROXY")
     )
     try:
         system, top = _of_arrow(root + mark + query, tuple(environment))
@@ -110,6 +107,8 @@ def _opened(url: str) -> tuple[Any, str, bool]:
 @_guarded
 def stamp(url: str, /) -> Stamp:
     """That of an object. Raises `FileNotFoundError` for a folder too."""
+    if is_web(url):
+        return web.stamp(url)
     system, path, is_arrow = _opened(url)
     if is_arrow:
         if "/" not in path or (system.type_name != "s3" and not system.get_file_info(path).is_file):
@@ -151,6 +150,23 @@ def read(url: str, /, start: int = 0, end: int | None = None) -> bytes:
         return bytes(system.cat_file(path) if end is None else system.cat_file(path, start=start, end=end))
     with system.open_input_file(path) as file:
         return bytes(file.read() if end is None else file.read_at(end - start, start))
+
+
+def part(url: str, /, span: range, stamps: Sequence[Stamp]) -> bytes | None:
+    """Bytes from the start of a range. None if the object no longer has one of these stamps."""
+    if is_web(url):
+        return _guarded(web.part)(url, span, stamps)
+    found = read(url, span.start, span.stop)
+    # Unlike an open file, an object can be replaced between two requests.
+    if stamp(url) not in stamps or len(found) not in {len(span), stamps[0][0]}:
+        return None
+    return found if len(found) == len(span) else found[span.start :]
+
+
+@_guarded
+def download(url: str, /, target: IO[bytes]) -> Stamp:
+    """Write all of a file of a web server. Returns the stamp of what was written."""
+    return web.download(url, target)
 
 
 @_guarded

@@ -41,3 +41,7 @@ TASK_ROWS_MAX: Final = 1 << 25
 TASK_STORE_SHARE: Final = 1 / 4
 #: The grids of unfinished tasks take at most this share of all stores.
 GRIDS_STORE_SHARE: Final = 1 / 4
+#: A row group of Parquet may have so many rows, and so many more for each byte of its file. A few bytes can
+#: declare any number of equal rows, which would fill the memory.
+GROUP_ROWS_FREE: Final = 1 << 24
+GROUP_ROWS_PER_BYTE: Final = 32

@@ -14,9 +14,10 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from isthmus_bridge.files.listing import Found
-from isthmus_bridge.files.names import shown
+from isthmus_bridge.files.names import is_url, shown
 from isthmus_bridge.files.reading import Copy, FileNotShared, opened
 
+from ._limits import GROUP_ROWS_FREE, GROUP_ROWS_PER_BYTE
 from ._tables import check_names
 
 #: What stands in the name of a folder for a missing value.
@@ -30,7 +31,9 @@ def _opened(copies: Sequence[Copy], **options: Any) -> Iterator[Any]:
         # Arrow reads a local file faster by its name.
         with (
             opened(copies) as raw,
-            pq.ParquetFile(getattr(raw, "name", raw), page_checksum_verification=True, **options) as file,
+            pq.ParquetFile(
+                raw if is_url(path) else raw.name, page_checksum_verification=True, **options
+            ) as file,
         ):
             yield file
     except (PermissionError, FileNotShared, MemoryError):
@@ -93,7 +96,12 @@ def pieces_of(files: Sequence[Found], wanted: Sequence[Any], rows: int) -> list[
         size = 0
         for group in range(about.num_row_groups):
             groups.append(group)
-            size += about.row_group(group).num_rows
+            size += (count := about.row_group(group).num_rows)
+            if count > GROUP_ROWS_FREE + GROUP_ROWS_PER_BYTE * found.size:
+                raise ValueError(
+                    f"{found.name} declares a group of {count:,} rows, far more than its size accounts for, "
+                    "and a group is read as a whole. Write it with smaller row groups, or pass its table"
+                )
             if size >= rows or group == about.num_row_groups - 1:
                 pieces.append(
                     RowGroups(path, stamp, tuple(groups), size, constants, needs_pandas, found.copies)
