@@ -402,6 +402,7 @@ def test_edges_in_memory(cluster, given):
     assert (edges(graph), graph.nodes()) == (WEIGHTED, [1, 2, 4, 30])
 
 
+@pytest.mark.filterwarnings("ignore:these are different nodes")
 def test_ids_in_memory_stay_as_they_are(cluster):
     texts = {"x": ["007", "NA", " 7"], "y": ["7", "", "é"]}
     for frame in (pd.DataFrame(texts), pl.DataFrame(texts), pl.DataFrame(texts).cast(pl.Categorical)):

@@ -83,7 +83,7 @@ class Hypergraph:
     @property
     def notes(self) -> tuple[str, ...]:
         """What its reader has not used, or has doubts about."""
-        return tuple(map(str, self._stored.call("notes", work.notes)))
+        return tuple(map(str, self._stored.noticed()))
 
     def __repr__(self) -> str:
         sizes = (
@@ -264,8 +264,11 @@ def read_hif(
         ValueError: it is not valid HIF. The message has the file, the line, the field and the cause.
     """
     if isinstance(source, Mapping):
-        return _made(client, hif.parse, hif.encoded(source), None)
-    return _read(client, files.read_hif, source, None)
+        made = _made(client, hif.parse, hif.encoded(source), None)
+    else:
+        made = _read(client, files.read_hif, source, None)
+    announced(made._stored.noticed())
+    return made
 
 
 def from_incidences(
@@ -294,7 +297,7 @@ def from_incidences(
         attributes: the further columns to keep. Default: all that have a name.
         client: as in `from_edges`.
         options: for a text file, those of `read`: `header`, `delimiter`, `comments`, `skip`, `quotes`,
-            `decimal`, `encoding` and `ids`.
+            `decimal`, `encoding` and `ids`. For Parquet, `max_declared`.
 
     Raises:
         ValueError: a value is of the wrong kind, or the columns are not clear.
@@ -315,5 +318,5 @@ def from_incidences(
         except BadValue as error:
             raise ValueError(str(error)) from None
         made = _made(client, data.assemble, *records)
-    announced(made._stored.call("notes", work.notes))
+    announced(made._stored.noticed())
     return made

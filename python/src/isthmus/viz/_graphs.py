@@ -18,6 +18,7 @@ from ._arrays import layer_of
 from ._edges import layer_of_edges
 from ._layers import Floats, Layer, Part, ScaleName, Sizes, Style
 from ._node_values import Nodes, Of
+from ._spellings import warn_of_lookalikes
 from ._styles import Look, style_of
 from ._tables import check_names, names_of
 from .scene import Scene
@@ -243,6 +244,7 @@ def graph(
     codes, categories = None, list[Any]()
     if is_grouped:
         codes, categories = _coded(values)
+        warn_of_lookalikes(categories, "categories", 2)
         style_of("points", "category", look, name, categories)
 
     x, y = nodes.positions(nodes.graph.layout(seed=seed) if positions is None else positions)

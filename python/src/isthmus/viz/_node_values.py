@@ -13,6 +13,7 @@ from numpy.typing import NDArray
 from .._native.columns import column
 from ..graph import Graph, Hypergraph, Result
 from ._layers import Floats
+from ._spellings import warn_of_lookalikes
 
 Of = Literal["nodes", "edges"]
 #: Stands for a node of the incidence graph that is of the other kind.
@@ -76,7 +77,10 @@ class Nodes:
         if len(places) < len(keys):
             twice = next(key for place, key in enumerate(keys) if places[key] != place)
             raise ValueError(f"{name} has the id {twice!r} more than once")
-        rows = np.array([places.get(node, -1) for node in self._keyed_by(name, places)], np.int64)
+        nodes = self._keyed_by(name, places)
+        rows = np.array([places.get(node, -1) for node in nodes], np.int64)
+        if (lacking := [nodes[at] for at in np.flatnonzero(rows < 0)]) and (spare := places.keys() - nodes):
+            warn_of_lookalikes([*lacking, *spare], f"ids in the graph and in {name}", 4)
         if places and len(rows) and rows.max() < 0:
             raise KeyError(
                 f"no id in {name} is a node: it has {next(iter(places))!r}, and the graph {self._ids.at(0)!r}"

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypedDict
 from ._layers import Bounds, Kind, Layer, Reduction, ScaleName
 from ._pieces import Columns
 from ._sources import find
+from ._spellings import warn_of_lookalikes
 from ._styles import Look, style_of
 from .scene import Scene, within
 
@@ -72,6 +73,7 @@ def _scene(kind: Kind, data: Any, coordinates: tuple[Column, ...], options: Mapp
     within(Bounds(), x_range, y_range)
     style_of(kind, reduction, look)
     found = find(data, columns, client)
+    warn_of_lookalikes(found.categories, "categories", 3)
     column = str(columns.value if columns.by is None else columns.by)
     x_time, y_time, time = found.times
     if reduction == "sum" and time is not None and not time.is_duration:

@@ -25,7 +25,7 @@ STREAMED: Final = ("degrees", "pagerank", "components")
 #: The options that are passed on to `read` under their own names.
 OF_READ: Final = (
     "source", "target", "weight", "directed", "nodes", "repeats", "format", "header", "delimiter", "comments",
-    "skip", "quotes", "decimal", "encoding", "ids", "node_id",
+    "skip", "quotes", "decimal", "encoding", "ids", "node_id", "max_declared",
 )  # fmt: skip
 _SWITCHES: Final = {
     "header=True": "--header",
@@ -93,8 +93,10 @@ def _add_reading(parser: argparse.ArgumentParser) -> None:
         "gexf",
         "gml",
         "pajek",
+        "adjlist",
     )
     add("--format", choices=formats)
+    add("--max-declared", type=int, default=0, metavar="N", help="nodes or rows that any file may declare")
     add("--header", action=argparse.BooleanOptionalAction, help="whether the columns have names")
     add("--delimiter", type=_delimiter, metavar="CHARACTER", help="also `tab`, or `space` for any blanks")
     add("--comments", metavar="TEXT", help="how comment lines begin; '' for none")

@@ -6,6 +6,7 @@ import contextlib
 import csv
 import datetime as dt
 import io
+import itertools
 import re
 import warnings
 import zipfile
@@ -15,15 +16,18 @@ from typing import IO, Any, Final
 
 from isthmus_bridge import cures, oldest
 
+from .._notes import Note
 from .columns import listed, shown
 from .errors import FileNotShared, GraphFileError
-from .limits import DOCUMENT_BYTES_MAX, SHEET_ROWS_MAX
+from .limits import DOCUMENT_BYTES_MAX, SHEET_CELLS_FREE, SHEET_CELLS_PER_BYTE, SHEET_ROWS_MAX
 
 #: What comes with a table, and is none.
 _EXTRAS: Final = re.compile(
     r"(^|/)(\.[^./]|_|(read_?me|licen[cs]e|copying|citation)(\.|$))|\.(md|pdf|html?|png|jpe?g|bib)$",
     re.IGNORECASE,
 )
+#: The end of a formula that no value follows. Libraries write such, since they compute nothing.
+_NO_VALUE: Final = re.compile(rb"</f>\s*(<v ?/>|<v></v>|</c>)")
 TOO_LARGE: Final = (
     f"it has more than {DOCUMENT_BYTES_MAX >> 20} MiB when unpacked, and would have to be read as a whole. "
     "Save its table as CSV or Parquet"
@@ -113,10 +117,37 @@ def _rows(name: str, sheet: Any) -> Iterator[list[str]]:
         yield cells
 
 
-def sheet_of(name: str, raw: IO[bytes], wanted: str | None) -> tuple[bytes, list[str]]:
-    """A sheet as text between tabs, so that the rules of CSV apply; and the sheets that were passed over."""
+def _all_rows(name: str, sheet: Any, size: int) -> list[list[str]]:
+    rows, width, count = [], 0, 0
+    for row in _rows(name, sheet):
+        rows.append(row)
+        width, count = max(width, len(row)), count + bool(row)
+        if width * count > SHEET_CELLS_FREE + SHEET_CELLS_PER_BYTE * size:
+            cause = f"the sheet has {width:,} columns, and nearly all of its cells are empty"
+            raise GraphFileError(name, None, f"{cause}. Remove the cells beside the table, or save it as CSV")
+    return rows
+
+
+def _formula_notes(name: str, raw: IO[bytes], sheet: Any) -> list[Note]:
+    """openpyxl gives values or formulas, so it takes a second reading to find a formula without a value."""
+    with zipfile.ZipFile(raw) as archive:
+        if not any(_NO_VALUE.search(archive.read(one)) for one in archive.namelist() if "sheets/" in one):
+            return []
+    with contextlib.closing(library("openpyxl").load_workbook(raw, read_only=True, keep_links=False)) as book:
+        book[sheet.title].reset_dimensions()
+        cells = (itertools.chain.from_iterable(one.iter_rows()) for one in (book[sheet.title], sheet))
+        for cell, saved in zip(*cells, strict=True):
+            if cell.data_type == "f" and saved.value is None and saved.data_type == "n":
+                cause = f"formulas such as that in {cell.coordinate} have no saved value, and count as empty"
+                return [Note(f"{cause}. Open the workbook in a spreadsheet program, and save it", True, name)]
+    return []
+
+
+def sheet_of(name: str, raw: IO[bytes], wanted: str | None) -> tuple[bytes, list[str], list[Note]]:
+    """A sheet as text between tabs, so that the rules of CSV apply; the other sheets; and any doubts."""
     library("defusedxml")  # with it, openpyxl refuses entities
     load = library("openpyxl").load_workbook
+    size = raw.seek(0, io.SEEK_END)
     try:
         with warnings.catch_warnings():
             # They are about styles and other things that would be lost if the workbook were saved.
@@ -128,7 +159,8 @@ def sheet_of(name: str, raw: IO[bytes], wanted: str | None) -> tuple[bytes, list
                 tables = [one for one in filled if any(any(row[:-1]) for row in _rows(name, sheets[one]))]
                 choice = filled if wanted or not tables else tables
                 title = wanted if wanted in sheets else _chosen(name, wanted, choice, "sheet")
-                rows = list(_rows(name, sheets[title]))
+                rows = _all_rows(name, sheets[title], size)
+                notes = _formula_notes(name, raw, sheets[title])
     except (GraphFileError, FileNotShared, MemoryError):
         raise
     except Exception as error:
@@ -141,4 +173,4 @@ def sheet_of(name: str, raw: IO[bytes], wanted: str | None) -> tuple[bytes, list
     csv.writer(text, delimiter="\t").writerows(
         row and row[margin:] + [""] * (width - len(row)) for row in rows
     )
-    return text.getvalue().encode(), [one for one in filled if one != title and wanted is None]
+    return text.getvalue().encode(), [one for one in filled if one != title and wanted is None], notes

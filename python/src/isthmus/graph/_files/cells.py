@@ -18,7 +18,8 @@ import pyarrow.csv
 
 from .columns import known_ends, shown
 from .errors import BadLine
-from .layout import BLANKS, INTEGER, REMARK, Layout
+from .layout import BLANKS, INTEGER, MIXED_DIRECTIONS, REMARK, Layout
+from .meanings import AS_LISTS
 from .sample import PADDING, is_remark, reader, unclear_comment
 from .sources import lines_of
 from .words import texts_of
@@ -111,10 +112,16 @@ def _check_repeated_header(number: int, layout: Layout) -> None:
         )
 
 
+def _other_direction(layout: Layout) -> str:
+    return "undirected" if layout.directed else "directed"
+
+
 def quick_cells(block: bytes, layout: Layout) -> Cells | None:
     """The columns of a regular block; None for any other one."""
     has_quotes = layout.quotes and b'"' in block
     if _may_have_comments(block, layout):
+        return None
+    if layout.direction_column is not None and _has(block, rf"(?i)\b{_other_direction(layout)}\b"):
         return None
     if layout.delimiter == BLANKS:
         block, original = _squeezed(block), block
@@ -181,8 +188,10 @@ def _check_width(number: int, cells: list[str], layout: Layout) -> None:
             f". If the first column counts the rows, pass skip={layout.skip}, header=False, source=1 and "
             "target=2, and the position of any weights as weight="
         )
-    elif layout.format == "table" and layout.delimiter == BLANKS and layout.has_integers and not layout.names:
-        cause += '. If each line has the neighbours of a node, pass format="metis"'
+    elif layout.format == "table" and layout.width > 1 and not known_ends(layout.names or ()):
+        cause += f". {AS_LISTS}"
+        if layout.delimiter == BLANKS and layout.has_integers and not layout.names:
+            cause += '; if a line of sizes is followed by only the neighbours, format="metis"'
     raise BadLine(number, cause)
 
 
@@ -211,6 +220,9 @@ def careful_cells(block: bytes, layout: Layout) -> Cells:
             if is_like_header and header == [cell.strip(PADDING + '"') for cell in cells[: layout.filled]]:
                 _check_repeated_header(number, layout)
                 continue
+            said = "" if layout.direction_column is None else cells[layout.direction_column]
+            if said and said.strip(PADDING).casefold() == _other_direction(layout):
+                raise BadLine(number, MIXED_DIRECTIONS)
             rows.append(cells)
             lines.append(number)
     except csv.Error as error:

@@ -86,7 +86,8 @@ def _flat(values: dict[str, Any], prefix: str = "") -> dict[str, Any]:
             found |= _flat(value, f"{prefix}{name}.")
         elif value is not None and value != "":
             found[f"{prefix}{name}"] = value
-    return found
+    # A copy for each of a million nodes would double their memory.
+    return values if found == values else found
 
 
 def _nodes(file: File, document: Document, options: Options) -> pa.Table:

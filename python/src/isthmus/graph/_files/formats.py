@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import deque
 from dataclasses import replace
 from typing import Final
 
@@ -11,11 +12,15 @@ from isthmus_bridge.files.listing import Found
 from .._kernels.library import NODES_MAX
 from .._notes import Note
 from . import documents
+from .adjacency import layout_of_lists
 from .columns import Columns, shown
 from .converted import layout_of_document
-from .layout import Format, Layout, Options
+from .declared import check_declared_nodes
+from .errors import GraphFileError
+from .layout import MIXED_DIRECTIONS, Format, Layout, Options
 from .pajek import pajek
 from .parquet import layout_of_parquet
+from .pieces import Piece, rows_in
 from .sample import Line, first_lines
 from .sources import File, examine
 from .tables import layout_of_table
@@ -43,11 +48,10 @@ _DOCUMENTS: Final = {
     "graphml": documents.graphml,
     "gexf": documents.gexf,
     "gml": documents.gml,
-    "pajek": pajek,
 }
 _SUFFIXES: Final[dict[str, Format]] = {
     ".graph": "metis", ".metis": "metis", ".mgraph": "metis", ".mtx": "mtx", ".konect": "konect",
-    ".parquet": "parquet", ".graphml": "graphml", ".gexf": "gexf", ".gml": "gml",
+    ".parquet": "parquet", ".graphml": "graphml", ".gexf": "gexf", ".gml": "gml", ".adjlist": "adjlist",
 }  # fmt: skip
 
 
@@ -76,7 +80,11 @@ def _rows(lines: list[Line]) -> list[Line]:
 
 def _sizes(file: File, line: Line | None, lengths: range, expected: str) -> list[int]:
     words = line.text.split() if line else []
-    if line is None or len(words) not in lengths or not all(re.fullmatch("[0-9]+", word) for word in words):
+    if (
+        line is None
+        or len(words) not in lengths
+        or not all(re.fullmatch("[0-9]{1,18}", word) for word in words)
+    ):
         found = shown(line.text) if line else "nothing"
         raise file.error(line and line.number, f"there is {found} in place of {expected}")
     return list(map(int, words))
@@ -86,6 +94,9 @@ def _numbered(layout: Layout, options: Options, line: Line) -> Layout:
     """What the formats have in common whose nodes are 1 to n."""
     if layout.sides and max(*layout.sides, sum(layout.sides) * layout.is_bipartite) > NODES_MAX:
         raise layout.file.error(line.number, f"a graph can have up to {NODES_MAX:,} nodes")
+    if layout.sides:
+        count = sum(layout.sides[: 1 + layout.is_bipartite])
+        check_declared_nodes(layout.file, layout.count_line or line.number, count, options)
     if (
         options.wanted.source is not None
         or options.wanted.weight not in (None, False)
@@ -200,6 +211,18 @@ def _metis(file: File, lines: list[Line], options: Options) -> Layout:
     return _numbered(layout, options, size)
 
 
+def _with_direction(layout: Layout, directed: bool) -> Layout:
+    """The user has decided. But edges lead both ways only if the last row says Undirected too."""
+    if directed and layout.directed is False and layout.direction_column is not None:
+        try:
+            deque(rows_in(Piece(layout)), maxlen=0)
+        except GraphFileError as error:
+            if error.cause != MIXED_DIRECTIONS:
+                raise
+            layout = replace(layout, directed=None)
+    return replace(layout, direction_column=None)
+
+
 def layout_of(name: str | Found, options: Options, directed: bool | None = None) -> Layout:
     """The layout of the file at this path."""
     file = examine(name, options.encoding)
@@ -209,7 +232,12 @@ def layout_of(name: str | Found, options: Options, directed: bool | None = None)
     kind = options.format or format_of(file, lines)
     if kind == "parquet":
         raise file.error(None, 'this is not Parquet. If it is text, pass format="table"')
+    if kind == "adjlist":
+        return layout_of_lists(file, options)
+    if kind == "pajek":
+        return layout_of_document(file, pajek(file, options), options, directed)
     if kind in _DOCUMENTS:
         return layout_of_document(file, _DOCUMENTS[kind](file), options, directed)
     readers = {"snap": _snap, "konect": _konect, "mtx": _matrix, "metis": _metis}
-    return readers.get(kind, layout_of_table)(file, lines, options)
+    layout = readers.get(kind, layout_of_table)(file, lines, options)
+    return layout if directed is None else _with_direction(layout, directed)

@@ -12,6 +12,8 @@ import numpy as np
 from ..._current_client import choose_client
 from ..._native.tasks import kernel_view
 from .._attributes import attach
+from .._ids import Ids
+from .._lookalikes import lookalike_notes
 from .._notes import Note, announced
 from ..graph import Graph
 from .assembly import assemble, check_repeats, repeat_notes
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
 
 
 _AS_EDGES = "Give its entries instead: (*m.nonzero(), m[m != 0]) for an array m"
+_AS_PAIRS = "If these are nodes with their neighbours, give a pair (node, neighbour) for each edge"
 
 
 def _is_like_matrix(frame: Frame, edges: Any) -> bool:
@@ -58,8 +61,8 @@ def _columns(frame: Frame, wanted: Wanted, is_like_matrix: bool) -> Columns:
         )
     if names is None and wanted.source is None and frame.width > 3:
         raise ValueError(
-            f"each edge has {frame.width} values. Say which are its ends with source= and target=, "
-            "or give columns as a tuple of arrays: (sources, targets)"
+            f"each edge has {frame.width} values. {_AS_PAIRS}. Say which are its ends with source= and "
+            "target= if each is one edge, or give columns as a tuple of arrays: (sources, targets)"
         )
     if names is None and wanted == Wanted() and frame.width == 3:
         wanted = Wanted(weight=2)
@@ -91,13 +94,24 @@ def _left_in_view(edges: Any, wanted: Wanted) -> list[Note]:
     )
 
 
+def _has_nodes_as_keys(frame: Frame) -> bool:
+    """Whether the name of a column is also a value, as in a dict from nodes to their neighbours."""
+    names = set(frame.names or ())
+    values = (value for place in range(frame.width) for value in first_values(frame.column(place)))
+    return not known_ends(frame.names or ()) and any(isinstance(one, str) and one in names for one in values)
+
+
 def _rows(edges: Any, wanted: Wanted, directed: bool) -> tuple[Rows, str, list[Note]]:
     """The edges, the name of their weights, and what was not used."""
     frame = frame_of(edges)
     if not frame.width:
         return rows_of([], [], None if wanted.weight is None or wanted.weight is False else []), "weight", []
     is_like_matrix = wanted.source is None and not wanted.weight and _is_like_matrix(frame, edges)
-    columns = _columns(frame, wanted, is_like_matrix)
+    has_nodes_as_keys = isinstance(edges, dict) and wanted.source is None and _has_nodes_as_keys(frame)
+    try:
+        columns = _columns(frame, wanted, is_like_matrix)
+    except ValueError as error:
+        raise (ValueError(f"{error}. {_AS_PAIRS}") if has_nodes_as_keys else error) from None
     rows = rows_of(*(None if place is None else frame.column(place) for place in columns))
     names = frame.names or range(frame.width)
     notes = [
@@ -105,6 +119,9 @@ def _rows(edges: Any, wanted: Wanted, directed: bool) -> tuple[Rows, str, list[N
         *_left_in_view(edges, wanted),
         *stray_notes(rows[:2], "position {}".format),
     ]
+    if has_nodes_as_keys:
+        cause = f"the keys of the dict are taken as names of columns, but are ids too. {_AS_PAIRS}"
+        notes.append(Note(f"{cause}. If they are columns, pass source= and target="))
     # Tuples are edges; only lists and arrays are how matrices are written.
     if is_like_matrix and not isinstance(next(iter(edges)), tuple):
         cause = f"these are taken as three edges, but may be an adjacency matrix. {_AS_EDGES}"
@@ -172,13 +189,13 @@ def from_edges(
     except BadValue as error:
         raise ValueError(str(error)) from None
     client = choose_client(client, "embedded")
-    data = kernel_view(client, "graph.from_edges").submit(
-        assemble, [numbered([rows], [further])], bool(directed), repeats
-    )
+    part = numbered([rows], [further])
+    data = kernel_view(client, "graph.from_edges").submit(assemble, [part], bool(directed), repeats)
     stored = Graph.from_future(client, data).stored
     stored.weight_name = name
     notes += [
         *of_nodes,
+        *lookalike_notes(Ids(len(part.ids), part.ids)),
         *attach(stored, table),
         *repeat_notes(len(rows.sources) - stored.facts.edges, repeats),
     ]

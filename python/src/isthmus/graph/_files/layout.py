@@ -14,8 +14,9 @@ from .columns import Columns, Wanted
 from .sources import File
 
 Format = Literal[
-    "table", "parquet", "snap", "konect", "mtx", "metis", "matrix", "graphml", "gexf", "gml", "pajek"
-]
+    "table", "parquet", "snap", "konect", "mtx", "metis", "matrix", "graphml", "gexf", "gml", "pajek",
+    "adjlist",
+]  # fmt: skip
 IdKind = Literal["integer", "text"]
 
 #: As a delimiter, this stands for any run of spaces and tabs.
@@ -30,6 +31,10 @@ MARKS: Final = (
     "#REF!", "#VALUE!", "-", "?",
 )  # fmt: skip
 MISSING: Final = f"^({'|'.join(map(re.escape, MARKS))})$"
+MIXED_DIRECTIONS: Final = (
+    "the column Type has both directed and undirected edges, but a graph has one kind. Pass "
+    "directed=False, or directed=True to let each edge lead only from its source to its target"
+)
 #: How comments usually begin, and how ids rarely do.
 REMARK: Final = re.compile(r"[ \t]*[#%]+( |$)")
 
@@ -49,8 +54,11 @@ class Options:
     encoding: str | None = None
     ids: IdKind | None = None
     node_id: str | int | None = None
+    max_declared: int = 0
 
     def __post_init__(self) -> None:
+        if type(self.max_declared) is not int:
+            raise TypeError(f"max_declared is a number of nodes or rows, not {self.max_declared!r}")
         if not isinstance(self.node_id, str | None) and (type(self.node_id) is not int or self.node_id < 0):
             raise TypeError(f"node_id is the name of a column or its position from 0, not {self.node_id!r}")
         for name, allowed in (
@@ -132,3 +140,5 @@ class Layout:
     notes: tuple[Note, ...] = ()
     nodes: pa.Table | None = None
     """The ids and the attributes, if the file lists its nodes."""
+    direction_column: int | None = None
+    """The column that has to agree with `directed` in each row."""

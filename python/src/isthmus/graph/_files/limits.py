@@ -48,3 +48,16 @@ DOCUMENT_NODES_MAX: Final = 1 << 24
 SHEET_ROWS_MAX: Final = 1 << 20
 #: A square table of numbers without names that is so wide is hardly a list of edges, whatever its values.
 MATRIX_WIDTH_MIN: Final = 8
+#: In fewer rows, weights equal ids too often by chance to take them for neighbours.
+NEIGHBOUR_ROWS_MIN: Final = 3
+#: A file of any size may declare so many nodes, or rows of Parquet. A laptop has room for them.
+DECLARED_NODES_FREE: Final = 1 << 20
+DECLARED_ROWS_FREE: Final = 1 << 22
+#: As Python objects, the nodes of Pajek take several times as much: over 400 bytes each.
+DOCUMENT_NODE_COST: Final = 4
+#: Only rows that repeat or count up are packed more densely.
+DECLARED_ROWS_PER_BYTE: Final = 32
+#: A cell may name any column, and all before it are filled in. A workbook may have so many cells, and so
+#: many more for each of its bytes, which leaves room for a sparse matrix.
+SHEET_CELLS_FREE: Final = 1 << 24
+SHEET_CELLS_PER_BYTE: Final = 128

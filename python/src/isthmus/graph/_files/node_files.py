@@ -191,7 +191,7 @@ def nodes_in(name: Found, options: Options, ends: set[str], edges_have_header: b
     """The table; or the layout of a plain list, which a task reads as if each id were a loop."""
     file = examine(name, options.encoding)
     if file.is_parquet:
-        given = given_nodes(whole_table(file), options.node_id)
+        given = given_nodes(whole_table(file, options), options.node_id)
         try:
             return given.table(lambda: ends, lambda row: f"row {row + 1}", file.name)
         except BadValue as error:

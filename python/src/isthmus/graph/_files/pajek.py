@@ -13,8 +13,10 @@ from typing import Any, Final
 from .._notes import Note
 from .columns import shown
 from .converted import Document, Edge
-from .layout import NUMBER
-from .limits import DOCUMENT_NODES_MAX
+from .declared import check_declared_nodes
+from .errors import GraphFileError
+from .layout import NUMBER, Options
+from .limits import DOCUMENT_NODE_COST, DOCUMENT_NODES_MAX
 from .sources import File, whole_text
 
 _WORD: Final = re.compile(r'"[^"]*"|\S+')
@@ -33,7 +35,8 @@ def _number(word: str) -> float:
 
 
 class _Reader:
-    def __init__(self) -> None:
+    def __init__(self, file: File, options: Options) -> None:
+        self._file, self._options = file, options
         self.document = Document({}, [], False, True)
         self._section = ""
         #: The nodes of the first kind, if there are two kinds.
@@ -55,7 +58,7 @@ class _Reader:
             raise ValueError(f"the matrix above has {self._entries} entries, not {size}")
         self._entries = 0
 
-    def begin(self, section: str, rest: list[str]) -> None:
+    def begin(self, section: str, rest: list[str], line: int) -> None:
         self._end_matrix()
         if section in _UNUSED or (section == "*vertices" and self._section in _UNUSED):
             self._section = section if section in _UNUSED else self._section
@@ -68,8 +71,11 @@ class _Reader:
             if not rest or not all(map(str.isdecimal, rest)) or int(rest[0]) > DOCUMENT_NODES_MAX:
                 raise ValueError(f"*Vertices needs the number of nodes, up to {DOCUMENT_NODES_MAX:,}")
             count = int(rest[0])
+            check_declared_nodes(self._file, line, count, self._options, DOCUMENT_NODE_COST)
             self._left = left = int(rest[1]) if rest[1:] and int(rest[1]) < count else 0
-            self.document.nodes = {n: {"mode": 1 + (n > left)} if left else {} for n in range(1, count + 1)}
+            # Nodes share their attributes until they are described.
+            kinds = [{"mode": mode} if left else {} for mode in (1, 2)]
+            self.document.nodes = {n: kinds[n > left] for n in range(1, count + 1)}
         elif section not in (*_OF_EDGES, "*network"):
             raise ValueError(f"{shown(section)} is no section of Pajek")
         elif rest and re.fullmatch(r":(?!1$)\d+", rest[0]):
@@ -100,7 +106,8 @@ class _Reader:
                 raise ValueError(f"the quote in {shown(words[1])} is not closed")
             if words[2:] and words[1][0] != '"' and not NUMBER.fullmatch(words[2]):
                 self._doubts.add("a label without quotes ends at its first space")
-            self.document.nodes[node] |= {"label": words[1].strip('"')} | self._values(words[2:], (*"xyz",))
+            values = {"label": words[1].strip('"')} | self._values(words[2:], (*"xyz",))
+            self.document.nodes[node] = self.document.nodes[node] | values
 
     def take(self, words: list[str]) -> None:
         section, edges = self._section, self.document.edges
@@ -131,17 +138,19 @@ class _Reader:
         return self.document
 
 
-def pajek(file: File) -> Document:
+def pajek(file: File, options: Options) -> Document:
     """The graph of a network, or of a project with one."""
-    reader, lines, number = _Reader(), whole_text(file).split("\n"), 0
+    reader, lines, number = _Reader(file, options), whole_text(file).split("\n"), 0
     try:
         for line in lines:
             number += 1
             words = _WORD.findall(line)
             if words and words[0][0] == "*":
-                reader.begin(words[0].lower(), words[1:])
+                reader.begin(words[0].lower(), words[1:], number)
             elif words and words[0][0] not in "%#":
                 reader.take(words)
         return reader.finish()
+    except GraphFileError:
+        raise
     except ValueError as error:
         raise file.error(number, str(error)) from None

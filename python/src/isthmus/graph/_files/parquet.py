@@ -10,6 +10,7 @@ from typing import Any, Final
 import pyarrow as pa
 
 from .columns import choose, weight_name
+from .declared import check_declared_rows
 from .errors import FileNotShared
 from .layout import Layout, Options
 from .numbering import Rows, is_text
@@ -35,9 +36,11 @@ def _opened(file: File) -> Iterator[Any]:
         raise file.error(None, f"the Parquet data is damaged or cut off: {error}") from None
 
 
-def whole_table(file: File) -> pa.Table:
+def whole_table(file: File, options: Options) -> pa.Table:
     """All rows and columns."""
     with _opened(file) as table:
+        groups = map(table.metadata.row_group, range(table.metadata.num_row_groups))
+        check_declared_rows(file, sum(group.num_rows for group in groups), options)
         return table.read(use_threads=False)
 
 
@@ -47,6 +50,7 @@ def layout_of_parquet(file: File, options: Options) -> Layout:
         names, groups = tuple(table.schema_arrow.names), range(table.metadata.num_row_groups)
         types = table.schema_arrow.types
         sizes = tuple(table.metadata.row_group(group).num_rows for group in groups)
+    check_declared_rows(file, sum(sizes), options)
     try:
         columns = choose(options.wanted, names, len(names))
     except ValueError as error:

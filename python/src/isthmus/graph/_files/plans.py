@@ -18,7 +18,7 @@ from ..._native.columns import column
 from ..._places.finding import Source
 from .columns import known_ends, shown
 from .formats import layout_of
-from .layout import Layout, Options
+from .layout import MIXED_DIRECTIONS, Layout, Options
 from .limits import SAMPLE_BYTES
 from .node_files import nodes_in
 from .node_frames import GivenNodes
@@ -137,11 +137,7 @@ def planned(
         _check_alike(filled[0], other)
     for layout in layouts:
         if layout.mixed_line and directed is None:
-            raise layout.file.error(
-                layout.mixed_line,
-                "the column Type has both directed and undirected edges, but a graph has one kind. Pass "
-                "directed=False, or directed=True to let each edge lead only from its source to its target",
-            )
+            raise layout.file.error(layout.mixed_line, MIXED_DIRECTIONS)
     saying = [layout for layout in layouts if layout.directed is not None]
     for other in saying:
         if other.directed != saying[0].directed:
@@ -211,10 +207,12 @@ def further_nodes(plan: Plan, nodes: pa.Array, read: Sequence[Edges] = ()) -> Ed
     """The nodes that exist without any edge: `nodes`, those of the files of nodes, and the declared ones."""
     parts = [*read, *(read_piece(Piece(layout)) for layout in plan.node_files)]
     columns = [nodes, *(part.ids for part in parts)]
-    for layout in plan.layouts:
-        for side, count in enumerate((layout.sides or ())[: 1 + layout.is_bipartite]):
+    is_bipartite = any(layout.is_bipartite for layout in plan.layouts)
+    # Each part of a graph declares the same nodes, which must not take memory for each.
+    for side in range(1 + is_bipartite):
+        if count := max((layout.sides[side] for layout in plan.layouts if layout.sides), default=0):
             ids = column(np.arange(1, count + 1, dtype=np.int64))
-            columns.append(side_ids(ids, side) if layout.is_bipartite else ids)
+            columns.append(side_ids(ids, side) if is_bipartite else ids)
     return replace(numbered([], columns), doubts=tuple(span for part in parts for span in part.doubts))
 
 

@@ -13,6 +13,7 @@ from ..._native.tasks import kernel_view
 from .._attributes import attach
 from .._data import GraphData
 from .._kernels.library import RepeatedEdge
+from .._lookalikes import lookalike_notes
 from .._notes import announced
 from .._tasks import work
 from .._tasks.progress import Bar
@@ -79,6 +80,7 @@ def read(
     decimal: str | None = None,
     encoding: str | None = None,
     ids: IdKind | None = None,
+    max_declared: int = 0,
     progress: bool | None = None,
     client: AnyClient | None = None,
 ) -> Graph:
@@ -100,8 +102,8 @@ def read(
         node_id: the column of that table with the ids. Default: "id", or the one with the ids of the edges.
         repeats: the weight of an edge that is given several times: "sum", "min", "max", "first" or "last".
             By default it is kept once, and different weights are an error. Without weights, "sum" counts.
-        format: "table", "parquet", "snap", "konect", "mtx", "metis", "matrix", "graphml", "gexf", "gml" or
-            "pajek".
+        format: "table", "parquet", "snap", "konect", "mtx", "metis", "matrix", "graphml", "gexf", "gml",
+            "pajek", or "adjlist" for lines of a node and its neighbours.
         header: whether the table begins with the names of its columns.
         delimiter: the character between fields; " " stands for any run of spaces and tabs.
         comments: the text with which comment lines begin, or "" if there are none.
@@ -111,6 +113,7 @@ def read(
         encoding: default: what a byte order mark says, or else UTF-8.
         ids: "text" keeps all ids as texts; "integer" reads `007` and `7.0` as 7, and refuses other texts.
             Default: integers, if all ids are spelled as such.
+        max_declared: a file may declare so many nodes, or rows of Parquet, however small it is.
         progress: True for a bar, False for none. By default, long work has one in terminals and notebooks.
         client: a client or a view. Default: the current client, or else an embedded cluster.
 
@@ -129,6 +132,7 @@ def read(
         encoding,
         ids,
         node_id,
+        max_declared,
     )
     request = Request.of(paths, options, directed, nodes, repeats)
     sources = Sources(choose_client(client, "embedded"))
@@ -140,5 +144,5 @@ def read(
     stored.weight_name = next((layout.weight_name for layout in plan.layouts if layout.width), "weight")
     count, doubts = stored.run(Job("notes", progress=False), work.noticed)
     notes = [*known.notes, *doubt_notes(sources, plan, doubts), *attach(stored, known.table)]
-    stored.notes = announced(notes + repeat_notes(count, repeats))
+    stored.notes = announced(notes + lookalike_notes(stored.ids) + repeat_notes(count, repeats))
     return Graph(stored)

@@ -20,7 +20,7 @@ import pyarrow as pa
 
 from isthmus_bridge.files.listing import Found, files_of
 from isthmus_bridge.files.names import shown
-from isthmus_bridge.files.reading import Copy, opened
+from isthmus_bridge.files.reading import Copy, is_fetched_whole, opened
 
 from .._notes import Note
 from .archives import TOO_LARGE, member_of, sheet_of
@@ -108,7 +108,8 @@ def _examined(file: File, head: bytes, inner: str | None, encoding: str | None) 
     if compression == "zip":
         with open_raw(file) as raw:
             member, others = member_of(file.name, raw, inner)
-            text, others = sheet_of(file.name, raw, inner) if member is None else (None, others)
+            text, others, doubts = sheet_of(file.name, raw, inner) if member is None else (None, others, [])
+        file = replace(file, notes=(*file.notes, *doubts))
         if others:
             note = Note(f"these parts of it are not used: {listed(others)}", False, file.name)
             file = replace(file, notes=(*file.notes, note))
@@ -132,6 +133,8 @@ def _examined(file: File, head: bytes, inner: str | None, encoding: str | None) 
     if encoding == "utf-8" and b"\0" in head[: head.find(b"\n") + 1 or None]:
         raise file.error(None, "this is neither text nor Parquet. If it is UTF-16, pass encoding=")
     can_be_cut = not compression and encoding == "utf-8" and b"\n" in head
+    # Each piece would download all of the file.
+    can_be_cut &= not is_fetched_whole(file.copies)
     return replace(file, encoding=encoding, can_be_cut=can_be_cut)
 
 

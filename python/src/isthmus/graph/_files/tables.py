@@ -6,10 +6,12 @@ import re
 from dataclasses import replace
 
 from .columns import Columns, Wanted, choose, known_ends, listed, positions, weight_name
+from .errors import GraphFileError
 from .headers import Table, check_second_header, table_of, title_notes
 from .layout import BLANKS, INTEGER, MISSING, NUMBER, RESPELLED, Layout, Options
 from .limits import COUNTED_EDGES_MIN, UNIX_TIMES
 from .matrices import is_matrix, layout_of_matrix
+from .meanings import AS_LISTS, other_meanings, resembles_lists
 from .sample import (
     ATTRIBUTES,
     Line,
@@ -160,7 +162,10 @@ def _with_direction(layout: Layout, body: list[Row]) -> Layout:
             first = said[0][1]
             mixed_line = next((line for line, kind in said if kind != first), None)
             return replace(
-                layout, directed=None if mixed_line else first == "directed", mixed_line=mixed_line
+                layout,
+                directed=None if mixed_line else first == "directed",
+                mixed_line=mixed_line,
+                direction_column=column,
             )
     return layout
 
@@ -185,8 +190,26 @@ def layout_of_table(file: File, lines: list[Line], options: Options) -> Layout:
     delimiter, rows = delimiter_of(file, lines, options)
     if not rows:
         return layout
-    if is_matrix(file, rows, options):
-        return layout_of_matrix(file, rows, delimiter, options)
+    try:
+        if not is_matrix(file, rows, options):
+            return _of_edges(replace(layout, delimiter=delimiter), rows, remarks, options)
+    except GraphFileError as error:
+        # Any advice for a table would keep only one neighbour of each node.
+        if options.format is not None or max(row.filled for row in rows) < 3 or known_ends(rows[0].cells):
+            raise
+        if resembles_lists(rows) and max(row.filled for row in rows) > 3:
+            cause = f'this looks like an adjacency list. {AS_LISTS}; if it has one edge, format="table"'
+            cause += '; for a matrix, format="matrix"' * (len(rows) == rows[0].filled)
+            raise file.error(rows[0].number, cause) from None
+        cause = f"{error.cause}. {AS_LISTS}"
+        if resembles_lists(rows):
+            cause = f"this may be an adjacency list. {AS_LISTS}. Otherwise, {error.cause}"
+        raise file.error(error.line, cause) from None
+    return layout_of_matrix(file, rows, delimiter, options)
+
+
+def _of_edges(layout: Layout, rows: list[Row], remarks: list[Line], options: Options) -> Layout:
+    file, delimiter = layout.file, layout.delimiter
     header = _commented_header(remarks, rows, delimiter, options)
     table = Table(header, rows) if header else table_of(file, rows, replace(options, delimiter=delimiter))
     header, body = table
@@ -206,7 +229,7 @@ def layout_of_table(file: File, lines: list[Line], options: Options) -> Layout:
     ]
     weights = [] if columns.weight is None else _cells(body, columns.weight)
     layout = replace(
-        layout, columns=columns, names=header and tuple(header.cells[:filled]), delimiter=delimiter,
+        layout, columns=columns, names=header and tuple(header.cells[:filled]),
         skip=header.number if header else body[0].number - 1, width=width, filled=filled,
         decimal=options.decimal or decimal_of(weights, delimiter),
     )  # fmt: skip
@@ -216,11 +239,14 @@ def layout_of_table(file: File, lines: list[Line], options: Options) -> Layout:
         layout = replace(layout, possible_count=_possible_count(body))
     says_direction = layout.directed is not None or layout.mixed_line
     used = [*columns, *(positions("Type", layout.names or ()) if says_direction else ())]
-    names = layout.names or range(filled)
+    # A column without a name may have values in only a few rows.
+    widest = min(max((row.filled for row in plain), default=0), width)
+    names: list[str | int] = [*(layout.names or range(filled)), *range(filled, widest)]
     layout = replace(
         layout,
         weight_name=weight_name(options.wanted, layout.names, columns),
         notes=title_notes(file, [row for row in rows if row.number < (header or body[0]).number])
-        + unused_columns(names, used, options.wanted, lambda at: _cells(plain, at), file.name),
+        + unused_columns(names, used, options.wanted, lambda at: _cells(plain, at), file.name)
+        + tuple(other_meanings(layout, rows, plain, options)),
     )
     return with_ids(layout, _cells(plain, columns.source) + _cells(plain, columns.target))

@@ -65,7 +65,10 @@ def unused_columns(
         advice = f"Say what the weights are, as with weight={amounts[0]!r}, or weight=False for none"
         notes.append(Note(f"{subject(amounts)} numeric, but not used. {advice}", True, place))
     elif amounts[1:] and isinstance(names[0], int) and wanted.source is None:
-        advice = 'For a matrix, pass format="matrix"; for a list of edges, source=0 and target=1'
+        advice = (
+            'For lines of a node and its neighbours, pass format="adjlist"; for a matrix, format="matrix"; '
+            "for one edge in each line, source=0 and target=1"
+        )
         notes.append(Note(f"{subject(amounts)} numeric, but not used. {advice}", True, place))
     else:
         others = amounts + others

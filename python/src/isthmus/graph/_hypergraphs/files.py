@@ -26,7 +26,17 @@ from . import hif, tables
 from .data import HypergraphData, assemble
 from .tables import INTEGER_MARK, NAMES, Roles
 
-TEXT_OPTIONS: Final = ("header", "delimiter", "comments", "skip", "quotes", "decimal", "encoding", "ids")
+TEXT_OPTIONS: Final = (
+    "header",
+    "delimiter",
+    "comments",
+    "skip",
+    "quotes",
+    "decimal",
+    "encoding",
+    "ids",
+    "max_declared",
+)
 #: An attribute is a number only if nothing is lost by that, unlike with `007`.
 _NUMBERS: Final = {
     r"^(0|-?[1-9][0-9]*)$": pa.int64(),
@@ -57,7 +67,7 @@ def _layout(file: File, roles: Roles, options: Options) -> Layout:
         edge, node = found[0] if roles.edge is None else edge, found[1] if roles.node is None else node
         if edge is not None and node is not None:
             wanted = Wanted(edge, node, roles.weight)
-            return layout_of_table(file, lines, replace(options, wanted=wanted))
+            return layout_of_table(file, lines, replace(options, wanted=wanted, format="table"))
     raise file.error(
         lines[0].number,
         "it is not clear which columns hold the incidences. Give edge= and node=, as names or positions",
@@ -124,7 +134,7 @@ def _read_text(file: File, roles: Roles, options: Options) -> HypergraphData:
 
 
 def _read_parquet(file: File, roles: Roles, options: Options) -> HypergraphData:
-    table = whole_table(file)
+    table = whole_table(file, options)
     try:
         origin = tables.Origin(file.name, lambda row: f"row {row + 1}", options.ids is None, file.notes)
         return assemble(*tables.records_of(*tables.columns_of(table), roles, origin))

@@ -18,7 +18,8 @@ from ..._native.columns import column
 from ...client import AnyClient
 from .._data import Floats
 from .._kernels.building import Repeats
-from .._notes import GraphInputWarning
+from .._lookalikes import lookalike_notes
+from .._notes import GraphInputWarning, announced
 from ..graph import Graph
 from .edges import Edges, store
 
@@ -60,6 +61,7 @@ def from_networkx(
     first = itertools.islice(graph.edges(data=True), _EDGES_NAMED)
     unused = {name for *_, data in first for name in data} - {weight}
     stored.notes = _left_out("nodes", others) + _left_out("edges", unused)
+    stored.notes += announced(lookalike_notes(nodes))
     return Graph(stored)
 
 

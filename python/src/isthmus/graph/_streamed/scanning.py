@@ -20,6 +20,7 @@ from .._files.numbering import Edges
 from .._files.plans import Path, Plan, check_count
 from .._ids import Ids
 from .._kernels.library import EdgeError, RepeatedEdge
+from .._lookalikes import lookalike_notes
 from .._notes import Note, announced
 from .._tasks.progress import Bar
 from . import limits, steps
@@ -89,6 +90,7 @@ def _scanned(client: AnyClient, request: Request, progress: bool | None) -> tupl
     entries, loops, _ = map(sum, zip(*facts, strict=True))
     repeats = sum(counts) - ((entries + loops) // 2 if plan.is_symmetric else entries)
     notes = [*known.notes, *doubt_notes(sources, plan, doubts), *repeat_notes(repeats, plan.repeats)]
+    notes += lookalike_notes(Ids(len(ids), ids))
     if names := known.table.column_names[1:]:
         notes.append(Note(f"a streamed graph has no attributes, so these are not used: {listed(names)}"))
     graph = StreamedGraph(
