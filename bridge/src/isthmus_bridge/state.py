@@ -6,7 +6,7 @@ relevant values inside Python are compared. Only if something has changed is the
 restored.
 
 Changes made by a session's initializer are intended for the session's tasks, so they become the session's
-baseline.
+baseline. Some changes made by an import join the baselines of all sessions that have the module.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 import _isthmus
 from isthmus_bridge import authkey
 from isthmus_bridge._limits import RECURSION_MAX
+from isthmus_bridge.runtime import import_changes
 from isthmus_bridge.runtime.builtin_names import BuiltinNames, watch
 from isthmus_bridge.shipping.sessions import PLANNED, Tenant, tenants
 
@@ -119,7 +120,10 @@ class Keeper:
         """The baselines of sessions whose initializers have changed something, and of all tenants."""
         self._is_used_up = False
         """Whether a session's `max_tasks_per_child` has been reached."""
+        self._aside: list[Baseline] = []
+        """The baseline and the state of each task inside which another one runs."""
         _keepers.append(self)
+        import_changes.install(_isthmus.running)
         _limit_recursion()
         _isthmus.watch_state()
 
@@ -150,6 +154,7 @@ class Keeper:
         self._restore_descriptors()
         if hosts_actor:
             return
+        self._keep_imports()
         taken = self._snapshot()
         if taken[1:] == self._default[1:] and session not in tenants.by_session:
             os.close(taken.directory)
@@ -219,6 +224,7 @@ class Keeper:
     @contextlib.contextmanager
     def set_aside(self) -> Iterator[None]:
         """Give a task that runs inside another one a fresh state, and afterwards the other one its own."""
+        self._keep_imports()
         base, outer = self.current, None
         if _isthmus.changed() or self.has_changed():
             outer = self._snapshot()
@@ -227,16 +233,18 @@ class Keeper:
         recursion = min(self._default.recursion + _stack_depth(), RECURSION_MAX)
         self.current = base._replace(recursion=recursion)
         sys.setrecursionlimit(recursion)
+        self._aside += base, outer or base
         try:
             yield
         finally:
             changed = _isthmus.changed()
             if changed or self.has_changed():
                 self.restore(changed)
+            own, base = self._aside.pop(), self._aside.pop()
             self.current = base
             sys.setrecursionlimit(base.recursion)
             if outer is not None:
-                self.current = outer
+                self.current = own
                 self.restore(_ENVIRONMENT)
                 self.current = base
                 os.close(outer.directory)
@@ -250,6 +258,7 @@ class Keeper:
         """
         if self._is_used_up and not hosts_actor and not hosts_tasks and _isthmus.running() is None:
             _retire(_USED_UP)
+        self._keep_imports()
         base = self.current
         self._restore_descriptors()
         self._restore_process(base)
@@ -276,6 +285,25 @@ class Keeper:
             except BaseException:
                 # A trace function raised an exception while it was being replaced, so Python has removed it.
                 trace = profile = None
+
+    def _keep_imports(self) -> None:
+        while import_changes.pending:
+            change = import_changes.pending.popleft()
+            bases = [self._default, self.current, *self.sessions.values()]
+            version = tenants.current.version if tenants.current else None
+            if version is not None and version.has(change.module):
+                version.changes.append(change)
+                users = {one.session for one in tenants.by_session.values() if one.version is version}
+                bases = [base for session, base in self.sessions.items() if session in users]
+            if self._aside:
+                bases += self.current, *self._aside
+            self._renew({id(base): _changed(base, change) for base in bases})
+
+    def _renew(self, renewals: dict[int, Baseline]) -> None:
+        """Replace the baselines with these ids."""
+        self.sessions = {session: renewals.get(id(base), base) for session, base in self.sessions.items()}
+        others = self._default, self.current, *self._aside
+        self._default, self.current, *self._aside = (renewals.get(id(base), base) for base in others)
 
     def _snapshot(self) -> Baseline:
         if sys.platform != "linux":
@@ -372,9 +400,13 @@ class Keeper:
         renewals = {
             id(base): renewed(base) for base in (self._default, self.current, *self.sessions.values())
         }
-        self.sessions = {session: renewals[id(base)] for session, base in self.sessions.items()}
-        self._default, self.current = renewals[id(self._default)], renewals[id(self.current)]
+        self._renew(renewals)
         sys.stdin, sys.stdout, sys.stderr = self.current.streams
+
+
+def _changed(base: Baseline, change: import_changes.Change) -> Baseline:
+    settings = import_changes.Settings(base.environment, base.path, base.locale, base.recursion)
+    return base._replace(**change.applied(settings)._asdict())
 
 
 def _retire(why: str) -> NoReturn:

@@ -11,6 +11,8 @@ from isthmus_bridge.shipping.folders import File, Folder
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
 
+    from isthmus_bridge.runtime.import_changes import Change
+
 __all__ = ["MODULES", "WORKING", "Version"]
 
 WORKING: Final = "working_dir"
@@ -35,6 +37,12 @@ class Version:
         self._own: dict[str, Any] = {}
         self._hidden: dict[str, Any] = {}
         """Modules of the worker that have the same names."""
+        self.changes: list[Change] = []
+        """What the imports of its modules have changed in the process."""
+
+    def has(self, module: str) -> bool:
+        """Whether this module is one of its own."""
+        return module.partition(".")[0] in self._tops
 
     def enter(self) -> None:
         """Make its modules those of the process."""

@@ -105,6 +105,8 @@ class Tenants:
             version = tenant.version = self._version(tenant.files)
             tenant.files = {}
             _go_to(version, tenant.has_working_dir)
+            for change in version.changes:
+                change.repeat()
         self.use(tenant)
         while tenant.waiting:
             tenant.waiting.pop(0)()
