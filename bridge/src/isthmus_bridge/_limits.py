@@ -145,6 +145,21 @@ SORTING_STEPS_MAX = 200
 FINGERPRINTS_KEPT_MAX = 256
 """Fingerprints that an executor keeps, about one for each cached function. Making one takes milliseconds."""
 
+INPUT_FILE_BYTES_MAX = 64 << 20
+"""A larger input of a cached call counts by its size and times, because reading it would make a hit slow."""
+
+INPUT_FOLDER_ENTRIES_MAX = 10_000
+"""Entries of a folder that a cached call only names. Each hit examines them, in about 10 µs each."""
+
+INPUT_VALUES_SEARCHED_MAX = 10_000
+"""Values of a cached call that are searched for paths, so that a large argument adds only milliseconds."""
+
+INPUT_DIGESTS_KEPT_MAX = 4096
+"""Files whose hashes an executor keeps, so that a hit need not read them again. They take about 2 MB."""
+
+INPUT_SETTLED_NANOSECONDS = 2 * 10**9
+"""A newer file may change again without new times, since the coarsest file systems count in such steps."""
+
 PLAIN_DEPTH_MAX = 8
 """How deep the constants of a module are compared between a client and an executor. They may have cycles."""
 

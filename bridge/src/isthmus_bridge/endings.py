@@ -46,12 +46,16 @@ class OutcomeError(Exception):
 def of_value(value: Any, call: Any, codec: int) -> Ending:
     """The task has returned this value. Raises `OutcomeError` if it cannot be sent."""
     detail = ""
+    more: tuple[results.Part, ...] = ()
     if type(value) is results.Detailed:
+        if value.has_inputs:
+            # Clients of all releases answer a repeated call themselves only if its hit had no other part.
+            more = ((results.LOG_PART, calls.RAW, b"", ()),)
         if value.pickled is not None and codec == calls.PICKLE:
-            return VALUE, NO_REASON, value.detail, ((results.VALUE_PART, codec, value.pickled, ()),)
+            return VALUE, NO_REASON, value.detail, ((results.VALUE_PART, codec, value.pickled, ()), *more)
         detail, value = value.detail, pickle.loads(value.pickled) if value.pickled else value.value
     try:
-        return VALUE, NO_REASON, detail, results.value_parts(value, codec, call, in_pieces=True)
+        return VALUE, NO_REASON, detail, results.value_parts(value, codec, call, in_pieces=True) + more
     except results.NotSerializableError as error:
         raise OutcomeError(NOT_SERIALIZABLE, error) from error
     except results.TooLargeError as error:

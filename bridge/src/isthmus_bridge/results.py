@@ -47,12 +47,14 @@ CACHED = "cached"
 class Detailed:
     """A result with the detail of its outcome. With `pickled`, the value need not be loaded."""
 
-    __slots__ = ("detail", "pickled", "value")
+    __slots__ = ("detail", "has_inputs", "pickled", "value")
 
     def __init__(self, detail: str, value: Any = None, pickled: bytes | None = None) -> None:
         self.detail = detail
         self.value = value
         self.pickled = pickled
+        #: Whether it is a hit that holds only while files or variables of the worker stay the same.
+        self.has_inputs = False
 
 
 class NotSerializableError(TypeError):

@@ -18,13 +18,14 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.base_error import IsthmusError
-from isthmus_bridge.cached import entries, fingerprints, outlines
+from isthmus_bridge.cached import entries, fingerprints, inputs, outlines
 from isthmus_bridge.cached.directory import Directory, opened
 from isthmus_bridge.cached.in_cluster import InCluster, turn, turn_async
 from isthmus_bridge.cached.mentions import Use
 from isthmus_bridge.cached.origins import UnknownCode
 from isthmus_bridge.cached.roots import RootHasher, surroundings
 from isthmus_bridge.cached.values import LEAVES, UnhashableError, encoded
+from isthmus_bridge.cached.watching import Watch
 from isthmus_bridge.results import CACHED, Detailed
 from isthmus_bridge.runtime import guests
 from isthmus_bridge.runtime.imports import history
@@ -111,8 +112,9 @@ class Runner:
             async with turn_async(call.digest.hex()), self._store.locked_async(call.digest.hex()):
                 result = await to_thread(lambda: self._stored(call) or self._adopted(call))
                 if result is None:
-                    value = await self._call(args, kwargs)
-                    result = await to_thread(self._kept, call, value)
+                    with Watch(self._function, call.arguments) as watch:
+                        value = await self._call(args, kwargs)
+                    result = await to_thread(self._kept, call, value, watch)
         return result if self._is_whole_task and result.detail else result.value
 
     def _identify(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> _Call:
@@ -182,18 +184,27 @@ class Runner:
             store.drop_older(call.digest.hex())
         return result
 
-    def _loaded(self, entry: entries.Entry, call: _Call) -> Detailed | None:
-        if self._plan.ttl is not None and abs(time.time() - entry.stored_at) > self._plan.ttl:
+    def _loaded(self, stored: entries.Entry, call: _Call) -> Detailed | None:
+        if self._plan.ttl is not None and abs(time.time() - stored.stored_at) > self._plan.ttl:
             return None
         try:
+            if (entry := inputs.checked(stored)) is None:
+                return None
             # Also if the pickle is passed on, because one that cannot be loaded any more must be a miss.
             value = entries.load(entry, call.classes)
         except Exception:
             return None
         is_small = entry.is_plain and not entry.buffers and len(entry.data) < INLINE_BYTES_MAX
-        return Detailed(CACHED, value, entry.data if is_small else None)
+        hit = Detailed(CACHED, value, entry.data if is_small else None)
+        hit.has_inputs = entry is not stored
+        return hit
 
     def _computed(self, call: _Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Detailed:
+        with Watch(self._function, call.arguments) as watch:
+            value = self._completed(args, kwargs)
+        return self._kept(call, value, watch)
+
+    def _completed(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         value = self._call(args, kwargs)
         if isinstance(value, types.CoroutineType):
             import asyncio
@@ -203,7 +214,7 @@ class Runner:
             # The executor's loop belongs to its main thread.
             is_main = threading.current_thread() is threading.main_thread()
             value = coroutines.run(value) if is_main else asyncio.run(value)
-        return self._kept(call, value)
+        return value
 
     def _call(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         value = self._function(*args, **kwargs)
@@ -213,10 +224,10 @@ class Runner:
             )
         return value
 
-    def _kept(self, call: _Call, value: Any) -> Detailed:
+    def _kept(self, call: _Call, value: Any, watch: Watch) -> Detailed:
         try:
             code = fingerprints.of(call.uses)
-            entry = entries.dump(value, call.classes)
+            entry = inputs.attached(entries.dump(value, call.classes), watch.inputs())
             self._store.put(
                 call.key(code),
                 entry._replace(

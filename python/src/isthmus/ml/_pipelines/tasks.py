@@ -50,3 +50,7 @@ def kept(_function: object, _ticket: object, offered: Unkeyed) -> Any:
     if not offered.values:
         raise NotKept
     return offered.values[0]
+
+
+# A pipeline compares what these have stored with the present files, so a changed file must not be a miss.
+vars(ticket)["isthmus_reads_nothing"] = vars(kept)["isthmus_reads_nothing"] = True

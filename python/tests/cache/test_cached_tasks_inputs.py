@@ -1,0 +1,121 @@
+"""A cached call gives what the plain call gives, also after a change of the files that it reads."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import pickle
+import sqlite3
+import subprocess
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from isthmus import Client
+from isthmus_bridge.cached import inputs
+from isthmus_bridge.cached.entries import Entry
+from isthmus_bridge.cached.watching import Watch
+
+
+def readers() -> dict[str, Callable[[Path], tuple[Any, ...]]]:
+    """Local functions spare the executors the analysis of this module."""
+
+    def unseen(name: object) -> bytes:
+        """Read without Python's knowledge, as a compiled library does."""
+        return subprocess.check_output(f"cat {name}", shell=True)
+
+    def in_thread(folder: str) -> str:
+        with ThreadPoolExecutor() as pool:
+            return pool.submit(Path(folder, "a.txt").read_text).result()
+
+    def optional(stem: str) -> str:
+        with contextlib.suppress(FileNotFoundError):
+            return Path(f"{stem}.txt").read_text()
+        return ""
+
+    return {
+        "a path": lambda file: (Path.read_text, file),
+        "a computed name": lambda file: (optional, str(file.with_suffix(""))),
+        "a missing file": lambda file: (optional, str(file.with_name("b"))),
+        "a thread": lambda file: (in_thread, str(file.parent)),
+        "a listing": lambda file: (os.listdir, bytes(file.parent)),
+        "a text": lambda file: (unseen, str(file)),
+        "a pattern": lambda file: (unseen, f"{file.parent}/*.txt"),
+        "a folder": lambda file: (lambda folder: unseen(f"{folder}/*"), file.parent),
+        "a captured path": lambda file: (lambda: unseen(file),),
+        "settings": lambda file: (lambda given: unseen(given.files[0]), SimpleNamespace(files=[file])),
+    }
+
+
+def check(client: Client, function: Callable[..., Any], *args: Any, cache: Any = True) -> None:
+    """A miss, and so many hits that the client would answer the next call itself."""
+    for expected in ["", *["cached"] * 4]:
+        future = client.options(cache=cache).submit(function, *args)
+        assert future.result() == function(*args)
+        assert future.outcome is not None
+        assert future.outcome.detail == expected
+
+
+@pytest.mark.parametrize("reader", readers())
+def test_a_changed_file_is_a_miss(cluster: Client, tmp_path: Path, reader: str) -> None:
+    (file := tmp_path / "a.txt").write_text("1")
+    call = readers()[reader](file)
+    check(cluster, *call)
+    file.write_text("2")
+    (tmp_path / "b.txt").write_text("3")
+    check(cluster, *call)
+
+
+def test_a_commit_of_sqlite_is_a_miss(cluster: Client, tmp_path: Path) -> None:
+    def count(name: str) -> Any:
+        with contextlib.closing(sqlite3.connect(name)) as reader:
+            return reader.execute("select count(*) from sales").fetchone()
+
+    with contextlib.closing(sqlite3.connect(tmp_path / "db", isolation_level=None)) as writer:
+        writer.executescript("pragma synchronous=off; pragma journal_mode=wal; create table sales(net)")
+        for _ in range(2):
+            writer.execute("insert into sales values (1)")
+            check(cluster, count, str(tmp_path / "db"), cache=tmp_path / "results")
+
+
+def test_outputs_and_other_files_of_a_folder_do_not_count(cluster: Client, tmp_path: Path) -> None:
+    def convert(folder: Path, log: Path, name: str) -> None:
+        with log.open("a") as file:
+            file.write((folder / name).read_text())
+
+    for name in "abab":
+        (tmp_path / name).write_text(name)
+        cluster.options(cache=True).submit(convert, tmp_path, tmp_path / "log", name).result()
+    assert (tmp_path / "log").read_text() == "ab"
+
+
+def test_a_file_that_changes_during_the_call_is_named(cluster: Client, tmp_path: Path) -> None:
+    (file := tmp_path / "a").write_text("1")
+    future = cluster.options(cache=True).submit(lambda: (file.read_text(), os.system(f"echo 2 >>{file}")))
+    future.result()
+    assert f"not stored: OSError: {file} has changed" in str(future.outcome)
+
+
+def test_a_variable_counts_and_is_not_stored(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SHOP_REGION", "north")
+    entry = inputs.attached(Entry(b"N."), Watch(lambda: os.getenv("SHOP_REGION"), ()).inputs())
+    assert inputs.checked(entry) == Entry(b"N.")
+    assert b"north" not in entry.data
+    monkeypatch.setenv("SHOP_REGION", "south")
+    assert inputs.checked(entry) is None
+
+
+def test_version_1_is_read_and_is_a_miss_for_older_releases(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    digest = b"ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
+    stored = b'\0inputs 1 [["file", "a", "%s"], ["names", "b", null]]\nN.' % digest
+    monkeypatch.chdir(tmp_path)
+    Path("a").write_text("abc")
+    assert inputs.checked(Entry(stored)) == Entry(b"N.")
+    with pytest.raises(pickle.UnpicklingError):
+        pickle.loads(stored)
