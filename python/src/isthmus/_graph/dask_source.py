@@ -21,6 +21,7 @@ from ..future import Future, keep, set_limits
 from ..options import SwiftFunction, TaskOptions
 from .dask_annotations import Annotations
 from .dask_shuffle import barriers, without_files, without_peers
+from .dask_store import with_guarded_stores
 from .parts import as_futures
 
 #: The other options are promises about each task, which only Isthmus can keep.
@@ -40,7 +41,7 @@ class Source:
         self._wanted = wanted
         #: The futures of Dask that the graph uses, by their keys.
         self._held: dict[Any, Any] = {}
-        self._nodes = self._with_futures(_mapping(self.annotations.graph))
+        self._nodes = self._with_futures(with_guarded_stores(_mapping(self.annotations.graph)))
 
     def _with_futures(self, nodes: Mapping[Any, Any]) -> Mapping[Any, Any]:
         """Add a node for each future. Of many, Dask's optimizers have left only the key."""
