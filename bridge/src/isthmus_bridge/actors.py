@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 __all__ = [
+    "STOP_FAILED",
     "call",
     "checkpoint_period",
     "class_of",
@@ -24,6 +25,9 @@ __all__ = [
 
 CHECKPOINT_SECONDS_DEFAULT = 10.0
 """Little work is lost in this time, and saving even the largest checkpoint takes a small part of it."""
+
+STOP_FAILED = "isthmus: the actor has failed to clean up: "
+"""Begins a line of its standard error. Its task is cancelled by then, so only its output reaches a client."""
 
 NAMES_SHOWN_MAX = 40
 """Methods in an error message. A class of a library may have hundreds."""

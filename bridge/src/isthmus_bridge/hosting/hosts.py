@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import traceback
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any
@@ -83,8 +84,8 @@ class Host:
             stopping = self._move_out()
             if isinstance(stopping, CoroutineType):
                 await stopping
-        except Exception:
-            traceback.print_exc()
+        except Exception as error:
+            _report(error)
 
     def _move_in(self, *, is_serial: bool, loop: Any) -> None:
         period = actors.checkpoint_period(type(resident.instance))
@@ -106,14 +107,20 @@ class Host:
         stop = getattr(type(resident.instance), "__stop__", None)
         return None if stop is None else stop(resident.instance)
 
-    def end(self) -> None:
-        """The host has ended. Nobody waits for its outcome, so errors are only printed."""
+    def _stop(self) -> None:
         try:
             stopping = self._move_out()
             if isinstance(stopping, CoroutineType):
                 from isthmus_bridge.runtime import coroutines
 
                 coroutines.run(stopping)
+        except Exception as error:
+            _report(error)
+
+    def end(self) -> None:
+        """The host has ended. Its outcome is already decided, so errors are only printed."""
+        try:
+            self._stop()
             while guests.host.actions:
                 guests.host.actions.pop(0)("raised")
         except Exception:
@@ -122,6 +129,10 @@ class Host:
             guests.host.actions.clear()
             guests.host.attempt, guests.host.actor, guests.host.is_serial = None, None, False
             resident.instance = resident.around = resident.bind = self._checkpoints = None
+
+
+def _report(error: Exception) -> None:
+    sys.stderr.write(f"{traceback.format_exc()}{actors.STOP_FAILED}{type(error).__name__}: {error}\n")
 
 
 def _construct(constructor: Loaded) -> None:

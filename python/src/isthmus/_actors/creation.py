@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import logging
 import math
 import threading
 import weakref
@@ -134,6 +135,15 @@ class Recipe:
                     "get_actor or get_if_exists=True, kill it, or choose another name"
                 )
             else:
+                # No error, since a function and the class that it returns have different names too.
+                if found.about.type != self._about.type:
+                    logging.getLogger("isthmus").warning(
+                        "the actor %r was made by %s, and is used in place of %s: to get a new one, kill it "
+                        "or choose another name",
+                        name,
+                        found.about.type,
+                        self._about.type,
+                    )
                 return found.with_options(self._changes)
 
     def _submit(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Future[Any]:

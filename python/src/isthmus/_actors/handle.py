@@ -107,9 +107,11 @@ class Actor:
         return Actor(self._target.with_options(options))
 
     def close(self) -> None:
-        """Stop this client's streams of the actor, wait for its other calls, and then end the actor."""
-        self._target.wait_for_calls()
-        self._target.kill()
+        """Stop this client's streams of the actor, wait for its other calls, and then end the actor.
+
+        For the client that has made it, this raises `RemoteError` if its `__stop__` has failed.
+        """
+        self._target.close()
 
     def kill(self) -> None:
         """End the actor now, without a restart. Its unfinished and later calls raise `ActorEnded`."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack
 from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
@@ -71,8 +72,10 @@ class ActorPool:
 
     def close(self) -> None:
         """Wait for the calls that this client has made, and then end the actors."""
-        for actor in self.actors:
-            Actor.close(actor)
+        # One that fails to stop must not keep the others alive.
+        with ExitStack() as stack:
+            for actor in reversed(self.actors):
+                stack.callback(Actor.close, actor)
 
     def kill(self) -> None:
         """End the actors now."""
@@ -102,8 +105,9 @@ class ActorPool:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         """Close the actors. After an interrupt they are killed instead."""
-        for actor in self.actors:
-            actor.__exit__(kind, error, trace)
+        with ExitStack() as stack:
+            for actor in reversed(self.actors):
+                stack.callback(actor.__exit__, kind, error, trace)
 
     def __reduce__(self) -> Any:
         raise TypeError(f"{self!r} cannot be pickled: pass its `actors` instead")

@@ -11,6 +11,7 @@ from .. import _current
 from .._ledger import label_of
 from .._owner import engine_of
 from .._streams.reader import Reader
+from ..errors import RemoteError
 from ..future import Future
 from ..options import ActorRole, SwiftFunction, TaskOptions
 from . import limits
@@ -107,6 +108,17 @@ class Target:
     def has_ended(self) -> bool:
         """Whether the actor is known to be gone for good. Only its creator learns that."""
         return self._host is not None and self._host.done()
+
+    def close(self) -> None:
+        """End the actor after this client's calls. Its creator learns once if `__stop__` has failed."""
+        self.wait_for_calls()
+        had_ended = self.has_ended
+        self.kill()
+        if self._host is not None and self.has_ended and not had_ended:
+            before, found, line = self._host.output.stderr.rpartition(actors.STOP_FAILED)
+            if found:
+                kind, _, message = line.strip().partition(": ")
+                raise RemoteError(kind, f"{message} (while the actor {self.about.type} was stopping)", before)
 
     def kill(self) -> None:
         """End the actor. Its creator also waits until it has cleaned up."""
