@@ -90,6 +90,7 @@ def enqueue(
     calls = calls_of(client, SERVICE)
     options = _checked_options(function, task_options)
     about, payloads = jobs.describe(calls.engine, "enqueue", function, task_options, call, with_code=False)
+    jobs.warn_of_initializer(client, "enqueue", about)
     defined, (codec, data) = records.decode_payloads(payloads)
     if hooks and about["kind"] != wire.KIND_COMMAND:
         data = with_context(codec, data, options.name)

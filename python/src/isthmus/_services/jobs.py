@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import inspect
 import logging
+import weakref
 from collections.abc import Callable
 from dataclasses import replace
 from hashlib import blake2b
-from typing import Any
+from typing import Any, Final
 
 from isthmus_bridge import by_value, neutral
 
@@ -17,6 +18,7 @@ from .._base.function_names import function_name
 from .._base.interrupts import raise_if_from_handler
 from .._code import shipment
 from .._engine.engine import Engine
+from .._owner import Owner, session_of
 from .._pickling.diagnosis import not_serializable, wrapped
 from .._pickling.packing import Packed, definition_by_name, neutral_arguments, pack
 from .._protocol import service_records as records
@@ -27,6 +29,8 @@ from .._ties.values import Tie
 from ..errors import LimitExceeded
 from ..options import CONCURRENCY_MAX, SwiftFunction, TaskOptions
 from . import executors
+
+_warned_of_initializer: Final[weakref.WeakSet[Engine]] = weakref.WeakSet()
 
 
 def describe(
@@ -91,6 +95,19 @@ def describe(
             arguments["code"] = True
             parts.append(code)
     return arguments, b"".join(records.payload(codec, part) for part in parts)
+
+
+def warn_of_initializer(client: Owner, asked: str, job: dict[str, object]) -> None:
+    """Say once that jobs lack what the initializer sets up. That is no error: they may not need it."""
+    session = session_of(client)
+    has_one = session.initializer and callable(session.initializer[0])
+    if has_one and job["kind"] == wire.KIND_PYTHON and session.engine not in _warned_of_initializer:
+        _warned_of_initializer.add(session.engine)
+        logging.getLogger("isthmus").warning(
+            "%s(): %s will run without this client's initializer: if it needs that, call it in the function",
+            asked,
+            job["function"],
+        )
 
 
 def _report_loss(engine: Engine, asked: str, name: str, loss: str) -> None:

@@ -220,6 +220,7 @@ class Queue(Sender, Generic[T]):
         job, payloads = jobs.describe(
             self._calls().engine, "serve", fn, {**task_options}, unfinished_max=concurrency
         )
+        jobs.warn_of_initializer(self._owner(), "serve", job)
         self._ask("serve", payloads, concurrency=concurrency, **job)
 
     def unserve(self) -> bool:
