@@ -140,6 +140,7 @@ nav:
       - reference/broker.md
       - reference/cache.md
       - reference/cached-code.md
+      - reference/packages.md
       - reference/graph-files.md
       - reference/graph-formats.md
       - reference/grpc.md

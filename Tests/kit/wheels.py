@@ -38,7 +38,9 @@ def settings(wheels: Path, caches: Path) -> dict[str, str]:
     }
 
 
-def wheel(folder: Path, name: str, version: str, *needs: str, is_native: bool = False) -> Path:
+def wheel(
+    folder: Path, name: str, version: str, *needs: str, is_native: bool = False, origin: str = ""
+) -> Path:
     """A package with `__version__`, and a program `NAME-version` that prints it."""
     info = f"{name}-{version}.dist-info"
     source = "from .native import __doc__ as __version__" if is_native else f"__version__ = {version!r}"
@@ -49,6 +51,8 @@ def wheel(folder: Path, name: str, version: str, *needs: str, is_native: bool = 
         f"{info}/WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
         f"{info}/entry_points.txt": f"[console_scripts]\n{name}-version = {name}:main\n",
     }
+    if origin:
+        files[f"{name}/origin"] = origin
     if is_native:
         command = ["clang", "-shared", "-fPIC", "-xc", "-", "-o", folder / "native"]
         subprocess.run(command, input=EXTENSION % version, text=True, check=True)

@@ -112,6 +112,17 @@ def test_cached_results_belong_to_their_packages(standing, tmp_path):
     assert (first[0], second[0], again) == ("0.1", "0.2", first)
 
 
+def test_a_wheel_that_was_built_again_has_its_own_results(standing, tmp_path):
+    def origin():
+        return subprocess.getoutput('cat "$VIRTUAL_ENV"/lib/*/site-packages/tax/origin')
+
+    for text in ("old", "new"):
+        file = wheel(tmp_path, "tax", "1", origin=text)
+        for packages in ([f"tax @ {file.as_uri()}"], ["tax", f"--find-links {tmp_path}"]):
+            view = standing.client(packages=packages).options(cache=tmp_path / "results")
+            assert view.submit(origin).result(SECONDS) == text
+
+
 def test_a_failure_has_the_words_of_the_resolver_and_can_be_mended(standing, wheels, capsys):
     words = failure(standing, packages=["plugin", "numpy==0.2"])
     assert words.startswith("the packages cannot be installed on worker worker (host ")
@@ -235,6 +246,7 @@ def test_a_project_that_cannot_be_followed_is_refused(standing, tmp_path, text, 
         ({"packages": [sys]}, TypeError),
         ({"project": 1}, TypeError),
         ({"project": "no_such"}, FileNotFoundError),
+        ({"packages": ["no_such.txt"]}, FileNotFoundError),
         *(({"packages": [one]}, ValueError) for one in ("", "--no-deps", "a\n-r b", "a b", "dist/a.whl")),
     ],
 )
@@ -317,7 +329,7 @@ def test_a_stored_request_is_read():
     from isthmus_bridge.packages import plans
 
     plan = plans.of((STORED / "packages-1.json").read_bytes())
-    assert (plan.packages, plan.dependencies, plan.lock) == (["small"], ["numpy"], "version = 1\n")
+    assert (plan.packages, plan.is_project, plan.files["uv.lock"]) == (["small"], True, "version = 1\n")
 
 
 @pytest.mark.long

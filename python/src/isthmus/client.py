@@ -91,7 +91,7 @@ class Client(View, Executor):  # type: ignore[misc]
         initargs: the arguments of the initializer.
         py_modules: modules and packages, or their paths, that are sent to the workers for its tasks.
         working_dir: a folder that is sent likewise. Tasks run in the copy, and can import from it.
-        packages: requirements that workers install with uv, in an environment for its Python tasks.
+        packages: requirements, or files of them, that workers install with uv for its Python tasks.
         project: a `pyproject.toml` whose dependencies are installed likewise, as its `uv.lock` says.
         env: environment variables for this client's Python tasks.
         max_tasks_per_child: after this many tasks of this client, a Python executor is replaced.

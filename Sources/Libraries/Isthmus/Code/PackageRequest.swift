@@ -4,37 +4,50 @@ import Posix
 import TaskModel
 import Wire
 
-extension Limits {
-    /// Of `pyproject.toml` and of `uv.lock`, as in the Python client. Large locks have a few MiB.
-    static let projectFileBytesMax = 8 << 20
-}
-
 /// What `packages` and `project` ask of the workers. `isthmus_bridge.packages.plans` reads it there.
 struct PackageRequest: Encodable {
-    private let version = 1
-    private let packages: [String]
-    private var project: String?
-    private var lock: String?
-    private var folder: String?
+    private typealias Local = LocalPackages
 
-    /// One line of JSON; nil if nothing is asked for.
-    static func text(_ packages: [String], project: String?) throws(IsthmusError) -> String? {
+    private enum CodingKeys: String, CodingKey {
+        case version, packages, lines, folder, cwd, files, archives, stamps, code, unsent, refresh
+        case isProject = "is_project"
+    }
+
+    /// Those of a requirements file, and two of uv.
+    private static let options: Set = [
+        "--constraint", "--editable", "--extra-index-url", "--find-links", "--group", "--index-url",
+        "--no-binary", "--no-index", "--only-binary", "--pre", "--prefer-binary", "--refresh",
+        "--require-hashes", "--requirement", "--trusted-host",
+    ]
+
+    private let version: Int
+    private let packages: [String]
+    private let lines: [String]?
+    private let folder: String?
+    private let isProject: Bool?
+    private let cwd: String?
+    private let files: [String: String]?
+    private let archives: [String: Data]?
+    private let stamps: [String: LocalPackages.Stamp]?
+    private let code: [String]?
+    private let unsent: [String: [UInt32]]?
+    private let refresh: Int?
+
+    /// One line of JSON; nil if nothing is asked for. `shipped` are the paths of the client's code.
+    static func text(_ packages: [String], project: String?, shipped: [String]) throws(IsthmusError)
+        -> String?
+    {
         if packages.isEmpty, project == nil { return nil }
-        for package in packages where !isRequirement(package) {
-            throw .invalidOptions(
-                "packages: \(package.debugDescription) is no requirement: give one like \"numpy==2.3.1\" or "
-                    + "\"name @ https://host/name.whl\". Options of uv are settings of the workers")
+        var (found, lines) = (ProjectFiles(), try lines(of: packages))
+        if let path = project.map(absolute) {
+            if [".txt", ".in"].contains(where: path.hasSuffix), Local.size(ofFile: path) != nil {
+                lines.insert("-r \(path)", at: 0)
+            } else {
+                try found.addOwnProject(path)
+            }
         }
-        var request = PackageRequest(packages: Set(packages).sorted())
-        if let project {
-            var file = URL(filePath: CurrentUser.expandingHome(in: project)).absoluteURL.standardized
-            let inner = file.appending(path: "pyproject.toml")
-            if FileManager.default.fileExists(atPath: inner.path) { file = inner }
-            let folder = file.deletingLastPathComponent()
-            let lock = folder.appending(path: "uv.lock")
-            (request.project, request.folder) = (try read(file), folder.path)
-            if FileManager.default.fileExists(atPath: lock.path) { request.lock = try read(lock) }
-        }
+        try found.add(lines: lines)
+        let request = PackageRequest(lines, found, shipped: shipped.map(absolute))
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         do {
@@ -44,7 +57,64 @@ struct PackageRequest: Encodable {
         }
     }
 
-    private init(packages: [String]) { self.packages = packages }
+    private init(_ all: [String], _ found: ProjectFiles, shipped: [String]) {
+        func relative(_ path: String) -> String { Local.relative(path, to: found.folder ?? "/") }
+        func ifAny<Some: Collection>(_ some: Some) -> Some? { some.isEmpty ? nil : some }
+        func moved<Value>(_ some: [String: Value]) -> [String: Value]? {
+            ifAny(Dictionary(uniqueKeysWithValues: some.map { (relative($0.key), $0.value) }))
+        }
+        let plain = all.filter {
+            Self.isRequirement($0) && !$0.contains(" --hash") && Local.location(in: $0) != $0
+        }
+        packages = Set(plain).sorted()
+        lines = ifAny(all.filter { !plain.contains($0) && $0 != "--refresh" })
+        (folder, isProject, cwd) = (found.folder, found.isProject ? true : nil, found.cwd.map(relative))
+        (files, archives, stamps) = (moved(found.texts), moved(found.archives), moved(found.stamps))
+        code = ifAny(found.projects(of: shipped).map(relative).sorted())
+        unsent = ifAny(ProjectFiles.unsentIndexes())
+        refresh = all.contains("--refresh") ? Int(Date().timeIntervalSince1970 * 1e6) : nil
+        // Workers of earlier releases can install a mere list.
+        let hasFiles =
+            found.folder != nil || found.cwd != nil || found.archives.count + found.stamps.count > 0
+        version = hasFiles || plain != all ? 2 : 1
+    }
+
+    private static func absolute(_ path: String) -> String {
+        Local.absolute(CurrentUser.expandingHome(in: path), in: FileManager.default.currentDirectoryPath)
+    }
+
+    private static func lines(of given: [String]) throws(IsthmusError) -> [String] {
+        let items = given.map { ($0.last?.isNewline == true ? String($0.dropLast()) : $0) }
+            .map { $0.replacing("\t", with: " ") }
+        for item in items where item.utf8.contains(where: { $0 < 32 }) || given.allSatisfy(\.isEmpty) {
+            throw noRequirement(item)
+        }
+        var lines: [String] = []
+        for line in Local.logicalLines(of: items.joined(separator: "\n")) {
+            let (option, path) = (Local.option(in: line).name, CurrentUser.expandingHome(in: line))
+            let isFile = Local.size(ofFile: absolute(path)) != nil
+            let isList =
+                line.hasSuffix(".txt") || (isFile && [".in", ".lock"].contains(where: line.hasSuffix))
+            if line.hasSuffix("pyproject.toml") {
+                throw .invalidOptions("packages: \"\(line)\" is no requirement: give it as `project`")
+            } else if option.isEmpty, isList, !line.contains("://") {
+                lines.append("-r \(path)")
+            } else if options.contains(option) || isRequirement(line) || line.starts(with: #/[a-z+]+:///#) {
+                lines.append(line)
+            } else if Local.isArchive(line), isFile {
+                lines.append(path)
+            } else {
+                throw noRequirement(line)
+            }
+        }
+        return lines
+    }
+
+    private static func noRequirement(_ item: String) -> IsthmusError {
+        .invalidOptions(
+            "packages: \(item.debugDescription) is no requirement: give one like \"numpy==2.3.1\", the path "
+                + "of a wheel or of a requirements.txt, or one line of such a file")
+    }
 
     /// Whether it is one line that begins with the name of a package. The resolver judges the rest.
     private static func isRequirement(_ text: String) -> Bool {
@@ -52,20 +122,7 @@ struct PackageRequest: Encodable {
         let name = line.prefix { $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0)) }
         guard let first = name.first, first.isLetter || first.isNumber else { return false }
         let next = line.dropFirst(name.count).first { $0 != " " }
-        return "[(<>=!~;@".contains(next ?? ";") && !text.utf8.contains { $0 < 32 }
-    }
-
-    private static func read(_ file: URL) throws(IsthmusError) -> String {
-        guard let data = try? Data(contentsOf: file) else {
-            throw .invalidOptions("project: \(file.path) cannot be read: give a pyproject.toml or its folder")
-        }
-        guard data.count <= Limits.projectFileBytesMax else {
-            throw .limit("project: \(file.path) has more than \(Limits.projectFileBytesMax >> 20) MiB")
-        }
-        guard let text = String(validating: data, as: UTF8.self) else {
-            throw .invalidOptions("project: \(file.path) is not in UTF-8, as TOML has to be: save it so")
-        }
-        return text
+        return "[(<>=!~;@".contains(next ?? ";")
     }
 }
 

@@ -75,7 +75,8 @@ final class Shipment: Sendable {
         let sources = try CodeFiles(modules: modules, workingDirectory: workingDirectory)
         self.init(
             sources, environment, maxTasks, State(files: try sources.read()),
-            packages: try PackageRequest.text(packages, project: project))
+            packages: try PackageRequest.text(
+                packages, project: project, shipped: modules + [workingDirectory].compactMap { $0 }))
     }
 
     /// The present state, so that a detached client has what its parent has now.

@@ -9,6 +9,15 @@ import Testing
         for version in "12": runpy.run_path(kit)["wheel"](pathlib.Path(folder), "small", version)
         """
 
+    private static let compare = #"""
+        import json, re, small
+        from isthmus._code.packages import request
+        from isthmus_bridge.shipping.sessions import tenants
+        both = tenants.current.packages, request(packages, *project or [None], modules)
+        swift, python = (json.loads(re.sub(r'("changed"|"refresh"):\d+', r"\1:0", one)) for one in both)
+        assert (swift, small.__version__) == (python, "1"), both
+        """#
+
     @Test func `Two clients have their own versions, and a third the resolver's words`() async throws {
         let folder = NSTemporaryDirectory() + "/isthmus-test-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
@@ -39,7 +48,40 @@ import Testing
         #expect(try await [version(newest), version(older)] == ["2", "1"])
         let error = await #expect(throws: IsthmusError.self) { try await version(none) }
         #expect(error?.description.contains("small==3") == true)
+        try await compareRequests(at: newest.address, in: folder)
         for client in [none, older, plain, newest] { await client.close() }
+    }
+
+    /// Python's requests are compared with uv itself, so Swift's have to be the same.
+    private func compareRequests(at address: String, in folder: String) async throws {
+        let files = [
+            "w/pyproject.toml": "[tool.uv.workspace] # it's\nmembers = [\n'a*/s', # ]\n\"\\u006cibs/**/c\"]",
+            "w/uv.toml": "\u{FEFF}no-index = true\r\nfind-links = ['..']\r\n",
+            "w/apps/s/pyproject.toml": "project = {name = 's', dependencies = ['c']}\n"
+                + "tool.uv.sources.c.workspace = true",
+            "w/libs/a b/c/pyproject.toml": "project = {name = 'c', dependencies = ['small']}\n"
+                + "tool.uv.sources.small.path = '../../../../small-1-py3-none-any.whl'",
+            "w/libs/a b/c/c.py": "", "w/all.txt": "# all\n-c \\\n  pins.in # why\n\nsmall\n-f ..",
+        ]
+        for (name, text) in files {
+            let file = URL(filePath: "\(folder)/\(name)")
+            try FileManager.default.createDirectory(
+                at: file.deletingLastPathComponent(), withIntermediateDirectories: true)
+            try Data(text.utf8).write(to: file)
+        }
+        try "small<2\r\n".write(toFile: folder + "/w/pins.in", atomically: false, encoding: .utf16)
+        let modules = [folder + "/w/libs/a b/c/c.py"]
+        let cases: [([String], [String])] = [
+            ([], [folder + "/w/apps/s"]), ([folder + "/w/all.txt", "--refresh"], []),
+            (["# one", "", "small @ file://\(folder)/%73mall-1-py3-none-any.whl ; os_name != 'nt' # x"], []),
+        ]
+        for (packages, project) in cases {
+            let client = try await Client(
+                connecting: address, pythonModules: modules, packages: packages, project: project.first)
+            let names = ["packages": packages, "project": project, "modules": modules]
+            _ = try await client.submit(.python("builtins:exec"), Self.compare, names, as: Int?.self).value
+            await client.close()
+        }
     }
 
     @Test(arguments: ["", "--no-deps", "a\n-r b", "a b", "dist/a.whl"])

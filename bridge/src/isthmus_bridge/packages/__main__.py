@@ -56,8 +56,7 @@ def _main() -> None:
     try:
         sys.stdin.buffer.seek(0)
         plan = plans.of(sys.stdin.buffer.read())
-        _say("note", "\n".join(plan.notes))
-        _say("ready", building.provide(plan, lambda text: _say("progress", text)))
+        _say("ready", building.provide(plan, _say))
     except (plans.PackagesError, OSError) as error:
         _say("error", str(error))
         return

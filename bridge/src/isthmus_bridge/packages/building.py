@@ -2,201 +2,156 @@
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 import importlib.util
 import json
 import os
 import platform
 import re
-import select
 import shutil
-import subprocess
 import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from isthmus_bridge.oldest import OLDEST, numbers
+from isthmus_bridge.packages import local, origins, tables
 from isthmus_bridge.packages.cache import Entry
-from isthmus_bridge.packages.limits import ERROR_CHARACTERS_MAX, SILENCE_SECONDS_MAX
-from isthmus_bridge.packages.plans import PackagesError, Plan, name_of, toml
+from isthmus_bridge.packages.plans import PackagesError, Plan, name_of
+from isthmus_bridge.packages.projects import Project
+from isthmus_bridge.packages.requirements import Requirements
+from isthmus_bridge.packages.running import Uv
+from isthmus_bridge.packages.settings import Settings, found_from
+from isthmus_bridge.packages.tree import Tree
 
 __all__ = ["provide"]
 
 _LENT: Final = ("isthmus", "isthmus_bridge", "cloudpickle", "zmq")
 """What executors and the clients of tasks run on. Of the worker's packages, tasks see only these."""
-_INDEXES: Final = ("UV_DEFAULT_INDEX", "UV_INDEX", "UV_INDEX_URL", "UV_EXTRA_INDEX_URL", "UV_FIND_LINKS")
-_MISLEADING: Final = frozenset({
-    "PYTHONPATH", "VIRTUAL_ENV", "UV_PYTHON", "UV_SYSTEM_PYTHON", "UV_MANAGED_PYTHON", "UV_PROJECT",
-    "UV_PROJECT_ENVIRONMENT", "UV_WORKING_DIR", "UV_LOCKED", "UV_FROZEN", "UV_LINK_MODE", "UV_VENV_SEED",
-})  # fmt: skip
-"""Variables with which an image has installed the worker itself."""
 
 
-def provide(plan: Plan, tell: Callable[[str], None]) -> str:
-    """The folder of the environment, which is built unless it is there. Raises `PackagesError`, `OSError`."""
+def provide(plan: Plan, say: Callable[[str, str], None]) -> str:
+    """The folder of the environment, which is built unless it is there. Raises `PackagesError`, `OSError`.
+
+    `say` takes `progress` or `note`, and a text.
+    """
     specs = filter(None, map(importlib.util.find_spec, _LENT))
     lent = {spec.name: os.path.dirname(os.path.realpath(spec.origin)) for spec in specs if spec.origin}
-    # Machines may share a home folder.
-    machine = [os.path.realpath(sys.executable), sys.version, platform.machine(), platform.libc_ver()]
-    content = [vars(plan) | {"notes": []}, lent, machine, list(map(os.environ.get, _INDEXES))]
-    entry = Entry(hashlib.sha256(json.dumps(content, sort_keys=True, default=str).encode()).hexdigest()[:32])
+    tree = Tree(plan, Path("/client"))
+    settings = Settings(tree)
+    if names := settings.lacking():
+        say(
+            "note",
+            f"not used: the indexes in the client's {' and '.join(names)}, which a worker does not have. If "
+            "one is private, name it in the project or with --extra-index-url in packages",
+        )
+    entry = Entry(_digest(tree, settings, lent), plan.refresh)
     entry.remove_unused()
+    notes = entry.folder / "notes"
     if not entry.is_complete:
-        with entry.alone(lambda: tell("waiting for another worker that installs the same packages")) as lock:
+        waiting = "waiting for another worker that installs the same packages"
+        with entry.alone(lambda: say("progress", waiting)) as lock:
             if not entry.is_complete:
                 began = time.monotonic()
-                tell("installing packages")
+                say("progress", "installing packages")
                 with entry.building() as scratch:
-                    _Build(plan, entry.environment, scratch, lock, tell).run(lent)
+                    uv = Uv(entry.environment, scratch, lock, say)
+                    _build(plan, uv, lent)
+                    notes.touch(0o600)
+                    notes.write_text("\n".join(uv.notes), "utf-8", "replace")
                 entry.remove_unused()
-                tell(f"the packages are ready after {time.monotonic() - began:.1f} s")
+                say("progress", f"the packages are ready after {time.monotonic() - began:.1f} s")
+                return str(entry.environment)
+    say("note", notes.read_text("utf-8"))
     return str(entry.environment)
 
 
-def _find_uv() -> str:
-    with contextlib.suppress(ImportError, FileNotFoundError):
-        return str(importlib.import_module("uv").find_uv_bin())
-    found = shutil.which("uv")
-    if found is None:
-        raise PackagesError(f"it has no uv: put one on its PATH, or run {sys.executable} -m pip install uv")
-    return os.path.abspath(found)
+def _digest(tree: Tree, settings: Settings, lent: dict[str, str]) -> str:
+    """Of all that uv reads on this machine."""
+    plan = tree.plan
+    Requirements(tree)  # It adds its paths to those that the tree uses.
+    stamps = {path: local.stamp(path, is_index=is_index) for path, is_index in tree.used.items()}
+    archives = {path: one["archives"] for path, one in plan.stamps.items()}
+    # Machines may share a home folder.
+    machine = [os.path.realpath(sys.executable), sys.version, platform.machine(), platform.libc_ver()]
+    asked = vars(plan) | {"folder": "", "stamps": archives, "unsent": {}, "refresh": 0, "version": 0}
+    content = json.dumps([asked, lent, machine, settings.content(), stamps], sort_keys=True)
+    return hashlib.sha256(content.encode()).hexdigest()[:32]
 
 
-class _Build:
-    def __init__(
-        self, plan: Plan, target: Path, scratch: Path, lock: int, tell: Callable[[str], None]
-    ) -> None:
-        self._plan, self._target, self._scratch, self._lock, self._tell = plan, target, scratch, lock, tell
-        self._program, self._began = _find_uv(), time.monotonic()
-        self._site = target / f"lib/python{sys.version_info[0]}.{sys.version_info[1]}/site-packages"
-
-    def run(self, lent: dict[str, str]) -> None:
-        plan = self._plan
-        version = self._uv("--version", is_told=False).partition(" ")[2].strip()
-        if numbers(version) < numbers(OLDEST["uv"]):
-            raise PackagesError(f"{self._program} is uv {version}: upgrade it to {OLDEST['uv']} or later")
-        self._write_project([])
-        self._uv("venv", "--no-project", "--python", sys.executable, str(self._target), is_told=False)
-        if plan.requires_python:
-            self._check_python()
-        if plan.lock is None:
-            self._install(plan.dependencies + plan.packages)
-        else:
-            self._install_locked(plan.lock)
-        for name, found in self._installed().items():
-            if name in {"cloudpickle", "pyzmq"} and numbers(found) < numbers(OLDEST[name]):
-                raise PackagesError(f"they include {name} {found}, and Isthmus needs {name}>={OLDEST[name]}")
-        self._lend(lent)
-
-    def _check_python(self) -> None:
-        wanted = self._plan.requires_python
-        (self._scratch / "python").mkdir()
-        project = {"name": "project", "version": "0", "requires-python": wanted}
-        # Only the commands for projects compare it. As a workspace, this one looks for none above it.
-        text = f"project = {toml(project)}\n[tool.uv.workspace]\n"
-        (self._scratch / "python/pyproject.toml").write_text(text, "utf-8")
-        where = ("--directory", str(self._scratch / "python"), "--python", sys.executable)
-        self._uv("lock", "--offline", "--no-config", *where, is_told=False, has_indexes=False)
-
-    def _install_locked(self, lock: str) -> None:
-        """The lock gives versions and hashes. Its URLs are not used, since workers may have a mirror."""
-        plan, pins = self._plan, self._scratch / "uv.lock.txt"
-        (self._scratch / "uv.lock").write_text(lock, "utf-8")
-        extras = [f"--extra={name}" for name in plan.extras]
-        self._uv(
-            "export", "--quiet", "--frozen", "--no-default-groups", "--no-emit-local", *extras,
-            "--python", sys.executable, "--output-file", str(pins),
-        )  # fmt: skip
-        locked = set(map(name_of, re.findall(r"^\w\S*", pins.read_text("utf-8"), re.MULTILINE)))
-        # uv splits the value of this option at spaces, which a URL does not have.
-        constraints = ("--constraints", pins.as_uri())
-        try:
-            self._install(plan.dependencies, *constraints)
-            if missing := sorted(self._installed().keys() - locked):
-                raise PackagesError(f"uv.lock lacks {', '.join(missing)}")
-            if plan.packages:
-                self._install(plan.dependencies + plan.packages, *constraints)
-        except PackagesError as error:
-            advice = "The versions are those of uv.lock. If that is out of date, run `uv lock`."
-            raise PackagesError(f"{error}\n{advice}") from None
-
-    def _install(self, requirements: list[str], *options: str) -> None:
-        if not requirements:
-            return
-        file = self._write_project(requirements)
-        # A library may depend on Isthmus, and a package of that name in an index would be a stranger's.
-        excluded = self._scratch / "excluded.txt"
-        excluded.write_text("isthmus\n")
-        self._uv(
-            "pip", "install", "--python", str(self._target / "bin/python"), "--group", f"{file}:tasks",
-            "--excludes", excluded.as_uri(), *options,
-        )  # fmt: skip
-
-    def _write_project(self, requirements: list[str]) -> Path:
-        plan, file = self._plan, self._scratch / "pyproject.toml"
-        project: dict[str, Any] = {"name": plan.name, "version": "0", "dependencies": []}
-        project["optional-dependencies"] = {name: [] for name in plan.extras}
-        tables = {"project": project, "tool.uv": plan.settings | {"workspace": {}}}
-        # If uv cannot read one of `dependencies`, it asks setuptools. One of a group is an error.
-        tables["dependency-groups"] = {"tasks": requirements}
-        with file.open("w", encoding="utf-8") as text:
-            for name, table in tables.items():
-                text.writelines([f"[{name}]\n", *(f"{key} = {toml(one)}\n" for key, one in table.items())])
-        return file
-
-    def _installed(self) -> dict[str, str]:
-        pairs = (path.stem.partition("-") for path in self._site.glob("*.dist-info"))
-        return {name_of(name): version for name, _, version in pairs}
-
-    def _lend(self, lent: dict[str, str]) -> None:
-        for name, folder in lent.items():
-            if not (self._site / name).exists():
-                (self._site / name).symlink_to(folder)
-        # Child processes of tasks get the same order of folders as their executor.
-        shutil.copyfile(Path(__file__).parents[1] / "runtime/path_order.py", self._site / "_isthmus_path.py")
-        (self._site / "_isthmus.pth").write_text("import _isthmus_path; _isthmus_path.arrange()\n")
-
-    def _uv(self, *arguments: str, is_told: bool = True, has_indexes: bool = True) -> str:
-        """Returns what it has written."""
-        dropped = _MISLEADING.union(() if has_indexes else _INDEXES)
-        variables = {name: value for name, value in os.environ.items() if name not in dropped}
-        # Its usual cache grows without a bound.
-        variables.setdefault("UV_CACHE_DIR", str(self._scratch / "cache"))
-        variables |= {"UV_PYTHON_DOWNLOADS": "never", "NO_COLOR": "1", "UV_NO_WRAP": "1"}
-        # It stays in the worker's folder, to which the paths in these variables may be relative.
-        command = [self._program, *(["--project", str(self._scratch)] if has_indexes else []), *arguments]
-        words = ""
-        with subprocess.Popen(
-            command, bufsize=0, env=variables, pass_fds=[self._lock], stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-        ) as process:  # fmt: skip
-            assert process.stdout is not None
-            while True:
-                if not select.select([process.stdout], [], [], SILENCE_SECONDS_MAX)[0]:
-                    self._tell(f"still installing after {time.monotonic() - self._began:.0f} s")
-                elif not (line := process.stdout.readline().decode(errors="replace")):
-                    break
-                elif not line.startswith("Using "):
-                    words = _shortened(words + line)
-                    # The reason for a failure is told once, as an error.
-                    is_told = is_told and not line.lstrip().startswith(("error", "\N{MULTIPLICATION SIGN}"))
-                    if is_told and line.strip():
-                        self._tell(line.strip())
-        if process.returncode < 0:
-            raise SystemExit(f"uv was ended by signal {-process.returncode}")  # the worker tries again
-        # uv only warns of settings that it cannot read, and would go on with other indexes.
-        if process.returncode or "during settings discovery" in words:
-            raise PackagesError(f"uv says:\n{words.rstrip()}")
-        return words
+def _build(plan: Plan, uv: Uv, lent: dict[str, str]) -> None:
+    tree = Tree(plan, uv.top)
+    asked, settings = Requirements(tree), Settings(tree)
+    tree.write_archives()
+    for path in tree.stamps:
+        if path.endswith(local.ARCHIVES) and not os.path.exists(path):
+            uv.note(f"{path} is too large to be sent, and a worker does not have it: copy it there")
+    own = tree.documents[plan.path("pyproject.toml")] if plan.is_project else {}
+    for one in asked.packages + asked.lines + tables.get(own, "project.dependencies", list, str):
+        if re.match(r"\s*isthmus\s*[^\w\s.-]", one, re.IGNORECASE):
+            uv.note(
+                f"{one!r} is not used: tasks have the worker's Isthmus. If they need the libraries of an "
+                "extra, list these"
+            )
+    # uv looks for a workspace up to the first project, so this hides the worker's folders above.
+    tables.write(uv.scratch / "pyproject.toml", {"project": {"name": "isthmus-tasks", "version": "0"}})
+    uv.run("venv", "--no-project", "--python", sys.executable, str(uv.target), is_told=False)
+    # A cache that outlives the build may have an earlier build of a local file.
+    is_cached = "UV_CACHE_DIR" in os.environ
+    options = ["--reinstall"] if is_cached and (tree.used or plan.refresh) else []
+    if is_cached and plan.refresh and not settings.is_offline:
+        options.append("--refresh")
+    if plan.is_project:
+        Project(uv, tree, asked, settings).install(options)
+    else:
+        is_pinned = not asked.packages and all("--hash" in one or one.startswith("-") for one in asked.lines)
+        settings.add(found_from(plan.folder, tree)[1], asked.settings, uv.note, is_pinned=is_pinned)
+        # Older versions of uv ignore this option in a file.
+        if "--require-hashes" in asked.lines or (is_pinned and settings.skipped):
+            options.append("--require-hashes")
+        uv.use(settings)
+        _install(uv, asked, options)
+    site = uv.target / f"lib/python{sys.version_info[0]}.{sys.version_info[1]}/site-packages"
+    for info in site.glob("*.dist-info"):
+        name, found = origins.release_of(info.name)
+        if name in {"cloudpickle", "pyzmq"} and numbers(found) < numbers(OLDEST[name]):
+            raise PackagesError(f"they include {name} {found}, and Isthmus needs {name}>={OLDEST[name]}")
+    origins.check(site, tree, settings.links, uv.note)
+    origins.write_contents(site, tree, uv.target / "contents.txt")
+    _lend(site, lent)
 
 
-def _shortened(text: str) -> str:
-    """It cuts no word, because the worker could not tell that the rest of a URL is a secret."""
-    half = ERROR_CHARACTERS_MAX // 2
-    if len(text) <= 2 * half:
-        return text
-    head, tail = (re.sub(r"^\S*", "", part) for part in (text[:half][::-1], text[-half:]))
-    return f"{head[::-1]}\n...\n{tail}"
+def _install(uv: Uv, asked: Requirements, options: list[str]) -> None:
+    if asked.groups:
+        raise PackagesError(f"--group {asked.groups[0]} needs a project: give one")
+    # In a group, nothing can be taken for an option.
+    file, packages = (
+        uv.scratch / "pyproject.toml",
+        [one for one in asked.packages if name_of(one) != "isthmus"],
+    )
+    tables.write(file, {"dependency-groups": {"tasks": packages}, "tool": {"uv": {"workspace": {}}}})
+    lines = [one for one in asked.lines if one != "--require-hashes"]
+    lines += ["--constraint constraints.txt"] if asked.constraints else []
+    # A library may depend on Isthmus, and a package of that name in an index would be a stranger's.
+    for name, some in {
+        "requirements": lines,
+        "constraints": asked.constraints,
+        "excluded": ["isthmus"],
+    }.items():
+        (uv.scratch / f"{name}.txt").write_text("\n".join(some), "utf-8")
+    given = ["--requirements", str(uv.scratch / "requirements.txt")] if lines else []
+    # uv splits the value of `--excludes` at spaces, which a URL does not have.
+    uv.run(
+        "pip", "install", "--python", str(uv.target / "bin/python"), "--group", f"{file}:tasks", *given,
+        "--excludes", (uv.scratch / "excluded.txt").as_uri(), *options,
+    )  # fmt: skip
+
+
+def _lend(site: Path, lent: dict[str, str]) -> None:
+    for name, folder in lent.items():
+        if not (site / name).exists():
+            (site / name).symlink_to(folder)
+    # Child processes of tasks get the same order of folders as their executor.
+    shutil.copyfile(Path(__file__).parents[1] / "runtime/path_order.py", site / "_isthmus_path.py")
+    (site / "_isthmus.pth").write_text("import _isthmus_path; _isthmus_path.arrange()\n")

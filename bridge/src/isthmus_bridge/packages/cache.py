@@ -25,13 +25,18 @@ _PREFIX: Final = "environment-v1-"
 
 
 class Entry:
-    """The folder for one content. It is in use until this process ends."""
+    """The folder for one content. It is in use until this process ends.
 
-    def __init__(self, digest: str) -> None:
+    Each `refresh` has a folder of its own, since the earlier ones may be in use. 0 stands for the newest.
+    """
+
+    def __init__(self, digest: str, refresh: int = 0) -> None:
         self._bytes_max = _bytes_max()
-        self.folder = root() / (_PREFIX + digest)
-        self.environment = self.folder / "venv"
+        self.folder = root() / (_PREFIX + digest + (f"-{refresh}" if refresh else ""))
         with _locked(self.folder.parent / "lock"):
+            if refreshed := list(self.folder.parent.glob(f"{self.folder.name}-*/size")):
+                self.folder = max(refreshed, key=os.path.getmtime).parent
+            self.environment = self.folder / "venv"
             self.folder.mkdir(exist_ok=True)
             fcntl.flock(os.open(self.folder / "use", os.O_RDWR | os.O_CREAT, 0o600), fcntl.LOCK_SH)
             os.utime(self.folder)
@@ -59,7 +64,7 @@ class Entry:
         (self.folder / "size").unlink(missing_ok=True)
         for leftover in (scratch, self.environment):
             shutil.rmtree(leftover, ignore_errors=True)
-        scratch.mkdir()
+        scratch.mkdir(0o700)  # Settings in it may have passwords.
         try:
             yield scratch
         except BaseException:

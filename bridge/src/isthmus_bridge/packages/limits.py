@@ -12,3 +12,5 @@ ERROR_CHARACTERS_MAX: Final = 6_000
 """Each task's outcome has the message. A compiler may have written megabytes."""
 SILENCE_SECONDS_MAX: Final = 15
 """After this time without a line of uv, the client is told that the build goes on."""
+ARCHIVE_END_BYTES: Final = 16 << 10
+"""An archive ends with the checksums of its content, so this tells two builds apart. Swift has the same."""

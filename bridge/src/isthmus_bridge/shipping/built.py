@@ -23,6 +23,8 @@ def keep() -> None:
 
 @functools.cache
 def installed() -> list[str]:
-    """The names and versions of its packages."""
+    """The names and versions of its packages, and digests of those that may change under one version."""
     folder = f"{sys.prefix}/lib/python{sys.version_info[0]}.{sys.version_info[1]}/site-packages"
-    return sorted(name for name in os.listdir(folder) if name.endswith(".dist-info"))
+    names = sorted(name for name in os.listdir(folder) if name.endswith(".dist-info"))
+    with open(f"{sys.prefix}/contents.txt", encoding="utf-8") as contents:
+        return names + contents.read().splitlines()

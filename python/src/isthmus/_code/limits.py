@@ -18,3 +18,5 @@ VARIABLE_BYTES_MAX: Final = 128 << 10
 IDLE_TASK_CLIENTS_MAX: Final = 4
 #: Of `pyproject.toml` and of `uv.lock`. Large locks have a few MiB.
 PROJECT_FILE_BYTES_MAX: Final = 8 << 20
+#: Of all texts of a project, and again of its wheels. They are part of each session's setup.
+PROJECT_BYTES_MAX: Final = 16 << 20

@@ -6,52 +6,91 @@ import hashlib
 import json
 import os
 import re
-from collections.abc import Sequence
-from pathlib import Path
+import time
+from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
-from ..errors import LimitExceeded
-from .limits import PROJECT_FILE_BYTES_MAX
+from isthmus_bridge.packages import local
+
+from .project_files import ProjectFiles, unsent_indexes
 
 #: One line that begins with the name of a package. The resolver judges the rest.
-_REQUIREMENT: Final = re.compile(r" *[A-Za-z0-9][A-Za-z0-9._-]* *([\[(<>=!~;@][^\x00-\x1f\ud800-\udfff]*)?")
+_REQUIREMENT: Final = re.compile(r" *[A-Za-z0-9][A-Za-z0-9._-]* *([\[(<>=!~;@].*)?")
+#: Those of a requirements file, and two of uv.
+_OPTIONS: Final = frozenset({
+    "--constraint", "--editable", "--extra-index-url", "--find-links", "--group", "--index-url",
+    "--no-binary", "--no-index", "--only-binary", "--pre", "--prefer-binary", "--refresh",
+    "--require-hashes", "--requirement", "--trusted-host",
+})  # fmt: skip
 
 
-def request(packages: Sequence[str], project: str | os.PathLike[str] | None) -> str:
-    """One line of JSON; empty if nothing is asked for."""
-    if not isinstance(packages, (list, tuple)) or not all(isinstance(one, str) for one in packages):
+def request(
+    packages: Sequence[str], project: str | os.PathLike[str] | None, shipped: Iterable[str] = ()
+) -> str:
+    """One line of JSON; empty if nothing is asked for. `shipped` are the paths of the client's code."""
+    if not isinstance(packages, (list, tuple)) or not all(
+        isinstance(x, (str, os.PathLike)) for x in packages
+    ):
         raise TypeError(f'packages is a list of requirements, as ["numpy==2.3.1"], not {packages!r}')
-    for package in packages:
-        if not _REQUIREMENT.fullmatch(package):
-            raise ValueError(
-                f'packages: {package!r} is no requirement: give one such as "numpy==2.3.1" or '
-                '"name @ https://host/name.whl". Options of uv are settings of the workers'
-            )
-    asked: dict[str, Any] = {"version": 1, "packages": sorted(set(packages))}
+    if project is None and not packages:
+        return ""
+    files, lines = ProjectFiles(), _lines(list(map(os.fspath, packages)))
     if project is not None:
         if not isinstance(project, (str, os.PathLike)):
             raise TypeError(f"project is the path of a pyproject.toml or of its folder, not {project!r}")
-        file = Path(os.path.abspath(os.path.expanduser(project)))
-        file = file / "pyproject.toml" if file.is_dir() else file
-        asked |= {"project": _read(file), "folder": str(file.parent)}
-        if file.with_name("uv.lock").exists():
-            asked["lock"] = _read(file.with_name("uv.lock"))
-    elif not packages:
-        return ""
+        path = os.path.abspath(os.path.expanduser(project))
+        if path.endswith((".txt", ".in")) and os.path.isfile(path):
+            lines.insert(0, f"-r {path}")
+        else:
+            files.add_own_project(path)
+    files.add_lines(lines)
+    plain = {one for one in lines if _is_plain(one)}
+    asked: dict[str, Any] = files.fields(shipped)
+    asked["lines"] = [one for one in lines if one not in plain and one != "--refresh"]
+    asked["refresh"] = time.time_ns() // 1000 if "--refresh" in lines else 0
+    asked = {key: one for key, one in asked.items() if one}
+    # Workers of earlier releases can install a mere list, and cached results have its digest.
+    asked |= {"version": 2 if asked else 1, "packages": sorted(plain)}
+    if unsent := unsent_indexes():
+        asked["unsent"] = unsent
     return json.dumps(asked, sort_keys=True, separators=(",", ":"))
 
 
 def digest(text: str) -> bytes:
-    """Identifies a request, wherever its project is."""
-    return hashlib.sha256(json.dumps(json.loads(text) | {"folder": ""}, sort_keys=True).encode()).digest()
+    """Identifies a request, wherever its project is. Executors add what was installed for it."""
+    of_machine = {"cwd", "refresh", "stamps", "unsent"}
+    asked = {key: one for key, one in json.loads(text).items() if key not in of_machine}
+    return hashlib.sha256(json.dumps(asked | {"folder": ""}, sort_keys=True).encode()).digest()
 
 
-def _read(file: Path) -> str:
-    if not file.is_file():
-        raise FileNotFoundError(f"project: there is no file {file}: give a pyproject.toml or its folder")
-    if (size := file.stat().st_size) > PROJECT_FILE_BYTES_MAX:
-        raise LimitExceeded(f"project: {file} has more than {PROJECT_FILE_BYTES_MAX >> 20} MiB", size)
-    try:
-        return file.read_bytes().decode()
-    except UnicodeDecodeError:
-        raise ValueError(f"project: {file} is not in UTF-8, as TOML has to be: save it so") from None
+def _is_plain(line: str) -> bool:
+    is_file = line == local.location_in(line)
+    return bool(_REQUIREMENT.fullmatch(line)) and not is_file and not re.search(r"\s--hash", line)
+
+
+def _lines(items: list[str]) -> list[str]:
+    for item in items:
+        if re.search(r"[\x00-\x08\x0a-\x1f\ud800-\udfff]", item.rstrip("\r\n")) or not any(items):
+            raise _no_requirement(item)
+    lines = []
+    for line in local.logical_lines("\n".join(one.rstrip("\r\n").replace("\t", " ") for one in items)):
+        option, path = local.option_in(line)[0], os.path.expanduser(line)
+        is_list = line.endswith(".txt") or (line.endswith((".in", ".lock")) and os.path.isfile(path))
+        if not option and is_list and "://" not in line:
+            lines.append(f"-r {path}")
+        elif option in _OPTIONS or _REQUIREMENT.fullmatch(line) or re.match(r"[a-z+]+://", line):
+            lines.append(line)
+        elif line.endswith(local.ARCHIVES) and os.path.isfile(path):
+            lines.append(path)
+        else:
+            raise _no_requirement(line)
+        if line.endswith("pyproject.toml"):
+            raise ValueError(f"packages: {line!r} is no requirement: give it as `project`")
+    return lines
+
+
+def _no_requirement(item: str) -> ValueError:
+    return ValueError(
+        f'packages: {item!r} is no requirement: give one such as "numpy==2.3.1", the path of a wheel or of '
+        "a requirements.txt, or one line of such a file"
+    )

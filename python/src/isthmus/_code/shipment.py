@@ -161,7 +161,7 @@ def shipment_of(
     if packages != () or project is not None:
         from .packages import request
 
-        shipment.packages = request(packages, project)
+        shipment.packages = request(packages, project, shipment.sources.values())
         shipment.shows_progress = bool(shipment.packages)
     if tenant is not None:
         shipment.inherit(tenant)
