@@ -20,6 +20,7 @@ from kit.wheels import wheel
 
 from isthmus._code import project_files
 from isthmus._code.packages import request
+from isthmus._code.project_version import dynamic_version
 from isthmus_bridge.packages.plans import PackagesError
 
 LAYOUTS = int(os.environ.get("LAYOUTS", "20"))
@@ -138,6 +139,64 @@ def test_what_is_not_installed_need_not_be_there(machines):
     for _ in range(2):
         assert machines.install(UV_NO_BUILD="1") == {"tax": "3.0 public"}
         assert "could not resolve the whole project" in machines.notes
+
+
+def dynamic(*needs):
+    own = project("shop", *needs)
+    del own["project"]["version"]
+    own["project"]["dynamic"] = ["version"]
+    return own
+
+
+@pytest.mark.parametrize("bound", ["[x]>2,<4", "==3.*", "!=3.1", "<3;python_version>'3.1'"])
+def test_an_unknown_version_does_not_choose_packages(machines, tmp_path, bound):
+    wheel(tmp_path, "addon", "2", f"shop{bound}", origin="file")
+    install = functools.partial(machines.install, UV_FIND_LINKS=str(tmp_path))
+    machines.write({"pyproject.toml": dynamic("small") | {"dependency-groups": {"dev": ["addon"]}}})
+    assert install("--group dev") == {"addon": "2 file", "small": "1 public"}
+    wheel(tmp_path, "addon", "1", "shop", origin="file")
+    assert install() == {"small": "1 public"}
+    with pytest.raises(PackagesError, match=r"version of shop is dynamic.*uv lock"):
+        install("--group dev")
+
+
+def test_a_lock_or_a_plain_string_settles_a_dynamic_version(machines, indexes, url):
+    publish(indexes / "public", "theme 1 shop", "theme 2 shop>=2,<4", "theme 3 shop>=4")
+    shutil.copytree(indexes / "public/theme", indexes / "mirror/theme")
+    tool = {"setuptools": {"dynamic": {"version": {"attr": "shop.V"}}}}
+    machines.write({"pyproject.toml": dynamic("theme") | {"tool": tool}, "shop.py": "V = '3.1'"})
+    right = {"theme": "2 public"}
+    assert machines.install() == right
+    backend = BACKEND + "build_editable = build_wheel"
+    machines.write({"pyproject.toml": dynamic("theme") | BUILT, "backend.py": backend})
+    wheel(machines.client, "shop", "3.1", "theme")
+    machines.uv("lock")
+    assert machines.install() == machines.install(UV_DEFAULT_INDEX=f"{url}/mirror") == right
+    assert machines.install("small") == right | {"small": "1 public"}
+
+
+@pytest.mark.parametrize("backend", ["setuptools.build_meta", "hatchling.build", "flit_core.buildapi"])
+def test_a_computed_version_is_not_guessed(tmp_path, backend):
+    text = f"""project = {{name = "shop", dynamic = ["version"]}}
+        build-system.build-backend = "{backend}"
+        tool.setuptools.dynamic.version.attr = "shop.__version__"
+        tool.hatch.version.path = "shop.py"
+    """
+    for rest, right in [("", "3.1"), (" + x", ""), ("\nif x: __version__ += '.1'", ""), ("(", "")]:
+        (tmp_path / "shop.py").write_text(f"__version__ = '3.1'{rest}")
+        assert dynamic_version(str(tmp_path), text) == right
+
+
+def test_other_forms_of_a_project_are_refused_with_advice(machines, monkeypatch):
+    machines.write({"pylock.toml": {"lock-version": "1.0"}, "all.txt": "-r pylock.toml", "a.tar.gz": ""})
+    monkeypatch.chdir(machines.client)
+    for arguments in ((["pylock.toml"], None), (["all.txt"], None), ([], "pylock.toml")):
+        with pytest.raises(PackagesError, match=r"pylock\.toml is a lock.*uv export"):
+            machines.provide(request(*arguments))
+    with pytest.raises(ValueError, match="is an archive: list it in `packages`"):
+        request([], "a.tar.gz")
+    with pytest.raises(ValueError, match=r"NAME\[a\]"):
+        request([".[a]"], ".")
 
 
 @pytest.mark.parametrize("tag", ["py3-none-win_amd64", "cp399-cp399-any"])

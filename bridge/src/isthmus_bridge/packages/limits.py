@@ -14,3 +14,5 @@ SILENCE_SECONDS_MAX: Final = 15
 """After this time without a line of uv, the client is told that the build goes on."""
 ARCHIVE_END_BYTES: Final = 16 << 10
 """An archive ends with the checksums of its content, so this tells two builds apart. Swift has the same."""
+RESOLUTIONS_MAX: Final = 32
+"""How many versions are tried in place of unknown ones. Each may take uv some seconds."""

@@ -12,7 +12,7 @@ from isthmus_bridge.packages.plans import PackagesError
 from isthmus_bridge.packages.tables import Table, get
 from isthmus_bridge.packages.tree import Tree
 
-__all__ = ["folder_of", "hold", "read"]
+__all__ = ["folder_of", "hold", "identity", "read"]
 
 
 def read(tree: Tree, root: str) -> Table | None:
@@ -23,7 +23,7 @@ def read(tree: Tree, root: str) -> Table | None:
     lock = tables.parsed(tree.texts[path], path)
     for package in get(lock, "package", list, dict):
         if folder_of(package, root) is not None:
-            # As in the copy of a project whose version is dynamic.
+            # A lock has no dynamic versions, but the copy of each project has a version.
             package.setdefault("version", "0")
     for table in _tables(lock):
         for key in table.keys() & {"registry", "path", "directory", "editable", "virtual"}:
@@ -42,6 +42,11 @@ def folder_of(package: Table, root: str) -> str | None:
     source = get(package, "source")
     kinds = source.keys() & {"directory", "editable", "virtual"}
     return local.path_of(source[kinds.pop()], root) if kinds else None
+
+
+def identity(package: Table) -> object:
+    """What decides the installed files. The version of a folder does not."""
+    return package["source"], None if folder_of(package, "/") else package.get("version")
 
 
 def hold(new: list[Table], old: list[Table], root: str) -> bool:

@@ -42,6 +42,8 @@ class Plan:
     """What the client has at paths that were not sent; see `local.stamp`."""
     code: list[str] = field(default_factory=list)
     """The local projects of which the client ships modules."""
+    versions: dict[str, str] = field(default_factory=dict)
+    """The dynamic versions that the client could read, by the folder of their project."""
     unsent: dict[str, list[int]] = field(default_factory=dict)
     """The checksums of the indexes of the client's machine, by where they are set. Also in version 1."""
     refresh: int = 0

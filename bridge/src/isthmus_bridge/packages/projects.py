@@ -7,7 +7,7 @@ import re
 import sys
 from typing import Final
 
-from isthmus_bridge.packages import local, locks, tables
+from isthmus_bridge.packages import local, locks, tables, unknown_versions
 from isthmus_bridge.packages.plans import REQUIREMENT, PackagesError, name_of
 from isthmus_bridge.packages.requirements import Requirements
 from isthmus_bridge.packages.running import Uv
@@ -38,6 +38,8 @@ class Project:
         self._root_copy = uv.run("workspace", "dir", project=self._copy, is_told=False).splitlines()[-1]
         self._root = tree.original_of(self._root_copy)
         self._file, self._lock = tree.copy_of(self._root) / "uv.lock", locks.read(tree, self._root)
+        entries = get(self._lock or {}, "package", list, dict)
+        self._dynamic = [one for one in entries if one.get("version") == "0"]
         self._extras: list[str] = []
         self._added: list[str] = []
         for one in asked.packages + asked.lines:
@@ -77,6 +79,8 @@ class Project:
             is_resolved = True
             self._sync(groups, *options, *skipped)
         except PackagesError as error:
+            if isinstance(error, unknown_versions.VersionNeeded):
+                raise
             # The files of a lock may be out of reach, while the worker's indexes have the same ones.
             if is_resolved and (self._lock is None or "Failed to build" in str(error)):
                 raise
@@ -103,12 +107,38 @@ class Project:
         self, locked: _Chosen, groups: list[str], options: list[str], *, needs_hashes: bool
     ) -> list[str]:
         """Write the lock that is installed. Returns the options that leave out the client's own code."""
+        projects, seen = self._workspace.unversioned, set[str]()
+        chosen: _Chosen = {}
+
+        def resolve(versions: dict[str, str]) -> object:
+            nonlocal chosen
+            for project in projects:
+                project["version"] = versions[name_of(project["name"])]
+            chosen = self._write_lock(locked, groups, options, needs_hashes, seen if projects else None)
+            return {name: [locks.identity(one) for one in some] for name, some in chosen.items()}
+
+        names = sorted({name_of(one["name"]) for one in projects})
+        unknown_versions.choose(names, resolve, seen, is_locked=self._lock is not None and not self._added)
+        return [f"--no-install-package={name}" for name, one in chosen.items() if self._is_shipped(one[0])]
+
+    def _write_lock(
+        self,
+        locked: _Chosen,
+        groups: list[str],
+        options: list[str],
+        needs_hashes: bool,
+        seen: set[str] | None,
+    ) -> _Chosen:
         self._workspace.write()
         self._file.unlink(missing_ok=True)
         if self._lock is not None:
+            # uv would resolve again if a version in the lock were not that of the copy.
+            for package in self._dynamic:
+                document = self._workspace.projects.get(locks.folder_of(package, self._root) or "", {})
+                package["version"] = get(document, "project.version", str) or "0"
             tables.write(self._file, self._lock)
         refresh = [one for one in options if one == "--refresh"]
-        self._uv.run("lock", "--python", sys.executable, *refresh, project=self._copy)
+        self._uv.run("lock", "--python", sys.executable, *refresh, project=self._copy, seen=seen)
         lock = tables.parsed(self._file.read_text("utf-8"), "uv.lock")
         chosen = self._chosen(lock, groups)
         if self._lock is not None:
@@ -122,7 +152,7 @@ class Project:
                     raise PackagesError(words)
                 self._uv.note(words)
             tables.write(self._file, lock)
-        return [f"--no-install-package={name}" for name, one in chosen.items() if self._is_shipped(one[0])]
+        return chosen
 
     def _sync(self, groups: list[str], *options: str) -> str:
         parts = [f"--extra={one}" for one in self._extras] + [f"--group={one}" for one in groups]

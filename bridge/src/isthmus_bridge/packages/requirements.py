@@ -46,6 +46,11 @@ class Requirements:
         path = local.path_of(location, folder)
         if path is None or path not in self._tree.texts:
             raise PackagesError(f"the requirements file {location} is no file of the client: save it there")
+        if re.fullmatch(r"pylock\.(.+\.)?toml", os.path.basename(path)):
+            raise PackagesError(
+                f"{location} is a lock in a format that is not read: give its project, or the output of "
+                "`uv export --no-emit-project` as a requirements.txt"
+            )
         if (path, are_constraints) not in self._seen:
             self._seen.add((path, are_constraints))
             lines = local.logical_lines(self._tree.texts[path])
@@ -64,7 +69,7 @@ class Requirements:
         if local.is_relative(location) and not location.endswith(local.ARCHIVES):
             raise PackagesError(
                 f"the requirement {text!r} is a folder of the client, which is not sent: name its wheel, or "
-                "give it as the project and ship its modules"
+                "give it as the project and ship its modules. `NAME[extra]` asks for an extra of the project"
             )
         return str(self._tree.requirements(text, self._cwd))
 

@@ -18,13 +18,15 @@ from typing import Final
 from isthmus_bridge.oldest import OLDEST, numbers
 from isthmus_bridge.packages import tables
 from isthmus_bridge.packages.limits import ERROR_CHARACTERS_MAX, SILENCE_SECONDS_MAX
-from isthmus_bridge.packages.plans import PackagesError
+from isthmus_bridge.packages.plans import PackagesError, name_of
 from isthmus_bridge.packages.settings import Settings
 
 __all__ = ["Uv"]
 
 _UNUSED: Final = re.compile(r"warning: .*(Ignoring un|does not have an extra)")
 """How uv says that it leaves out something that was asked for."""
+_REQUIRED: Final = re.compile(r"DEBUG Adding (?:direct dependency|transitive dependency for (\w.*?)): (\w.*)")
+"""Only its log tells the requirements of the releases that uv has passed over."""
 
 
 class Uv:
@@ -59,12 +61,17 @@ class Uv:
                 raise PackagesError(f"its settings need tomli: {sys.executable} -m pip install tomli")
             self._options = ["--config-file", given] if given else []
 
-    def run(self, *arguments: str, project: Path | None = None, is_told: bool = True) -> str:
-        """Returns what it has written. Raises `PackagesError`."""
+    def run(
+        self, *arguments: str, project: Path | None = None, is_told: bool = True, seen: set[str] | None = None
+    ) -> str:
+        """Returns what it has written. `seen` gets the requirements that it meets. Raises `PackagesError`."""
         # Its usual cache grows without a bound.
         variables = {"UV_CACHE_DIR": str(self.scratch / "cache")} | self._variables
         variables |= {"UV_PYTHON_DOWNLOADS": "never", "NO_COLOR": "1", "UV_NO_WRAP": "1", "RUST_LOG": "off"}
         variables["UV_PROJECT_ENVIRONMENT"] = str(self.target)
+        if seen is not None:
+            variables["RUST_LOG"] = "uv_resolver::resolver=debug"
+            variables.pop("UV_LOG_CONTEXT", None)
         if "--build" in arguments:
             variables.pop("UV_NO_BUILD", None)
         # It stays in the worker's folder, to which the paths in these variables may be relative.
@@ -80,6 +87,8 @@ class Uv:
                     self._say("progress", f"still installing after {time.monotonic() - self._began:.0f} s")
                 elif not (line := process.stdout.readline().decode(errors="replace")):
                     break
+                elif seen is not None and line.startswith(("DEBUG ", "INFO ", "WARN ")):
+                    seen.update(_requirements_in(line))
                 elif _UNUSED.match(line):
                     self.note(f"uv says: {self._shown(line)}")
                 elif not line.startswith(("Using ", "warning: No `requires-python`")):
@@ -100,6 +109,12 @@ class Uv:
         """With the paths that the client knows."""
         text = text.replace(self.top.as_uri(), "file://").replace(str(self.top), "")
         return text.replace(f"{self.scratch}/", "").strip()
+
+
+def _requirements_in(line: str) -> list[str]:
+    """Without the pins by which uv ties the extras and groups of a package to its version."""
+    found = _REQUIRED.findall(line)
+    return [one for parent, one in found if "==" not in one or name_of(parent or one) != name_of(one)]
 
 
 def _find() -> str:

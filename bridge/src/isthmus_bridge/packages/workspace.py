@@ -37,11 +37,16 @@ class Workspace:
         for one in get(self.own, "project.dependencies", list, str):
             name_of(one)
         get(self.own, "tool.uv").pop("managed", None)
-        for document in self.projects.values():
+        known = {tree.plan.path(folder): one for folder, one in tree.plan.versions.items()}
+        self.unversioned: list[Table] = []
+        """The tables `project` of those whose version only a build could tell."""
+        for folder, document in self.projects.items():
             if project := get(document, "project"):
                 # Otherwise uv would build the project, whose code is not here.
                 project.setdefault("name", "isthmus-tasks")
-                project.setdefault("version", "0")
+                if "version" not in project and folder not in known and _name(document):
+                    self.unversioned.append(project)
+                project.setdefault("version", known.get(folder, "0"))
                 project.pop("dynamic", None)
             sources = get(document, "tool.uv.sources")
             for name in [one for one in sources if name_of(one) == "isthmus"]:

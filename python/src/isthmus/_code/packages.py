@@ -16,6 +16,8 @@ from .project_files import ProjectFiles, unsent_indexes
 
 #: One line that begins with the name of a package. The resolver judges the rest.
 _REQUIREMENT: Final = re.compile(r" *[A-Za-z0-9][A-Za-z0-9._-]* *([\[(<>=!~;@].*)?")
+#: Workers refuse it by name, wherever a requirements file may stand.
+_PYLOCK: Final = re.compile(r"(^|/)pylock\.([^/]+\.)?toml$")
 #: Those of a requirements file, and two of uv.
 _OPTIONS: Final = frozenset({
     "--constraint", "--editable", "--extra-index-url", "--find-links", "--group", "--index-url",
@@ -39,7 +41,7 @@ def request(
         if not isinstance(project, (str, os.PathLike)):
             raise TypeError(f"project is the path of a pyproject.toml or of its folder, not {project!r}")
         path = os.path.abspath(os.path.expanduser(project))
-        if path.endswith((".txt", ".in")) and os.path.isfile(path):
+        if (path.endswith((".txt", ".in")) or _PYLOCK.search(path)) and os.path.isfile(path):
             lines.insert(0, f"-r {path}")
         else:
             files.add_own_project(path)
@@ -76,7 +78,7 @@ def _lines(items: list[str]) -> list[str]:
     for line in local.logical_lines("\n".join(one.rstrip("\r\n").replace("\t", " ") for one in items)):
         option, path = local.option_in(line)[0], os.path.expanduser(line)
         is_list = line.endswith(".txt") or (line.endswith((".in", ".lock")) and os.path.isfile(path))
-        if not option and is_list and "://" not in line:
+        if not option and (is_list or _PYLOCK.search(line)) and "://" not in line:
             lines.append(f"-r {path}")
         elif option in _OPTIONS or _REQUIREMENT.fullmatch(line) or re.match(r"[a-z+]+://", line):
             lines.append(line)
@@ -90,6 +92,9 @@ def _lines(items: list[str]) -> list[str]:
 
 
 def _no_requirement(item: str) -> ValueError:
+    if found := re.fullmatch(r"\./?(\[.*\])?", item):
+        extras = f', and its extras as "NAME{found[1]}" with the name of the project' if found[1] else ""
+        return ValueError(f"packages: {item!r} is no requirement: give the folder as `project`{extras}")
     return ValueError(
         f'packages: {item!r} is no requirement: give one such as "numpy==2.3.1", the path of a wheel or of '
         "a requirements.txt, or one line of such a file"

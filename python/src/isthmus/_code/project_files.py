@@ -19,6 +19,7 @@ from isthmus_bridge.packages import local
 
 from ..errors import LimitExceeded
 from .limits import PROJECT_BYTES_MAX, PROJECT_FILE_BYTES_MAX
+from .project_version import dynamic_version
 
 #: A comment, or a string or a word of TOML with the sign that makes it a key.
 _TOKEN: Final = re.compile(
@@ -49,6 +50,10 @@ class ProjectFiles:
         real, code = {Path(one).resolve(): relative(one) for one in folders}, set()
         for path in (Path(one).resolve() for one in shipped):
             code.update([real[one] for one in (path, *path.parents) if one in real][:1])
+        projects = folders if self._is_project else []
+        versions = {
+            at: dynamic_version(at, self._texts[os.path.join(at, "pyproject.toml")]) for at in projects
+        }
         return {
             "folder": self._folder,
             "is_project": self._is_project,
@@ -57,6 +62,7 @@ class ProjectFiles:
             "archives": {relative(at): base64.b64encode(one).decode() for at, one in self._archives.items()},
             "stamps": {relative(path): one for path, one in self._stamps.items()},
             "code": sorted(code - {"."}),
+            "versions": {relative(at): one for at, one in versions.items() if one},
         }
 
     def add_own_project(self, path: str) -> None:
@@ -64,6 +70,11 @@ class ProjectFiles:
         file = Path(path, "pyproject.toml") if os.path.isdir(path) else Path(path)
         if not file.is_file():
             raise FileNotFoundError(f"project: there is no file {file}: give a pyproject.toml or its folder")
+        if file.name.endswith(local.ARCHIVES):
+            raise ValueError(
+                f"project: {file} is an archive: list it in `packages` to install it, or give the folder "
+                "of its sources as `project`"
+            )
         folder, names = file.parent, ("pyproject.toml", "uv.toml")
         # A link may lead into a workspace.
         if any(os.path.isfile(above / name) for above in folder.resolve().parents for name in names):
