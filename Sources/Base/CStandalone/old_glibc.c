@@ -40,3 +40,6 @@ int old_glibc_find_object(void *address, void *result) {
     int (*find)(void *, void *) = dlsym(RTLD_NEXT, "_dl_find_object");
     return find == NULL ? -1 : find(address, result);
 }
+
+// For `priority.c` of CPosix.
+const char cstandalone_is_linked __attribute__((visibility("hidden"))) = 1;

@@ -36,6 +36,7 @@ package struct OSThread: ~Copyable, Sendable {
     private static let main: @convention(c) (UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? = {
         let start = unsafe Unmanaged<Start>.fromOpaque($0!).takeRetainedValue()
         unsafe cposix_name_this_thread(start.name)
+        cposix_take_priority_of_process()
         start.body()
         return nil
     }

@@ -29,6 +29,9 @@ int cposix_peer(int descriptor, uint32_t *user, int32_t *process);
 
 void cposix_name_this_thread(const char *name);
 
+/// Gives this thread the priority of the main thread, as far as that is permitted.
+void cposix_take_priority_of_process(void);
+
 int cposix_eventfd(void);
 void cposix_eventfd_signal(int descriptor);
 uint64_t cposix_eventfd_drain(int descriptor);
